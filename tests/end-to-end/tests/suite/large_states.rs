@@ -49,7 +49,8 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     })
     .await;
     cluster.node_mut(NEWCOMER).kill();
-    cluster.submit("pairs", "put key-000 other").await;
+    // The transfer may begin anew, with this in its state: so it takes nothing away from that.
+    cluster.submit("pairs", "put later other").await;
     cluster.node_mut(NEWCOMER).start();
     cluster.ready().await;
     wait::until("the new replica has the state", || async {
@@ -58,7 +59,7 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     })
     .await;
     cluster.replicas_are_equal("pairs").await;
-    assert_eq!(cluster.answer("pairs", "get key-000").await, "other");
+    assert_eq!(cluster.answer("pairs", "get later").await, "other");
     assert!(files(&cluster, "data").is_empty(), "it was written once");
 
     // The database is gone: what came in is the replica's own snapshot.
