@@ -109,8 +109,8 @@ pub trait StateStore: Send + Sync {
     /// The state now, all of it up to the last commit.
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault>;
 
-    /// The same for the owner, who writes nothing as long as it reads this: so it may also show the moment at which it
-    /// is first read, and cost next to nothing if it never is.
+    /// The same for the owner, who writes nothing as long as it reads this: so it need not hold on to a
+    /// moment, and costs next to nothing.
     fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.view()
     }

@@ -21,6 +21,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
+use tokio::task::AbortHandle;
 
 impl ApplyWorker {
     pub(super) fn carry_out(&mut self, effect: ApplyEffect<Caller>) {
@@ -150,17 +151,23 @@ impl ApplyWorker {
     }
 
     fn wake_after(&mut self, wake: Wake, after: Duration) {
+        let sleep = self.work_after(after, ApplyInput::Woken(wake).into());
+        if let Some(before) = self.sleeps.insert(wake, sleep) {
+            before.abort();
+        }
+    }
+
+    /// Has this worker handed some work after so long.
+    pub(super) fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
         // A sleep keeps no replica that is closed.
         let shared = Arc::downgrade(&self.shared);
         let sleep = self.shared.services.runtime.spawn(async move {
             tokio::time::sleep(after).await;
             if let Some(shared) = shared.upgrade() {
-                shared.tell_apply(ApplyInput::Woken(wake));
+                shared.tell_apply(work);
             }
         });
-        if let Some(before) = self.sleeps.insert(wake, sleep.abort_handle()) {
-            before.abort();
-        }
+        sleep.abort_handle()
     }
 }
 

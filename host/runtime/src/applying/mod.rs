@@ -2,6 +2,7 @@
 
 mod callers;
 mod effects;
+mod gathering;
 mod notices;
 mod observe_worker;
 mod observers;
@@ -15,9 +16,10 @@ pub(crate) use pool::{Mailbox, Pool, Worker, panic_message};
 pub(crate) use workers::Workers;
 
 use crate::{clock, replicas::ReplicaShared};
+use gathering::{GATHERED_FOR, Gathering};
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
-use quorate_types::PluginDigest;
+use quorate_types::{MachineKind, PluginDigest};
 use std::{
     collections::BTreeMap,
     mem,
@@ -33,6 +35,8 @@ pub(crate) enum ApplyWork {
     Input(ApplyInput<Caller>),
     /// A plugin that the replica may wait for is compiled. Held until the replica has been told.
     PluginReady { digest: PluginDigest, plugin: Arc<dyn Plugin> },
+    /// The state has gathered its commits for long enough.
+    EndGathering,
     /// The replica goes: everything that it holds is let go, and then this is told.
     Close(oneshot::Sender<()>),
 }
@@ -60,6 +64,7 @@ pub(crate) struct ApplyWorker {
     begun: Option<Instant>,
     /// A plugin that it may have waited for: held until it has gone on.
     ready: Option<Arc<dyn Plugin>>,
+    gathering: Gathering,
 }
 
 impl ApplyWorker {
@@ -67,6 +72,10 @@ impl ApplyWorker {
         let policy =
             ApplyPolicy { entries_between_comparisons: shared.check_entries, ..ApplyPolicy::default() };
         let applier = Applier::new(shared.place(), policy, replica);
+        let gathering = match shared.kind {
+            MachineKind::Store => Gathering::Idle,
+            MachineKind::Memory => Gathering::Never,
+        };
         Self {
             shared,
             observers,
@@ -77,11 +86,13 @@ impl ApplyWorker {
             is_under_way: false,
             begun: None,
             ready: None,
+            gathering,
         }
     }
 
     /// Takes it in. What that makes due is done part by part: others may have a turn between two entries.
     fn take(&mut self, input: ApplyInput<Caller>) {
+        let now = clock::now();
         if let ApplyInput::Entries(entries) = &input
             && let Some((last, _)) = entries.last()
         {
@@ -90,10 +101,26 @@ impl ApplyWorker {
             if self.shared.services.traces.is_following() {
                 self.began = SystemTime::now();
             }
+            if self.gathering.begins(now.monotonic) {
+                self.shared.state.gather();
+                self.work_after(GATHERED_FOR, ApplyWork::EndGathering);
+            }
         }
-        self.applier.take(clock::now(), input, &mut self.effects);
+        if matches!(input, ApplyInput::ShutDown | ApplyInput::Close) {
+            self.end_gathering();
+            self.gathering = Gathering::Never;
+        }
+        self.applier.take(now, input, &mut self.effects);
         self.is_under_way = true;
         self.carry_out_all();
+    }
+
+    fn end_gathering(&mut self) {
+        self.gathering.end();
+        if let Err(error) = self.shared.state.end_gathering() {
+            // The next entry meets the same, and stops the replica.
+            tracing::debug!(group = %self.shared.info.name, %error, "what a state has gathered is not written");
+        }
     }
 
     fn carry_out_all(&mut self) {
@@ -115,6 +142,7 @@ impl Worker for ApplyWorker {
                 self.ready = Some(plugin);
                 self.take(ApplyInput::PluginReady(digest));
             }
+            ApplyWork::EndGathering => self.end_gathering(),
             ApplyWork::Close(done) => {
                 self.take(ApplyInput::Close);
                 self.observers.close(done);

@@ -1,7 +1,4 @@
-use super::{
-    group::{GroupState, Handle, Incarnation},
-    keys,
-};
+use super::{group::GroupState, handle::Handle, incarnation::Incarnation, keys};
 use crate::{
     StorageError,
     damage::read_failed,

@@ -1,8 +1,4 @@
-use super::{
-    group::{Handle, Incarnation},
-    keys::DataKeys,
-    tables::Tables,
-};
+use super::{handle::Handle, incarnation::Incarnation, keys::DataKeys, tables::Tables};
 use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{AppliedPoint, HostFault, StateLoader};
@@ -96,7 +92,7 @@ impl Loader {
         lasts |= !sessions.is_empty();
         let sessions = sessions.iter().map(|(key, value)| (key, Some(value)));
         self.handle.put_sessions(&mut writes, complete, sessions);
-        self.handle.put_point(&mut writes, complete, point);
+        self.handle.put_point(&mut writes, complete, &point.encode());
         database.write(writes)?;
         if lasts {
             database.sync()?;

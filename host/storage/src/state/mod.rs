@@ -2,7 +2,10 @@
 //! all: whoever cuts a log asks first for what is there to be made durable.
 
 mod database;
+mod gathered;
 mod group;
+mod handle;
+mod incarnation;
 mod keys;
 mod loader;
 mod table_writer;

@@ -1,11 +1,11 @@
-use super::{database::OpenDatabase, keys::DataKeys};
+use super::{database::OpenDatabase, handle::Handle, keys::DataKeys};
 use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{HostFault, ScanRange, StoreView};
 use quorate_types::GroupId;
 use rocksdb::{ReadOptions, Snapshot};
 use self_cell::self_cell;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 self_cell!(
     /// A snapshot of the database, with the database that it is of.
@@ -17,30 +17,33 @@ self_cell!(
     }
 );
 
-/// The keys and values of one group as they were at one moment, for as long as this lives.
+/// The keys and values of one group in the database.
 pub(crate) struct View {
     database: Arc<OpenDatabase>,
-    snapshot: OnceLock<OwnedSnapshot>,
+    /// None: each read shows its own moment.
+    snapshot: Option<OwnedSnapshot>,
     group: GroupId,
     data: DataKeys,
 }
 
 impl View {
-    /// Shows this moment.
+    /// Shows this moment, for as long as it lives.
     pub(crate) fn of_now(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
-        let view = Self::of_first_read(database, group, data);
-        view.snapshot();
-        view
+        let snapshot = OwnedSnapshot::new(database.clone(), |database| database.db.snapshot());
+        Self { database, snapshot: Some(snapshot), group, data }
     }
 
-    /// Shows the moment at which it is first read.
-    pub(crate) fn of_first_read(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
-        Self { database, snapshot: OnceLock::new(), group, data }
+    /// Shows what was written last.
+    pub(super) fn of_latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
+        Self { database, snapshot: None, group, data }
     }
 
-    fn snapshot(&self) -> &Snapshot<'_> {
-        let take = || OwnedSnapshot::new(self.database.clone(), |database| database.db.snapshot());
-        self.snapshot.get_or_init(take).borrow_dependent()
+    fn options(&self) -> ReadOptions {
+        let mut options = ReadOptions::default();
+        if let Some(snapshot) = &self.snapshot {
+            options.set_snapshot(snapshot.borrow_dependent());
+        }
+        options
     }
 
     fn failed(&self, error: rocksdb::Error) -> StorageError {
@@ -56,11 +59,11 @@ impl View {
         if range.limit == 0 || range.keys.is_empty() {
             return Ok(());
         }
-        let mut options = ReadOptions::default();
+        let mut options = self.options();
         options.fill_cache(!is_once);
         options.set_iterate_lower_bound(self.data.key(&range.keys.start));
         options.set_iterate_upper_bound(self.data.end(range.keys.end.as_deref()));
-        let mut cursor = self.snapshot().raw_iterator_opt(options);
+        let mut cursor = self.database.db.raw_iterator_opt(options);
         if range.reverse {
             cursor.seek_to_last();
         } else {
@@ -93,8 +96,8 @@ impl View {
 
 impl StoreView for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        let value = self.snapshot().get(self.data.key(key)).map_err(|error| self.failed(error))?;
-        Ok(value.map(Bytes::from))
+        let value = self.database.db.get_opt(self.data.key(key), &self.options());
+        Ok(value.map_err(|error| self.failed(error))?.map(Bytes::from))
     }
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
@@ -107,5 +110,24 @@ impl StoreView for View {
 
     fn visit_once(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
         Ok(self.visit(range, true, visit)?)
+    }
+}
+
+/// All that was committed, gathered or written, for the one who commits.
+pub(super) struct WriterView {
+    pub(super) handle: Arc<Handle>,
+    pub(super) written: View,
+}
+
+impl StoreView for WriterView {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
+        let gathered = self.handle.gathered().get(key);
+        gathered.map_or_else(|| self.written.get(key), Ok)
+    }
+
+    fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
+        // What is gathered has no order.
+        self.handle.write_gathered()?;
+        self.written.scan(range)
     }
 }

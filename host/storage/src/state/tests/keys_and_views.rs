@@ -22,18 +22,6 @@ fn a_view_shows_what_was_there_when_it_was_made() {
 }
 
 #[test]
-fn a_view_of_the_writer_stays_what_it_was_when_first_read() {
-    let disk = Disk::new();
-    let state = state(&disk);
-    state.commit(puts(&["a", "b"]), &point(2)).unwrap();
-    let before = state.view_of_writer().unwrap();
-    assert_eq!(before.get(b"a").unwrap(), Some(key("a")));
-    state.commit(removes(&[range("a", None)]), &point(3)).unwrap();
-    assert_eq!(keys_of(&*before, &ScanRange::everything()), ["a", "b"]);
-    assert!(keys_of(&*state.view_of_writer().unwrap(), &ScanRange::everything()).is_empty());
-}
-
-#[test]
 fn views_can_be_read_on_other_threads() {
     let disk = Disk::new();
     let state = state(&disk);

@@ -1,3 +1,4 @@
+mod gathering;
 mod keys_and_views;
 mod loads;
 mod missing_writes;

@@ -1,0 +1,82 @@
+//! Which keys of a group are its state.
+
+use super::{database::OpenDatabase, keys};
+use crate::{
+    StorageError,
+    damage::corruption,
+    record::{seal, unseal},
+};
+use prost::Message;
+use quorate_proto::storage::v1::StateRecord;
+use quorate_types::{GroupId, ReplicaId};
+use rocksdb::WriteBatch;
+
+/// The keys of a group that are its state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Incarnation {
+    pub(super) number: u64,
+    pub(super) loading: bool,
+}
+
+impl Incarnation {
+    /// Before the first.
+    pub(super) const NONE: Self = Self { number: 0, loading: false };
+
+    /// The group's record, and whose state it is.
+    pub(super) fn read(
+        database: &OpenDatabase,
+        group: GroupId,
+    ) -> Result<Option<(ReplicaId, Self)>, StorageError> {
+        let key = keys::group(group);
+        let record = database.db.get(&key).map_err(|error| database.read_failed(group, error))?;
+        let Some(record) = record else { return Ok(None) };
+        let payload = unseal(&key, &record).map_err(|what| corruption(group, None, what))?;
+        let StateRecord { replica, incarnation, loading } =
+            StateRecord::decode(payload).map_err(|error| corruption(group, None, error.to_string()))?;
+        Ok(Some((ReplicaId(replica), Self { number: incarnation, loading })))
+    }
+
+    /// The number of the next one.
+    pub(super) fn next(self, group: GroupId) -> Result<u64, StorageError> {
+        let number = self.number.checked_add(1).filter(|number| *number < u64::MAX);
+        number.ok_or_else(|| corruption(group, None, "its state has no incarnation left"))
+    }
+
+    /// Begins the next one, empty, and removes all before it.
+    pub(super) fn begin(
+        self,
+        database: &OpenDatabase,
+        group: GroupId,
+        replica: ReplicaId,
+        loading: bool,
+    ) -> Result<Self, StorageError> {
+        self.begin_as(self.next(group)?, database, group, replica, loading)
+    }
+
+    /// Begins one with a higher number, empty, and removes all before it.
+    pub(super) fn begin_as(
+        self,
+        number: u64,
+        database: &OpenDatabase,
+        group: GroupId,
+        replica: ReplicaId,
+        loading: bool,
+    ) -> Result<Self, StorageError> {
+        let next = Self { number, loading };
+        let mut writes = WriteBatch::default();
+        next.put(&mut writes, group, replica);
+        if self != Self::NONE {
+            let (first, end) = keys::incarnations_before(group, number);
+            writes.delete_range(first, end);
+        }
+        database.write(writes)?;
+        Ok(next)
+    }
+
+    pub(super) fn put(self, writes: &mut WriteBatch, group: GroupId, replica: ReplicaId) {
+        let key = keys::group(group);
+        let message = StateRecord { replica: replica.0, incarnation: self.number, loading: self.loading };
+        let record = seal(&key, &[&message.encode_to_vec()]);
+        writes.put(key, record);
+    }
+}

@@ -1,0 +1,100 @@
+//! Commits that wait in memory.
+
+use super::*;
+use crate::{state::gathered::GATHERED_BYTES_MAX, testing::Numbers};
+use quorate_replica::in_memory::MemoryStore;
+
+/// How far a process that is killed now has come, and its keys.
+fn after_a_kill(disk: &Disk) -> (Option<u64>, Vec<String>) {
+    let again = state(&disk.crash());
+    (again.applied().unwrap().map(|point| point.index), all_keys(&again))
+}
+
+#[test]
+fn a_killed_process_loses_what_is_gathered_with_its_point_and_nothing_else() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    state.commit(puts(&["a"]), &point(2)).unwrap();
+    state.gather();
+    state.commit(puts(&["b"]), &point(3)).unwrap();
+    assert_eq!(state.flush().unwrap(), Some(point(2)), "the log must keep the entry that is gathered");
+    assert_eq!(after_a_kill(&disk), (Some(2), vec!["a".to_owned()]));
+    state.end_gathering().unwrap();
+    assert_eq!(after_a_kill(&disk).0, Some(3));
+    state.commit(puts(&["c"]), &point(4)).unwrap();
+    assert_eq!(after_a_kill(&disk), (Some(4), ["a", "b", "c"].map(str::to_owned).to_vec()));
+}
+
+#[test]
+fn what_a_snapshot_has_seen_is_flushed() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    state.gather();
+    state.commit(puts(&["a"]), &point(2)).unwrap();
+    drop(state.view().unwrap());
+    assert_eq!(state.flush().unwrap(), Some(point(2)));
+}
+
+#[test]
+fn so_much_is_gathered_and_a_key_that_is_set_again_counts_once() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    state.gather();
+    let large = |name: &str| StoreChanges {
+        keys: [(key(name), Some(key(vec![7; GATHERED_BYTES_MAX * 2 / 5])))].into(),
+        ..StoreChanges::default()
+    };
+    for index in 2..10 {
+        state.commit(large("a"), &point(index)).unwrap();
+    }
+    state.commit(large("b"), &point(10)).unwrap();
+    assert_eq!(state.flush().unwrap(), None);
+    state.commit(large("c"), &point(11)).unwrap();
+    assert_eq!(state.flush().unwrap(), Some(point(11)));
+}
+
+#[test]
+fn a_load_keeps_nothing_of_what_was_gathered() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    state.gather();
+    state.commit(puts(&["a"]), &point(2)).unwrap();
+    state.begin_load().unwrap().finish(&point(9)).unwrap();
+    assert_eq!(state.view_of_writer().unwrap().get(b"a").unwrap(), None);
+    assert_eq!((all_keys(&state), state.applied().unwrap()), (Vec::new(), Some(point(9))));
+}
+
+#[test]
+fn views_show_the_same_however_commits_are_gathered() {
+    const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+    let disk = Disk::new();
+    let (state, model) = (state(&disk), MemoryStore::default());
+    let mut random = Numbers(7);
+    let name = |random: &mut Numbers| NAMES[usize::try_from(random.below(6)).unwrap()];
+    let all = |view: &Arc<dyn StoreView>| view.scan(&ScanRange::everything()).unwrap();
+    let mut earlier = (state.view().unwrap(), model.view().unwrap());
+    for index in 2..2_000 {
+        let mut changes = StoreChanges::default();
+        if random.below(20) == 0 {
+            changes.removed.push(range(name(&mut random), Some("g")));
+        }
+        for _ in 0..random.below(3) {
+            let value = (random.below(4) > 0).then(|| key(index.to_string()));
+            changes.keys.insert(key(name(&mut random)), value);
+        }
+        state.commit(changes.clone(), &point(index)).unwrap();
+        model.commit(changes, &point(index)).unwrap();
+        let (own, expected) = (state.view_of_writer().unwrap(), model.view().unwrap());
+        match random.below(20) {
+            0 => state.end_gathering().unwrap(),
+            1 => assert_eq!(all(&own), all(&expected), "entry {index}"),
+            2 => earlier = (state.view().unwrap(), expected.clone()),
+            3 => assert_eq!(state.applied().unwrap(), Some(point(index))),
+            _ => state.gather(),
+        }
+        for name in NAMES.map(str::as_bytes) {
+            assert_eq!(own.get(name).unwrap(), expected.get(name).unwrap(), "entry {index}");
+        }
+        assert_eq!(all(&earlier.0), all(&earlier.1), "entry {index}");
+    }
+}
