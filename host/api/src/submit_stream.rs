@@ -7,56 +7,101 @@ use super::{
     gate::{Gate, UNREAD_MAX},
     validate,
 };
-use futures::{
-    FutureExt, Stream, StreamExt,
-    future::{self, BoxFuture},
-    stream::FuturesOrdered,
-};
+use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use quorate_consensus::Command;
 use quorate_proto::v1::{self, submit_stream_response};
-use quorate_runtime::{Deadline, NodeHandle, Submitted, current_trace, in_trace};
-use quorate_types::GroupName;
-use std::pin::pin;
-use tokio::{sync::mpsc, time::sleep};
+use quorate_runtime::{
+    BatchedCommand, BatchedOutcome, Batches, Deadline, NodeHandle, Submitted, current_trace,
+};
+use quorate_types::{GroupId, GroupName};
+use std::{collections::VecDeque, mem, pin::pin};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 use tonic::Status;
 
 /// Answers that wait for the client's connection.
 const WAITING_ANSWERS_MAX: usize = 256;
 
-type Answer = (u64, Result<Submitted, ApiError>);
+/// What became of the command at a place of the stream, counted from 0.
+pub(super) type Outcome = (u64, Result<Submitted, ApiError>);
 type Answers = mpsc::Sender<Result<v1::SubmitStreamResponse, Status>>;
 
-/// Hands a command on before it returns; what it returns resolves to the answer, which is waited for so many
-/// milliseconds; 0: as long as the node does by default.
-pub(super) type Submit =
-    Box<dyn Fn(Command, u32) -> BoxFuture<'static, Result<Submitted, ApiError>> + Send + Sync>;
+/// A command on its way to the group.
+pub(super) struct Placed {
+    /// Its place in the stream.
+    pub(super) place: u64,
+    pub(super) command: Command,
+    /// Its answer is waited for so long; 0: as long as the node does by default.
+    pub(super) timeout_ms: u32,
+}
 
-/// Finds a group, and what submits to it.
-pub(super) type Find = Box<dyn FnOnce(GroupName) -> BoxFuture<'static, Result<Submit, ApiError>> + Send>;
+/// The group of a stream.
+pub(super) trait Submit: Send {
+    /// Hands commands on in this order, and does not wait. Returns those that are refused at once: those that are wrong
+    /// in themselves, and all from the first on that is refused for another reason.
+    fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome>;
 
-/// Finds groups at a node, for whoever opened the stream. Each command is let through by what that one may
-/// do then.
+    /// What became of others, as soon as that is known of some. Given up, it loses nothing.
+    fn outcomes(&mut self) -> BoxFuture<'_, Vec<Outcome>>;
+}
+
+/// Finds a group.
+pub(super) type Find =
+    Box<dyn FnOnce(GroupName) -> BoxFuture<'static, Result<Box<dyn Submit>, ApiError>> + Send>;
+
+/// Finds groups at a node, for whoever opened the stream.
 pub(super) fn at_node(node: NodeHandle, asker: Asker) -> Find {
-    // Each command is a part of the trace that the stream belongs to.
-    let trace = current_trace();
+    let batches = Batches::new(node.requests.clone()).in_trace(current_trace());
     Box::new(|name| {
         async move {
             let timeout = node.config.request_timeout_default;
             let group = node.groups.resolve(&asker.may(name.clone())?, Deadline::after(timeout)).await?;
-            let submit: Submit = Box::new(move |command, timeout_ms| {
-                let (node, allowed) = (node.clone(), asker.may(name.clone()));
-                in_trace(trace.clone(), async move {
-                    allowed?;
-                    let deadline = Deadline::after(deadline::allowed_ms(timeout_ms, &node.config));
-                    let submitted = node.requests.submit(group, command, deadline).await;
-                    Ok(submitted.inspect_err(|error| node.metrics.note_refusal(error.reason()))?)
-                })
-                .boxed()
-            });
-            Ok(submit)
+            Ok(Box::new(AtNode { node, asker, name, group, batches }) as Box<dyn Submit>)
         }
         .boxed()
     })
+}
+
+struct AtNode {
+    node: NodeHandle,
+    asker: Asker,
+    name: GroupName,
+    group: GroupId,
+    batches: Batches,
+}
+
+impl AtNode {
+    fn counted(&self, outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
+        let refusals = outcomes.iter().filter_map(|(_, outcome)| outcome.as_ref().err());
+        refusals.for_each(|error| self.node.metrics.note_refusal(error.reason()));
+        outcomes.into_iter().map(|(place, outcome)| (place, outcome.map_err(ApiError::from))).collect()
+    }
+}
+
+impl Submit for AtNode {
+    fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome> {
+        // Commands are let through by what whoever opened the stream may do now.
+        if let Err(error) = self.asker.may(self.name.clone()) {
+            return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
+        }
+        let now = Instant::now();
+        let batched = commands.into_iter().map(|Placed { place, command, timeout_ms }| {
+            let deadline = now + deadline::allowed_ms(timeout_ms, &self.node.config);
+            BatchedCommand { sequence: place, command, deadline, span: None }
+        });
+        let refused = self.batches.submit(self.group, batched.collect());
+        self.counted(refused)
+    }
+
+    fn outcomes(&mut self) -> BoxFuture<'_, Vec<Outcome>> {
+        async move {
+            let outcomes = self.batches.next().await;
+            self.counted(outcomes)
+        }
+        .boxed()
+    }
 }
 
 /// Serves a stream until the client has ended it and all is answered, the client goes, or the node stops.
@@ -112,83 +157,125 @@ async fn serve(
     };
     let Some(first) = first else { return Ok(()) };
     let name: GroupName = validate::name("group", &first.group)?;
-    let submit = find(name.clone()).await?;
-    let mut pipeline = Pipeline { submit, group: name.to_string(), broken: false };
-
-    let mut in_flight: FuturesOrdered<BoxFuture<'static, Answer>> = FuturesOrdered::new();
-    in_flight.push_back(pipeline.hand_on(first));
-    let mut open = true;
-    // How the stream ends, once all that was handed on is answered.
-    let mut end: Result<(), Status> = Ok(());
-    while open || !in_flight.is_empty() {
-        tokio::select! {
-            biased;
-            Some(answer) = in_flight.next(), if !in_flight.is_empty() => {
-                pipeline.notice(&answer.1);
-                if !send(answers, Ok(response(answer)), gate).await {
-                    return Ok(());
+    let mut pipeline = Pipeline::new(find(name.clone()).await?, name.to_string());
+    // How the stream ends, once all that was handed on is answered; none while more may come.
+    let mut end: Option<Result<(), Status>> = None;
+    let mut came = Some(Some(Ok(first)));
+    let mut closed = pin!(gate.closed());
+    loop {
+        // What else is there goes into the log together with it.
+        while let Some(request) = came.take() {
+            match request {
+                Some(Ok(request)) => pipeline.take(request),
+                Some(Err(status)) => {
+                    end = Some(Err(error_details::too_large(&status, false).map_or(status, Status::from)));
                 }
+                None => end = Some(Ok(())),
             }
-            error = gate.closed(), if open => {
-                open = false;
-                end = Err(error.into());
-            }
-            request = requests.next(), if open && in_flight.len() < in_flight_max => {
-                match request {
-                    Some(Ok(request)) => in_flight.push_back(pipeline.hand_on(request)),
-                    Some(Err(status)) => {
-                        open = false;
-                        end = Err(error_details::too_large(&status, false).map_or(status, Status::from));
-                    }
-                    None => open = false,
-                }
+            if end.is_none() && pipeline.untold.len() < in_flight_max {
+                came = requests.next().now_or_never();
             }
         }
+        pipeline.hand_on();
+        while let Some(answer) = pipeline.next_answer() {
+            if !send(answers, Ok(answer), gate).await {
+                return Ok(());
+            }
+        }
+        let in_flight = pipeline.untold.len();
+        if let Some(end) = end.take_if(|_| in_flight == 0) {
+            return end;
+        }
+        tokio::select! {
+            biased;
+            outcomes = pipeline.submit.outcomes(), if in_flight > 0 => pipeline.note(outcomes),
+            error = &mut closed, if end.is_none() => end = Some(Err(error.into())),
+            request = requests.next(), if end.is_none() && in_flight < in_flight_max => came = Some(request),
+        }
     }
-    end
 }
 
+/// The commands of a stream whose answers have not been sent.
 struct Pipeline {
-    submit: Submit,
+    submit: Box<dyn Submit>,
     group: String,
+    /// What the client calls each, and what became of it.
+    untold: VecDeque<(u64, Option<Result<Submitted, ApiError>>)>,
+    /// The place of the first of them.
+    first: u64,
+    /// The last of them, which are to be handed on together.
+    waiting: Vec<Placed>,
     /// A command failed: what comes behind it is not handed on, so that order is kept.
     broken: bool,
 }
 
 impl Pipeline {
-    /// Hands a command on before it returns; what it returns resolves to the answer.
-    fn hand_on(&mut self, request: v1::SubmitStreamRequest) -> BoxFuture<'static, Answer> {
-        let sequence = request.sequence;
-        if self.broken {
-            return future::ready((sequence, Err(ApiError::BehindFailure))).boxed();
-        }
-        if !request.group.is_empty() && request.group != self.group {
+    fn new(submit: Box<dyn Submit>, group: String) -> Self {
+        Self { submit, group, untold: VecDeque::new(), first: 0, waiting: Vec::new(), broken: false }
+    }
+
+    fn take(&mut self, request: v1::SubmitStreamRequest) {
+        let v1::SubmitStreamRequest { group, sequence, command, ticket, timeout_ms } = request;
+        let command = if group.is_empty() || group == self.group {
+            validate::command(command, ticket)
+        } else {
             let why = format!("this stream is one of {}, and a stream is of one group", self.group);
-            return future::ready((sequence, Err(validate::invalid("group", why)))).boxed();
-        }
-        let command = match validate::command(request.command, request.ticket) {
-            Ok(command) => command,
-            Err(error) => return future::ready((sequence, Err(error))).boxed(),
+            Err(validate::invalid("group", why))
         };
-        let mut submit = (self.submit)(command, request.timeout_ms);
-        // The first poll hands the command on. Its waker does not matter: the stream polls it again.
-        match (&mut submit).now_or_never() {
-            Some(result) => {
-                self.notice(&result);
-                future::ready((sequence, result)).boxed()
+        // A frozen group takes only commands of sessions. Whether one is behind a failure is known once those before it
+        // are handed on.
+        let has_session = self.waiting.last().map(|last| last.command.has_session());
+        if command.as_ref().ok().map(Command::has_session) != has_session {
+            self.hand_on();
+        }
+        let place = self.first + self.untold.len() as u64;
+        let failure = match command {
+            _ if self.broken => Some(ApiError::BehindFailure),
+            Ok(command) => {
+                self.waiting.push(Placed { place, command, timeout_ms });
+                None
             }
-            None => submit.map(move |result| (sequence, result)).boxed(),
+            Err(error) => Some(error),
+        };
+        self.untold.push_back((sequence, failure.map(Err)));
+    }
+
+    fn hand_on(&mut self) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let mut refused = self.submit.hand_on(mem::take(&mut self.waiting));
+        refused.sort_unstable_by_key(|(place, _)| *place);
+        for (_, outcome) in refused.iter_mut().skip_while(|(_, outcome)| !breaks(outcome)).skip(1) {
+            *outcome = Err(ApiError::BehindFailure);
+        }
+        self.note(refused);
+    }
+
+    fn note(&mut self, outcomes: Vec<Outcome>) {
+        for (place, outcome) in outcomes {
+            self.broken |= breaks(&outcome);
+            let place = place.checked_sub(self.first).and_then(|place| usize::try_from(place).ok());
+            if let Some((_, known)) = place.and_then(|place| self.untold.get_mut(place)) {
+                *known = Some(outcome);
+            }
         }
     }
 
-    fn notice(&mut self, result: &Result<Submitted, ApiError>) {
-        if result.as_ref().is_err_and(|error| !error.is_the_requests_own()) {
-            self.broken = true;
-        }
+    /// The answer whose turn it is, if it is there.
+    fn next_answer(&mut self) -> Option<v1::SubmitStreamResponse> {
+        let (sequence, outcome) = self.untold.pop_front_if(|(_, outcome)| outcome.is_some())?;
+        self.first += 1;
+        Some(response(sequence, outcome?))
     }
 }
 
-fn response((sequence, result): Answer) -> v1::SubmitStreamResponse {
+/// Whether commands behind one that came to this would be applied out of order.
+fn breaks(outcome: &Result<Submitted, ApiError>) -> bool {
+    outcome.as_ref().is_err_and(|error| !error.is_the_requests_own())
+}
+
+fn response(sequence: u64, result: Result<Submitted, ApiError>) -> v1::SubmitStreamResponse {
     let result = match result {
         Ok(submitted) => submit_stream_response::Result::Applied(convert::submitted(submitted)),
         Err(error) => submit_stream_response::Result::Failure(error.to_failure()),

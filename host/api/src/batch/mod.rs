@@ -4,14 +4,16 @@
 //! back. The stream is its own task: it reads on when the client takes what it is answered.
 
 mod answers;
+mod queries;
 
 use super::{ApiError, api::Api, asker::Asker, deadline, error_details, validate};
-use answers::{Answers, failed, queried, submitted};
+use answers::{Answers, failed, submitted};
 use futures::{
     FutureExt, StreamExt,
     future::BoxFuture,
     stream::{self, BoxStream, FuturesUnordered},
 };
+use queries::{Answered, Queries, TOGETHER_MAX};
 use quorate_catalog::{Act, Allowed};
 use quorate_proto::{
     batch::{GROUPS_MAX, UNANSWERED_BYTES_MAX, UNANSWERED_MAX},
@@ -40,7 +42,8 @@ pub(super) fn serve(
         requests,
         groups: BTreeMap::new(),
         batches: Batches::new(api.node.requests.clone()),
-        alone: FuturesUnordered::new(),
+        others: FuturesUnordered::new(),
+        others_unanswered: 0,
         answers: Answers::default(),
         stopping: async move { gate.closed().await }.boxed(),
         is_read: true,
@@ -59,7 +62,9 @@ struct BatchStream {
     groups: BTreeMap<u32, Result<GroupName, ApiError>>,
     batches: Batches,
     /// Queries, and commands whose group this node has yet to hear of.
-    alone: FuturesUnordered<BoxFuture<'static, v1::BatchedAnswer>>,
+    others: FuturesUnordered<BoxFuture<'static, Answered>>,
+    /// How many requests they are.
+    others_unanswered: usize,
     answers: Answers,
     stopping: BoxFuture<'static, ApiError>,
     /// Whether more is taken.
@@ -75,7 +80,7 @@ impl BatchStream {
             if let Some(response) = self.answers.message() {
                 return Some(Ok(response));
             }
-            let is_answered = self.batches.unanswered() == 0 && self.alone.is_empty();
+            let is_answered = self.batches.unanswered() == 0 && self.others.is_empty();
             if is_answered && !self.is_read {
                 return self.end.take().map(Err);
             }
@@ -87,11 +92,11 @@ impl BatchStream {
                         submitted(sequence, outcome.map_err(ApiError::from))
                     }));
                 }
-                Some(answer) = self.alone.next(), if !self.alone.is_empty() => {
-                    self.answers.push(answer);
+                Some(answered) = self.others.next(), if !self.others.is_empty() => {
+                    self.answered(answered);
                     // What else is there travels along.
-                    while let Some(Some(answer)) = self.alone.next().now_or_never() {
-                        self.answers.push(answer);
+                    while let Some(Some(answered)) = self.others.next().now_or_never() {
+                        self.answered(answered);
                     }
                 }
                 error = &mut self.stopping, if self.is_read => {
@@ -110,6 +115,12 @@ impl BatchStream {
         }
     }
 
+    fn answered(&mut self, Answered { answers, rest }: Answered) {
+        self.others_unanswered -= answers.len();
+        self.answers.extend(answers);
+        self.others.extend(rest.into_iter().map(|queries| queries.ask(self.node.clone()).boxed()));
+    }
+
     fn take(&mut self, request: v1::BatchRequest) {
         let v1::BatchRequest { groups, commands, queries } = request;
         for v1::NumberedGroup { number, name } in groups {
@@ -120,7 +131,7 @@ impl BatchStream {
         }
         let now = Instant::now();
         let mut room = Room {
-            requests: UNANSWERED_MAX.saturating_sub(self.batches.unanswered() + self.alone.len()),
+            requests: UNANSWERED_MAX.saturating_sub(self.batches.unanswered() + self.others_unanswered),
             bytes: UNANSWERED_BYTES_MAX.saturating_sub(self.batches.unanswered_bytes()),
         };
         let mut batches = BTreeMap::<u32, Vec<BatchedCommand>>::new();
@@ -140,11 +151,19 @@ impl BatchStream {
         for (group, commands) in batches {
             self.submit(group, commands);
         }
+        let mut alike = BTreeMap::<_, Vec<v1::BatchedQuery>>::new();
         for query in queries {
-            let sequence = query.sequence;
-            if let Err(error) = room.take(query.request.len()).and_then(|()| self.query(query)) {
-                self.answers.push(failed(sequence, &error));
+            if let Err(error) = room.take(query.request.len()) {
+                self.answers.push(failed(query.sequence, &error));
+            } else if let Some(span) = self.begin(Act::Query, &query.traceparent, &query.tracestate) {
+                self.query(&[query], Some(span));
+            } else {
+                let v1::BatchedQuery { group, consistency, max_staleness_ms, timeout_ms, .. } = query;
+                alike.entry((group, consistency, max_staleness_ms, timeout_ms)).or_default().push(query);
             }
+        }
+        for together in alike.values().flat_map(|alike| alike.chunks(TOGETHER_MAX)) {
+            self.query(together, None);
         }
     }
 
@@ -176,7 +195,8 @@ impl BatchStream {
         let Some(known) = self.node.groups.known(&name) else {
             let alone = commands.into_iter().map(|command| self.submit_alone(name.clone(), command));
             let alone: Vec<_> = alone.collect();
-            return self.alone.extend(alone);
+            self.others_unanswered += alone.len();
+            return self.others.extend(alone);
         };
         let refused = self.batches.submit(known, commands).into_iter();
         self.answers
@@ -188,7 +208,7 @@ impl BatchStream {
         &self,
         name: Allowed<GroupName>,
         command: BatchedCommand,
-    ) -> BoxFuture<'static, v1::BatchedAnswer> {
+    ) -> BoxFuture<'static, Answered> {
         let node = self.node.clone();
         let BatchedCommand { sequence, command, deadline, span } = command;
         let work = async move {
@@ -197,35 +217,39 @@ impl BatchStream {
                 Ok(group) => node.requests.submit(group, command, deadline).await,
                 Err(error) => Err(error),
             };
-            submitted(sequence, outcome.map_err(ApiError::from))
+            submitted(sequence, outcome.map_err(ApiError::from)).into()
         };
         of_span(span, work)
     }
 
-    fn query(&self, query: v1::BatchedQuery) -> Result<(), ApiError> {
-        let span = self.begin(Act::Query, &query.traceparent, &query.tracestate);
-        let v1::BatchedQuery { sequence, group, request, consistency, max_staleness_ms, timeout_ms, .. } =
-            query;
-        let consistency = validate::consistency(consistency, max_staleness_ms)?;
-        let (node, name) = (self.node.clone(), self.group(group, Act::Query)?);
-        let deadline = Deadline::after(self.allowed(timeout_ms));
-        let work = async move {
-            let outcome = match node.groups.resolve(&name, deadline).await {
-                Ok(group) => node.requests.query(group, request, consistency, deadline).await,
-                Err(error) => Err(error),
-            };
-            queried(sequence, outcome.map_err(ApiError::from))
-        };
-        self.alone.push(of_span(span, work));
-        Ok(())
+    /// Asks queries that differ in nothing but their requests.
+    fn query(&mut self, alike: &[v1::BatchedQuery], span: Option<Span>) {
+        let Some(first) = alike.first() else { return };
+        let queries =
+            validate::consistency(first.consistency, first.max_staleness_ms).and_then(|consistency| {
+                Ok(Queries {
+                    group: self.group(first.group, Act::Query)?,
+                    consistency,
+                    deadline: Deadline::after(self.allowed(first.timeout_ms)),
+                    sequences: alike.iter().map(|query| query.sequence).collect(),
+                    requests: alike.iter().map(|query| query.request.clone()).collect(),
+                })
+            });
+        match queries {
+            Ok(queries) => {
+                self.others_unanswered += alike.len();
+                self.others.push(of_span(span, queries.ask(self.node.clone())));
+            }
+            Err(error) => self.answers.extend(alike.iter().map(|query| failed(query.sequence, &error))),
+        }
     }
 }
 
 /// Does something as the part of a trace that this is.
 fn of_span(
     span: Option<Span>,
-    work: impl Future<Output = v1::BatchedAnswer> + Send + 'static,
-) -> BoxFuture<'static, v1::BatchedAnswer> {
+    work: impl Future<Output = Answered> + Send + 'static,
+) -> BoxFuture<'static, Answered> {
     let context = span.as_ref().map(|span| span.context().clone());
     // It ends with the work.
     in_trace(context, work.inspect(move |_| drop(span))).boxed()

@@ -191,3 +191,34 @@ async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_n
         assert_eq!(answer.sequence, sequence);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queries_that_are_asked_together_have_each_their_own_answer() {
+    const QUERIES: u64 = 200;
+    const TOO_LARGE: [u64; 3] = [0, 70, 71];
+    let served = serve(&["acme/one"]).await;
+    let mut client = Client::connect(&served).await;
+    client.send(&[(0, "acme/one")], [command(QUERIES, 0, "a")]);
+    client.answers(1).await;
+    let query = |sequence: u64| {
+        let bytes = if TOO_LARGE.contains(&sequence) {
+            vec![7; 1024 * 1024 + 1]
+        } else {
+            sequence.to_string().into()
+        };
+        v1::BatchedQuery { sequence, request: bytes.into(), ..Default::default() }
+    };
+    let queries = (0..QUERIES).map(query).collect();
+    client.requests.send(v1::BatchRequest { queries, ..Default::default() }).expect("the stream is read");
+    let told = |sequence: u64| {
+        let told = if TOO_LARGE.contains(&sequence) {
+            reason::REQUEST_TOO_LARGE.into()
+        } else {
+            sequence.to_string()
+        };
+        (sequence, told)
+    };
+    let expected: BTreeMap<_, _> = (0..QUERIES).map(told).collect();
+    assert_eq!(client.answers(expected.len()).await, expected);
+    client.end().await.expect("a good end");
+}

@@ -3,10 +3,10 @@
 use crate::{
     ApiError,
     gate::Gate,
-    submit_stream::{self, Find, Submit},
+    submit_stream::{self, Find, Placed, Submit},
 };
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use quorate_consensus::Command;
 use quorate_proto::{
     reason,
@@ -30,7 +30,41 @@ use tonic_types::StatusExt;
 #[derive(Clone, Default)]
 struct Group {
     handed_on: Arc<Mutex<Vec<Bytes>>>,
+    /// How many commands came each time that some did.
+    together: Arc<Mutex<Vec<usize>>>,
     gate: Arc<Notify>,
+}
+
+/// That group, as one stream has it.
+struct Found {
+    group: Group,
+    unanswered: FuturesUnordered<BoxFuture<'static, submit_stream::Outcome>>,
+}
+
+impl Submit for Found {
+    fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<submit_stream::Outcome> {
+        self.group.together.lock().expect("no test panics with it").push(commands.len());
+        let mut refused: Vec<submit_stream::Outcome> = Vec::new();
+        for Placed { place, command, .. } in commands {
+            let Command::Apply { bytes, .. } = command else { panic!("no test has a session") };
+            // A real one that is full takes none of them.
+            let is_full = refused
+                .iter()
+                .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| !error.is_the_requests_own()));
+            let (group, bytes) = (self.group.clone(), if is_full { Bytes::from("full") } else { bytes });
+            let mut outcome =
+                async move { (place, group.submit(bytes).await.map_err(ApiError::from)) }.boxed();
+            match (&mut outcome).now_or_never() {
+                Some(outcome) => refused.push(outcome),
+                None => self.unanswered.push(outcome),
+            }
+        }
+        refused
+    }
+
+    fn outcomes(&mut self) -> BoxFuture<'_, Vec<submit_stream::Outcome>> {
+        self.unanswered.next().map(Vec::from_iter).boxed()
+    }
 }
 
 impl Group {
@@ -46,11 +80,8 @@ impl Group {
 
     fn find(self) -> Find {
         Box::new(move |name: GroupName| {
-            let submit: Submit = Box::new(move |command, _| {
-                let Command::Apply { bytes, .. } = command else { panic!("no test has a session") };
-                let group = self.clone();
-                async move { Ok(group.submit(bytes).await?) }.boxed()
-            });
+            let submit: Box<dyn Submit> =
+                Box::new(Found { group: self, unanswered: FuturesUnordered::new() });
             let found = match name.name() {
                 "there" => Ok(submit),
                 _ => Err(ApiError::from(RequestError::GroupNotFound { name: name.to_string() })),
@@ -168,6 +199,7 @@ async fn commands_are_handed_on_and_answered_in_order_without_waiting_for_each_o
     assert!(end.is_ok());
     assert_eq!(answers, expected(&[(1, "hold a"), (2, "b"), (3, "c")]));
     assert_eq!(*client.group.handed_on(), ["hold a", "b", "c"]);
+    assert_eq!(*client.group.together.lock().expect("no panic"), [3], "what has come goes on together");
 }
 
 #[tokio::test]

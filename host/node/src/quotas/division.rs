@@ -171,7 +171,7 @@ mod tests {
             for ms in 0..1_000 {
                 let now = Duration::from_millis(1_000_000 + second * 1_000 + ms);
                 for (node, meter) in &meters {
-                    while node.0 * 5 <= second && meter.take_commands(1, || now).is_ok() {
+                    while node.0 * 5 <= second && meter.take_command(|| now).is_ok() {
                         meter.note(1, 0);
                         let_through += 1;
                     }

@@ -73,12 +73,12 @@ impl Meter {
         self.memory_bytes() > self.memory_bytes_max.load(Relaxed)
     }
 
-    /// Takes so many commands that a client submits from what is left. `now`: the monotonic clock, which is
+    /// Takes a command that a client submits from what is left. `now`: the monotonic clock, which is
     /// read only if there is a limit.
     ///
     /// # Errors
     /// When nothing is left, of commands or of fuel.
-    pub fn take_commands(&self, count: u64, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+    pub fn take_command(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
         self.check_fuel(&now)?;
         let exceeded = |retry_after| RateExceeded {
             quota: "commands_per_second",
@@ -86,7 +86,7 @@ impl Meter {
             retry_after,
         };
         self.allowances.commands.check(&now).map_err(exceeded)?;
-        self.charge_commands(count);
+        self.charge_commands(1);
         Ok(())
     }
 
@@ -135,8 +135,8 @@ mod tests {
             Rates { commands: Some(30), fuel: Some(900) },
             Rates { commands: Some(10), fuel: Some(300) },
         );
-        assert_eq!(meter.take_commands(10, || SECOND), Ok(()));
-        let refused = meter.take_commands(1, || SECOND).expect_err("none are left");
+        assert!((0..10).all(|_| meter.take_command(|| SECOND).is_ok()));
+        let refused = meter.take_command(|| SECOND).expect_err("none are left");
         assert_eq!((refused.quota, refused.max), ("commands_per_second", 30));
         assert!(!refused.retry_after.is_zero());
 
@@ -166,8 +166,8 @@ mod tests {
         let meter = Meter::default();
         meter.limit(Rates { commands: Some(10), fuel: None }, Rates { commands: Some(10), fuel: None });
         assert_eq!(meter.check_fuel(|| SECOND), Ok(()));
-        assert_eq!(meter.take_commands(1, || SECOND), Ok(()));
+        assert_eq!(meter.take_command(|| SECOND), Ok(()));
         meter.charge_commands(500);
-        assert!(meter.take_commands(1, || SECOND).is_err(), "they have used what clients may");
+        assert!(meter.take_command(|| SECOND).is_err(), "they have used what clients may");
     }
 }

@@ -40,7 +40,7 @@ impl Caller {
     /// The state is as new as it was waited for.
     pub(super) fn reached(self) {
         if let Self::Read(ticket) = self {
-            let _ = ticket.reply.send(Ok(None));
+            let _ = ticket.reply.send(Ok(Vec::new()));
         }
     }
 

@@ -12,13 +12,20 @@ use quorate_consensus::{Command, Input, Request};
 use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, applying::ApplyInput};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
-    ports::{HostFault, LifecycleEvent, Outcome},
+    ports::{Call, HostFault, LifecycleEvent, Outcome},
 };
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Of queries that were asked together no further one is begun after so long: those before it have their answers, and
+/// others their turns.
+const TOGETHER_MAX: Duration = Duration::from_millis(1);
 
 /// What an observer is asked to do.
 pub(crate) enum ObserveWork {
-    /// Answer a query as of a moment.
+    /// Answer queries as of a moment.
     Query { point: ReadPoint, ticket: ReadTicket },
     /// Tell the plugin of its replica's life.
     Callback { point: ReadPoint, event: LifecycleEvent },
@@ -50,36 +57,59 @@ impl ObserveWorker {
         if ticket.reply.is_closed() {
             return;
         }
-        let (Some(driver), Some(request)) = (&mut self.driver, &ticket.request) else { return };
-        let applied = point.applied().index;
-        match driver.query(point, request) {
-            QueryOutcome::Answered(call) => {
-                self.shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
-                if self.shared.services.metrics.of_requests {
-                    self.shared.services.metrics.note_calls(Called::Query, &Tally::of([&call]));
-                }
-                self.shared.meter.note(0, call.fuel);
-                if let Outcome::Trapped(trap) = &call.outcome {
-                    tracing::info!(group = %self.shared.info.name, %trap, "a query trapped");
-                }
-                let queried = Queried { applied, outcome: call.outcome, fuel: call.fuel };
-                let _ = ticket.reply.send(Ok(Some(queried)));
+        let Some(driver) = &mut self.driver else { return };
+        let (begun, mut calls, mut unanswered) =
+            (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);
+        for request in &ticket.requests {
+            match driver.query(point, request) {
+                QueryOutcome::Answered(call) => calls.push(call),
+                outcome => unanswered = Some(outcome),
             }
-            QueryOutcome::Missed => {
-                let read = ApplyInput::Read { index: 0, who: Caller::Read(ticket), wants_state: true };
-                self.shared.tell_apply(read);
-            }
-            QueryOutcome::NoRoom => {
-                let queue = "the room for instances of plugins";
-                ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
-            }
-            QueryOutcome::Renewing => ticket.fail(failed("its observer is being made anew")),
-            QueryOutcome::Failed(fault) => {
-                tracing::warn!(group = %self.shared.info.name, %fault, "a query failed on the host");
-                ticket.fail(failed(&fault.to_string()));
-                self.replace(fault);
+            if unanswered.is_some() || begun.elapsed() >= TOGETHER_MAX {
+                break;
             }
         }
+        let failure = match unanswered {
+            None | Some(QueryOutcome::Answered(_)) => None,
+            Some(QueryOutcome::Missed) if calls.is_empty() => {
+                let read = ApplyInput::Read { index: 0, who: Caller::Read(ticket), wants_state: true };
+                return self.shared.tell_apply(read);
+            }
+            Some(QueryOutcome::Missed) => None,
+            Some(QueryOutcome::NoRoom) => Some(ReadFailure::Error(RequestError::Overloaded {
+                queue: "the room for instances of plugins",
+            })),
+            Some(QueryOutcome::Renewing) => Some(failed("its observer is being made anew")),
+            Some(QueryOutcome::Failed(fault)) => {
+                tracing::warn!(group = %self.shared.info.name, %fault, "a query failed on the host");
+                let failure = failed(&fault.to_string());
+                self.replace(fault);
+                Some(failure)
+            }
+        };
+        match failure {
+            Some(failure) if calls.is_empty() => ticket.fail(failure),
+            // Those without an answer are asked again.
+            _ => self.answer(point.applied().index, calls, ticket),
+        }
+    }
+
+    fn answer(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
+        let (shared, tally) = (&self.shared, Tally::of(&calls));
+        if shared.services.metrics.of_requests {
+            shared.services.metrics.note_calls(Called::Query, &tally);
+        }
+        shared.meter.note(0, tally.fuel());
+        let queried = calls.into_iter().map(|call| {
+            shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
+            if let Outcome::Trapped(trap) = &call.outcome {
+                tracing::info!(group = %shared.info.name, %trap, "a query trapped");
+            }
+            Queried { applied, outcome: call.outcome, fuel: call.fuel }
+        });
+        let queried = queried.collect();
+        // Whoever asked may have gone.
+        let _ = ticket.reply.send(Ok(queried));
     }
 
     fn callbacks(&mut self, call: impl FnOnce(&mut ObserverDriver, &mut Vec<ObserveEffect>)) {
@@ -133,6 +163,13 @@ fn failed(why: &str) -> ReadFailure {
 
 impl Worker for ObserveWorker {
     type Work = ObserveWork;
+
+    fn count(work: &ObserveWork) -> usize {
+        match work {
+            ObserveWork::Query { ticket, .. } => ticket.requests.len(),
+            _ => 1,
+        }
+    }
 
     fn work(&mut self, work: ObserveWork) {
         let kept_instance = self.driver.as_ref().is_some_and(ObserverDriver::keeps_instance);

@@ -13,7 +13,7 @@ use crate::{
 };
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_node::requests::Unanswered;
-use quorate_types::GroupId;
+use quorate_types::{GroupId, TraceContext};
 use std::{collections::BTreeMap, pin::Pin, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -43,6 +43,8 @@ pub type BatchedOutcome = (u64, Result<Submitted, RequestError>);
 /// the same.
 pub struct Batches {
     requests: Arc<Requests>,
+    /// What commands belong to that have no span of their own.
+    trace: Option<TraceContext>,
     reply: mpsc::UnboundedSender<BatchAnswers>,
     answers: mpsc::UnboundedReceiver<BatchAnswers>,
     /// By the number of the first request.
@@ -80,6 +82,7 @@ impl Batches {
         let (reply, answers) = mpsc::unbounded_channel();
         Self {
             requests,
+            trace: None,
             reply,
             answers,
             batches: BTreeMap::new(),
@@ -87,6 +90,12 @@ impl Batches {
             unanswered_bytes: 0,
             alarm: Box::pin(sleep(LOOK_AGAIN)),
         }
+    }
+
+    /// The same, where each command without a span is a part of this trace.
+    #[must_use]
+    pub fn in_trace(self, trace: Option<TraceContext>) -> Self {
+        Self { trace, ..self }
     }
 
     /// How many commands are not answered.
@@ -102,7 +111,7 @@ impl Batches {
     }
 
     /// Hands commands on to their group, which gets them in this order, and does not wait. Returns those that
-    /// are refused at once.
+    /// are refused at once; behind one that is beyond its tenant's rate, none is taken.
     pub fn submit(&mut self, group: GroupId, commands: Vec<BatchedCommand>) -> Vec<BatchedOutcome> {
         let replica = match refuse_catalog(group).and_then(|()| self.requests.router.replica(group)) {
             Ok(replica) => replica,
@@ -116,15 +125,11 @@ impl Batches {
         if taken.is_empty() {
             return refused;
         }
-        if let Err(error) = meter(&replica.shared, taken.len(), false) {
-            refused.extend(pending.iter().map(|command| (command.sequence, Err(error.clone()))));
-            return refused;
-        }
         let services = &self.requests.services;
         let waiting = services.waiters.wait_for_all(taken.len(), self.reply.clone());
         let first = waiting.request();
         for (request, command) in (first.0..).map(RequestId).zip(&mut pending) {
-            let context = command.span.as_ref().map(|span| span.context().clone());
+            let context = command.span.as_ref().map(Span::context).or(self.trace.as_ref()).cloned();
             command.followed = services.traces.follow(request, context);
         }
         let together = Input::group(group, GroupInput::Commands { first, commands: taken });
@@ -214,9 +219,15 @@ fn admit_each(
     commands: Vec<BatchedCommand>,
 ) -> (Vec<Command>, Vec<Pending>, Vec<BatchedOutcome>) {
     let (mut taken, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
-    let mut refused = Vec::new();
+    let (mut refused, mut rate) = (Vec::new(), Ok(()));
     for BatchedCommand { sequence, command, deadline, span } in commands {
-        match admit(&replica.shared, &command) {
+        let admitted = admit(&replica.shared, &command).and_then(|()| {
+            if rate.is_ok() {
+                rate = meter(&replica.shared, false);
+            }
+            rate.clone()
+        });
+        match admitted {
             Ok(()) => {
                 let bytes = command.size();
                 pending.push(Pending { sequence, bytes, deadline, span, followed: None });

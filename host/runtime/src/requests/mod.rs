@@ -96,7 +96,7 @@ impl Requests {
         let bytes = command.size();
         admit(&replica.shared, &command)?;
         let is_sign_of_life = command.is_sign_of_life();
-        meter(&replica.shared, 1, is_sign_of_life)?;
+        meter(&replica.shared, is_sign_of_life)?;
         if deadline.remaining().is_zero() {
             let what = "its turn".to_owned();
             return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
@@ -229,21 +229,17 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
     Ok(())
 }
 
-/// Counts commands for their tenant, or refuses them when that has used what it may in a second. Signs of life
+/// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
 /// of sessions are never refused. What a replica that does not lead is given goes no further.
-fn meter(replica: &ReplicaShared, commands: usize, are_signs_of_life: bool) -> Result<(), RequestError> {
+fn meter(replica: &ReplicaShared, is_sign_of_life: bool) -> Result<(), RequestError> {
     if !replica.leads() {
         return Ok(());
     }
-    let commands = u64::try_from(commands).unwrap_or(u64::MAX);
-    if are_signs_of_life {
-        replica.meter.charge_commands(commands);
+    if is_sign_of_life {
+        replica.meter.charge_commands(1);
         return Ok(());
     }
-    replica
-        .meter
-        .take_commands(commands, clock::monotonic)
-        .map_err(|exceeded| rate_exceeded(replica, exceeded))
+    replica.meter.take_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
 }
 
 fn rate_exceeded(replica: &ReplicaShared, exceeded: RateExceeded) -> RequestError {

@@ -26,7 +26,7 @@ use tokio::{sync::oneshot, time::timeout};
 
 /// An attempt to read that is under way.
 struct Attempt {
-    answer: oneshot::Receiver<Result<Option<Queried>, ReadFailure>>,
+    answer: oneshot::Receiver<Result<Vec<Queried>, ReadFailure>>,
     is_confirmed: Arc<AtomicBool>,
     /// Has the attempt forgotten with this one, if raft was asked.
     _waiting: Option<Waiting>,
@@ -44,41 +44,62 @@ impl Requests {
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Queried, RequestError> {
+        let answered = self.queries(group, &[request], consistency, deadline).await?.pop();
+        answered.ok_or_else(|| RequestError::Internal {
+            why: "a query was answered without an answer".to_owned(),
+        })
+    }
+
+    /// Answers the first of these queries as [`query`](Self::query) does, and with it as many of those behind it as
+    /// take no more than a moment. The others are to be asked again.
+    ///
+    /// # Errors
+    /// Those of `query`. [`RequestError::RequestTooLarge`] is about the first alone, any other about all.
+    pub async fn queries(
+        &self,
+        group: GroupId,
+        requests: &[Bytes],
+        consistency: Consistency,
+        deadline: Deadline,
+    ) -> Result<Vec<Queried>, RequestError> {
         refuse_catalog(group)?;
         let replica = self.router.replica(group)?;
         let shared = &replica.shared;
         shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         let bytes_max = usize::try_from(shared.limits.command_bytes_max).unwrap_or(usize::MAX);
         drop(replica);
-        if request.len() > bytes_max {
-            return Err(RequestError::RequestTooLarge { group, bytes: request.len(), bytes_max });
-        }
-        let answered = self.read(group, Some(request), consistency, deadline).await?;
+        let fitting = match requests.iter().position(|request| request.len() > bytes_max) {
+            Some(0) => {
+                return Err(RequestError::RequestTooLarge { group, bytes: requests[0].len(), bytes_max });
+            }
+            Some(too_large) => &requests[..too_large],
+            None => requests,
+        };
+        let answered = self.read(group, fitting, consistency, deadline).await?;
         if self.services.metrics.of_requests {
-            self.services.metrics.queries_took.note(deadline.waited());
+            let took = deadline.waited();
+            answered.iter().for_each(|_| self.services.metrics.queries_took.note(took));
         }
-        answered.ok_or_else(|| RequestError::Internal {
-            why: "a query was answered without an answer".to_owned(),
-        })
+        Ok(answered)
     }
 
     /// Returns once this node has applied everything that was answered anywhere before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        self.read(group, None, Consistency::Linearizable, deadline).await.map(|_| ())
+        self.read(group, &[], Consistency::Linearizable, deadline).await.map(|_| ())
     }
 
     async fn read(
         &self,
         group: GroupId,
-        request: Option<Bytes>,
+        requests: &[Bytes],
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<Option<Queried>, RequestError> {
+    ) -> Result<Vec<Queried>, RequestError> {
         if group.is_catalog() {
             self.router.entered(deadline).await?;
         }
         loop {
-            let mut attempt = self.attempt(group, request.clone(), consistency)?;
+            let mut attempt = self.attempt(group, requests.to_vec(), consistency)?;
             let mut patience = self.attempts.patience(deadline.remaining());
             let pause = loop {
                 let came = match timeout(patience, &mut attempt.answer).await {
@@ -105,7 +126,7 @@ impl Requests {
     fn attempt(
         &self,
         group: GroupId,
-        request: Option<Bytes>,
+        requests: Vec<Bytes>,
         consistency: Consistency,
     ) -> Result<Attempt, RequestError> {
         let replica = self.router.replica(group)?;
@@ -114,9 +135,9 @@ impl Requests {
         let asked = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
         let is_confirmed = Arc::new(AtomicBool::new(mode.is_none()));
         let (is_confirmed_too, trace) = (is_confirmed.clone(), current_trace());
-        let ticket = ReadTicket { request, asked, trace, reply, is_confirmed: is_confirmed_too };
+        let ticket = ReadTicket { requests, asked, trace, reply, is_confirmed: is_confirmed_too };
         let Some(mode) = mode else {
-            let wants_state = ticket.request.is_some();
+            let wants_state = !ticket.requests.is_empty();
             replica.apply(ApplyInput::Read { index: 0, who: Caller::Read(ticket), wants_state });
             return Ok(Attempt { answer, is_confirmed, _waiting: None });
         };

@@ -41,16 +41,16 @@ pub(crate) enum ReadFailure {
     Error(RequestError),
 }
 
-/// A read that waits for its turn, and perhaps for a query to be run.
+/// A read that waits for its turn, and perhaps for queries to be run.
 pub(crate) struct ReadTicket {
-    /// What to ask the plugin; none: only that the state is new enough.
-    pub(crate) request: Option<Bytes>,
+    /// What to ask the plugin; nothing: only that the state is new enough.
+    pub(crate) requests: Vec<Bytes>,
     /// When it was asked, by the monotonic clock, if a majority is to confirm it.
     pub(crate) asked: Option<Duration>,
     /// The trace that it belongs to.
     pub(crate) trace: Option<TraceContext>,
-    /// Where the answer goes.
-    pub(crate) reply: oneshot::Sender<Result<Option<Queried>, ReadFailure>>,
+    /// Where the answers go: that of the first request, and of some behind it.
+    pub(crate) reply: oneshot::Sender<Result<Vec<Queried>, ReadFailure>>,
     /// Set once it is known how new the state must be, so that whoever runs out of time knows what was
     /// missing.
     pub(crate) is_confirmed: Arc<AtomicBool>,

@@ -121,7 +121,7 @@ impl ShardThread {
                             if let Some(asked) = ticket.asked {
                                 replica.shared.note_confirmed(asked, index);
                             }
-                            let wants_state = ticket.request.is_some();
+                            let wants_state = !ticket.requests.is_empty();
                             replica.apply(ApplyInput::Read { index, who: Caller::Read(ticket), wants_state });
                         }
                         None => ticket.refuse(Refusal::NotHere),

@@ -224,7 +224,7 @@ impl Pool {
         Arc::new(Mailbox {
             shared: self.shared.clone(),
             tenant,
-            waiting: Mutex::new(WaitingWork { queue: VecDeque::new(), scheduled: false }),
+            waiting: Mutex::new(WaitingWork { queue: VecDeque::new(), count: 0, scheduled: false }),
             worker: Mutex::new(worker),
         })
     }
@@ -287,6 +287,11 @@ pub(crate) trait Worker: Send + 'static {
     /// A piece of work.
     type Work: Send;
 
+    /// For how many pieces this one counts while it waits.
+    fn count(_work: &Self::Work) -> usize {
+        1
+    }
+
     /// Does it, or begins it.
     fn work(&mut self, work: Self::Work);
 
@@ -317,16 +322,29 @@ impl Worker for Jobs {
     }
 }
 
-struct WaitingWork<T> {
-    queue: VecDeque<T>,
+struct WaitingWork<W: Worker> {
+    queue: VecDeque<W::Work>,
+    /// What all of it [counts](Worker::count) for.
+    count: usize,
     scheduled: bool,
+}
+
+impl<W: Worker> WaitingWork<W> {
+    fn push(&mut self, work: W::Work) {
+        self.count += W::count(&work);
+        self.queue.push_back(work);
+    }
+
+    fn pop(&mut self) -> Option<W::Work> {
+        self.queue.pop_front().inspect(|work| self.count -= W::count(work))
+    }
 }
 
 /// Work for one worker, done in order.
 pub(crate) struct Mailbox<W: Worker> {
     shared: Arc<Shared>,
     tenant: Arc<usize>,
-    waiting: Mutex<WaitingWork<W::Work>>,
+    waiting: Mutex<WaitingWork<W>>,
     worker: Mutex<W>,
 }
 
@@ -334,22 +352,22 @@ impl<W: Worker> Mailbox<W> {
     /// Adds work at the end.
     pub(crate) fn push(self: &Arc<Self>, work: W::Work) {
         let mut waiting = lock(&self.waiting);
-        waiting.queue.push_back(work);
+        waiting.push(work);
         self.wake(waiting);
     }
 
     /// Adds work at the end unless so much waits already; gives it back then.
     pub(crate) fn try_push(self: &Arc<Self>, work: W::Work, waiting_max: usize) -> Result<(), W::Work> {
         let mut waiting = lock(&self.waiting);
-        if waiting.queue.len() >= waiting_max {
+        if waiting.count >= waiting_max {
             return Err(work);
         }
-        waiting.queue.push_back(work);
+        waiting.push(work);
         self.wake(waiting);
         Ok(())
     }
 
-    fn wake(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingWork<W::Work>>) {
+    fn wake(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingWork<W>>) {
         if !waiting.scheduled {
             waiting.scheduled = true;
             drop(waiting);
@@ -359,14 +377,14 @@ impl<W: Worker> Mailbox<W> {
 
     /// The next piece of work; none: nobody is to come for more until there is some.
     fn next(&self, worker: &mut W) -> Option<W::Work> {
-        let work = lock(&self.waiting).queue.pop_front();
+        let work = lock(&self.waiting).pop();
         if work.is_some() {
             return work;
         }
         // Before another thread may come, which would wait for it.
         worker.end_turn();
         let mut waiting = lock(&self.waiting);
-        let work = waiting.queue.pop_front();
+        let work = waiting.pop();
         if work.is_none() {
             waiting.scheduled = false;
             // There are several for every replica, and most of them have nothing to do for long.

@@ -1,0 +1,71 @@
+//! Queries of one message that differ in nothing but what they ask.
+//!
+//! They wait for the same confirmation by a majority, and go from thread to thread as one.
+
+use super::answers::queried;
+use crate::ApiError;
+use bytes::Bytes;
+use quorate_catalog::Allowed;
+use quorate_proto::v1;
+use quorate_runtime::{Consistency, Deadline, NodeHandle, RequestError};
+use quorate_types::GroupName;
+
+/// More are asked side by side, so that several threads can answer them.
+pub(super) const TOGETHER_MAX: usize = 64;
+
+/// Queries that are asked together; at least one.
+pub(super) struct Queries {
+    pub(super) group: Allowed<GroupName>,
+    pub(super) consistency: Consistency,
+    pub(super) deadline: Deadline,
+    /// What the client calls each of the requests.
+    pub(super) sequences: Vec<u64>,
+    pub(super) requests: Vec<Bytes>,
+}
+
+/// What came of something that a stream waits for.
+pub(super) struct Answered {
+    pub(super) answers: Vec<v1::BatchedAnswer>,
+    /// Queries that are still to be asked.
+    pub(super) rest: Vec<Queries>,
+}
+
+impl From<v1::BatchedAnswer> for Answered {
+    fn from(answer: v1::BatchedAnswer) -> Self {
+        Self { answers: vec![answer], rest: Vec::new() }
+    }
+}
+
+impl Queries {
+    /// Has the first of them answered, and as many behind it as take no more than a moment.
+    pub(super) async fn ask(mut self, node: NodeHandle) -> Answered {
+        let answered = match node.groups.resolve(&self.group, self.deadline).await {
+            Ok(group) => node.requests.queries(group, &self.requests, self.consistency, self.deadline).await,
+            Err(error) => Err(error),
+        };
+        let sequences = self.sequences.iter().copied();
+        let answers: Vec<_> = match answered {
+            Ok(answers) => {
+                sequences.zip(answers).map(|(sequence, answer)| queried(sequence, Ok(answer))).collect()
+            }
+            Err(error) => {
+                let concerned =
+                    if matches!(error, RequestError::RequestTooLarge { .. }) { 1 } else { usize::MAX };
+                let error = ApiError::from(error);
+                sequences.take(concerned).map(|sequence| queried(sequence, Err(error.clone()))).collect()
+            }
+        };
+        let mut rest = self.split_off(answers.len());
+        // They are slow ones, which are better answered side by side.
+        let half = rest.split_off(rest.requests.len() / 2);
+        Answered {
+            answers,
+            rest: [rest, half].into_iter().filter(|rest| !rest.requests.is_empty()).collect(),
+        }
+    }
+
+    fn split_off(&mut self, place: usize) -> Self {
+        let (sequences, requests) = (self.sequences.split_off(place), self.requests.split_off(place));
+        Self { group: self.group.clone(), sequences, requests, ..*self }
+    }
+}
