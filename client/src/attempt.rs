@@ -5,6 +5,7 @@ use crate::{
     credentials::Authorized,
     failed::{Failed, Failure},
     retry::{Next, Repeat, Route, waited_to_the_end},
+    seldom::seldom,
 };
 use futures::future::select_all;
 use quorate_proto::v1::{
@@ -13,8 +14,11 @@ use quorate_proto::v1::{
     nodes_client::NodesClient, outcome, plugins_client::PluginsClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
-use std::{sync::Arc, time::Duration};
-use tokio::{sync::watch, time::Instant};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::time::Instant;
 use tonic::{Request, Response, Status, metadata::MetadataValue};
 
 /// While nodes say nothing, a call that may be repeated is made so often at least within its deadline.
@@ -54,7 +58,8 @@ impl Attempt {
             }
             Some(answer) => Err(answer.err().unwrap_or_else(other_answer)),
             None => {
-                let answered = self.commands().submit(self.request(request.clone())).await;
+                let answered =
+                    seldom(|| async { self.commands().submit(self.request(request.clone())).await }).await;
                 answered.map(Response::into_inner).map_err(|status| self.failed(&status))
             }
         }
@@ -69,7 +74,8 @@ impl Attempt {
             }
             Some(answer) => Err(answer.err().unwrap_or_else(other_answer)),
             None => {
-                let answered = self.commands().query(self.request(request.clone())).await;
+                let answered =
+                    seldom(|| async { self.commands().query(self.request(request.clone())).await }).await;
                 answered.map(Response::into_inner).map_err(|status| self.failed(&status))
             }
         }
@@ -160,6 +166,35 @@ fn other_answer() -> Failed {
     Failed::Lost(ClientError::unexpected("the node has answered something else"))
 }
 
+/// The node that a call asks, and since when.
+struct Asking(Mutex<(String, Instant)>);
+
+impl Asking {
+    fn new(since: Instant) -> Self {
+        Self(Mutex::new((String::new(), since)))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (String, Instant)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn turn_to(&self, address: &str, now: Instant) {
+        *self.lock() = (address.to_owned(), now);
+    }
+
+    /// Waits until an attempt has taken so long, and tells at which node.
+    async fn silent_for(&self, patience: Duration) -> String {
+        loop {
+            let since = self.lock().1;
+            tokio::time::sleep_until(since + patience).await;
+            let asked = self.lock();
+            if asked.1 == since {
+                return asked.0.clone();
+            }
+        }
+    }
+}
+
 impl Client {
     /// Tries until there is an answer, it is not safe to go on, or the time is over. While a node says
     /// nothing, the others are asked as well if the call only reads: the first answer counts.
@@ -170,11 +205,10 @@ impl Client {
     ) -> Result<T, ClientError> {
         let started = Instant::now();
         let route = Route::new(self, call.group, call.repeat);
-        let (asked, mut moved_on) = watch::channel(String::new());
+        let asked = Asking::new(started);
         let silence = async {
             let patience = self.config().connect_timeout.min(call.deadline / ATTEMPTS_MIN);
-            while tokio::time::timeout(patience, moved_on.changed()).await.is_ok() {}
-            let silent = moved_on.borrow().clone();
+            let silent = asked.silent_for(patience).await;
             // Whoever calls next does not wait for a node that may be frozen.
             self.connections().forget_silent(&silent, patience);
             if let Some(group) = call.group {
@@ -206,23 +240,24 @@ impl Client {
         mut route: Route<'_>,
         call: Call<'_>,
         started: Instant,
-        asked: &watch::Sender<String>,
+        asked: &Asking,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
         let time_left = || call.deadline.saturating_sub(started.elapsed());
         let mut last = None;
         let mut attempts = 0;
         loop {
+            let now = Instant::now();
+            let given = call.deadline.saturating_sub(now - started);
             // The last error says more than that the time is over.
-            if time_left() < self.config().attempt_time_min {
+            if given < self.config().attempt_time_min {
                 let last = last.map(|last| route.out_of_time(last));
                 let error = last.unwrap_or_else(|| ClientError::too_late(call.deadline));
                 return Err(route.in_the_end(error).after_attempts(attempts, started.elapsed()));
             }
             attempts += 1;
             let address = route.address();
-            asked.send_replace(address.clone());
-            let given = time_left();
+            asked.turn_to(&address, now);
             let failed = match self.attempt(&address, call, given, &run).await {
                 Ok(answer) => {
                     route.succeeded(&address, call.leader_only);
@@ -276,7 +311,7 @@ impl Client {
                 Ok(answered) => answered.map_err(|failure| failure.at(address)),
                 Err(_) => Err(Failed::Lost(ClientError::too_late(call.deadline))),
             },
-            error = self.frozen(address), if call.repeat == Repeat::Harmless => Err(Failed::Lost(error)),
+            error = seldom(|| self.frozen(address)), if call.repeat == Repeat::Harmless => Err(Failed::Lost(error)),
         };
         answered.inspect_err(|failed| {
             if !matches!(failed, Failed::Told(_)) {

@@ -3,6 +3,7 @@ use crate::{
     batch::Batches,
     credentials::{Authorized, Credentials},
     error::{describe, innermost},
+    seldom::seldom,
 };
 use quorate_tls::{Authorities, Connector, is_certificate_refused};
 use std::{
@@ -63,11 +64,11 @@ impl Connections {
                 // It may be the connection that is broken, and not the node: there is time left for a new
                 // one.
                 let patience = config.connect_timeout.min(first_word);
-                let heard = in_time(address, patience, hear(address, &connection.channel)).await;
+                let heard = seldom(|| in_time(address, patience, hear(address, &connection.channel))).await;
                 heard.inspect_err(|_| self.forget(address, &connection))?;
                 connection
             }
-            None => return self.connect_in_turn(address, config, first_word).await,
+            None => return seldom(|| self.connect_in_turn(address, config, first_word)).await,
         };
         self.keep(address, &connection);
         Ok(connection)

@@ -51,6 +51,7 @@ mod pipeline;
 mod plugins;
 mod recovery;
 mod retry;
+mod seldom;
 mod session;
 mod watch;
 

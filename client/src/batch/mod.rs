@@ -1,12 +1,12 @@
 //! Commands and queries of all callers, together on one stream to a node.
 //!
-//! Whoever sends waits for a request, lets all callers that are ready go first, once, and sends what is there.
+//! Whoever sends waits for a request, lets all callers that are ready go first, and sends what is there.
 //! So callers that answers have woken together travel together, and one alone waits for nobody.
 
 mod outgoing;
 mod unanswered;
 
-use crate::{ClientError, credentials::Authorized, failed::Failed};
+use crate::{ClientError, credentials::Authorized, failed::Failed, seldom::seldom};
 use quorate_proto::{
     batch::UNANSWERED_MAX,
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
@@ -91,7 +91,7 @@ impl Batches {
             Ok(room) => room,
             Err(_) => {
                 let (begun, patience) = (Instant::now(), time_left.saturating_sub(time_min));
-                let Ok(Ok(room)) = timeout(patience, self.room.acquire()).await else {
+                let Ok(Ok(room)) = seldom(|| timeout(patience, self.room.acquire())).await else {
                     return Some(Err(Failed::Told(ClientError::too_late(patience))));
                 };
                 time_left = time_left.saturating_sub(begun.elapsed());

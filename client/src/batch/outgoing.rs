@@ -21,6 +21,9 @@ use tokio::sync::mpsc;
 /// number.
 const REQUEST_FRAME_BYTES: usize = 2 * MESSAGE_BYTES_MAX / GROUPS_MAX;
 
+/// How often other tasks go first before a message is sent, however many callers keep coming.
+const YIELDS_MAX: usize = 4;
+
 /// What callers ask, as messages. The next one is made when the connection takes it.
 pub(super) fn messages(
     requests: mpsc::UnboundedReceiver<Waiting>,
@@ -46,8 +49,7 @@ impl Outgoing {
         loop {
             if self.waiting.is_empty() {
                 self.waiting.push_back(self.requests.recv().await?);
-                // Others are ready, too, and go first: what they ask travels along.
-                tokio::task::yield_now().await;
+                self.let_others_go_first().await;
             }
             while let Ok(waiting) = self.requests.try_recv() {
                 self.waiting.push_back(waiting);
@@ -56,6 +58,18 @@ impl Outgoing {
             // All of them may have gone.
             if !callers.is_empty() {
                 return self.unanswered.sent(callers).then_some(message);
+            }
+        }
+    }
+
+    /// Lets callers that are ready ask, too. The runtime comes back here after some dozen tasks, whether or not it has
+    /// run all: so it is let go on as long as that brings more.
+    async fn let_others_go_first(&self) {
+        for _ in 0..YIELDS_MAX {
+            let before = self.requests.len();
+            tokio::task::yield_now().await;
+            if self.requests.len() == before {
+                return;
             }
         }
     }
