@@ -55,14 +55,27 @@ fn each<'text>(line: &'text [u8], mut take: impl FnMut(Word<'text>, bool)) -> Re
 }
 
 fn plain(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
-    let end = text.iter().position(u8::is_ascii_whitespace).unwrap_or(text.len());
+    let ordinary = ordinary_bytes(text);
+    let ends = |byte: &u8| byte.is_ascii_whitespace() || *byte == b'"';
+    let end = text[ordinary..].iter().position(ends).map_or(text.len(), |end| ordinary + end);
     let (word, behind) = text.split_at(end);
-    if word.contains(&b'"') {
+    if behind.first() == Some(&b'"') {
         return Err(
             "a quote inside of a word: write the whole word in quotes, and the quote in it as \\\"".into()
         );
     }
     Ok((Cow::Borrowed(word), behind))
+}
+
+/// How many bytes at the beginning are certainly neither white space nor quotes. Values are long, and every byte that
+/// is looked at alone costs fuel: this looks at eight at once.
+fn ordinary_bytes(text: &[u8]) -> usize {
+    const EACH: u64 = u64::from_ne_bytes([1; 8]);
+    // Only a byte below the one that is taken from it gets the highest bit, if it had none.
+    let has_low_byte =
+        |bytes: u64| bytes.wrapping_sub(EACH * u64::from(b'"' + 1)) & !bytes & (EACH << 7) != 0;
+    let (chunks, _) = text.as_chunks();
+    8 * chunks.iter().take_while(|chunk| !has_low_byte(u64::from_le_bytes(**chunk))).count()
 }
 
 /// The word whose opening quote was before `text`.
