@@ -18,7 +18,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// How many units there are. Each takes 2 GiB of memory while it is compiled.
+/// How many large units there are. Each takes 2 GiB of memory while it is compiled.
 const UNITS: u64 = 4;
 
 /// The features of its crate that [`FLAGS`] are for.
@@ -46,6 +46,32 @@ const FLAGS: [&str; 19] = [
     "-DROCKSDB_FALLOCATE_PRESENT",
     "-DROCKSDB_RANGESYNC_PRESENT",
 ];
+
+/// How the files begin that are not compiled: only functions of its interface need them that Quorate does not call,
+/// and that the linker drops. It names what is missing as soon as Quorate does.
+const LEFT_OUT: [&str; 18] = [
+    "test_util/transaction_test_util.cc",
+    "tools/",
+    "utilities/agg_merge/",
+    "utilities/backup/",
+    "utilities/blob_db/",
+    "utilities/cache_dump_load",
+    "utilities/checkpoint/",
+    "utilities/copy_engine/",
+    "utilities/env_mirror.cc",
+    "utilities/fault_injection_",
+    "utilities/option_change_migration/",
+    "utilities/persistent_cache/",
+    "utilities/secondary_index/",
+    "utilities/simulator_cache/",
+    "utilities/sorted_run_builder/",
+    "utilities/transactions/lock/",
+    "utilities/transactions/pessimistic_",
+    "utilities/transactions/write_",
+];
+
+/// The file with its checksums, and the unit that is compiled in the place of that.
+const CHECKSUMS: (&str, &str) = ("util/crc32c.cc", include_str!("crc32c.cc"));
 
 const COMPILER: &str = "g++";
 const LIBRARY: &str = "librocksdb.a";
@@ -97,7 +123,7 @@ impl Source {
             .map_or(&Value::Null, |node| &node["features"]);
         ensure!(
             *features == Value::from(FEATURES.as_slice()),
-            "RocksDB has the features {features}: adapt FEATURES and FLAGS in xtask/src/rocksdb.rs"
+            "RocksDB has the features {features}: adapt FEATURES and FLAGS in xtask/src/rocksdb/mod.rs"
         );
         Ok(Self { packages: [rocksdb, lz4], folder, lz4_headers: lz4_folder.join("liblz4/lib") })
     }
@@ -106,13 +132,14 @@ impl Source {
     fn key(&self) -> Result<String> {
         // Prints the compiler's version and target, and how it was configured.
         let compiler = Command::new(COMPILER).arg("-v").output().context("cannot start g++")?;
-        let recipe = format!("{:?} {:?} {FLAGS:?} {UNITS}", self.packages, compiler.stderr);
+        let recipe =
+            format!("{:?} {:?} {FLAGS:?} {UNITS} {LEFT_OUT:?} {CHECKSUMS:?}", self.packages, compiler.stderr);
         Ok(format!("{:x}", Sha256::digest(recipe)))
     }
 
     /// Compiles the library in the folder `work`.
     fn compile(&self, work: &Path) -> Result<PathBuf> {
-        say(&format!("compiling RocksDB in {UNITS} parts: once, and for 6 to 8 minutes on 2 cores"));
+        say(&format!("compiling RocksDB in {} parts: once, and for 2 to 6 minutes on 2 cores", UNITS + 1));
         let units = self.write_units(work)?;
         let objects: Vec<_> = units.iter().map(|unit| unit.with_extension("o")).collect();
         on_all_cores(units, |unit| {
@@ -135,6 +162,7 @@ impl Source {
             *units.entry(bytes_before * UNITS / bytes_total).or_default() += &format!("#include {file:?}\n");
             bytes_before += bytes;
         }
+        units.insert(UNITS, CHECKSUMS.1.to_owned());
         let write = |(number, text)| {
             let path = work.join(format!("{number}.cc"));
             fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
@@ -148,6 +176,7 @@ impl Source {
         let list = self.folder.join("rocksdb_lib_sources.txt");
         let list = fs::read_to_string(&list).with_context(|| format!("cannot read {}", list.display()))?;
         list.split_whitespace()
+            .filter(|file| *file != CHECKSUMS.0 && !LEFT_OUT.iter().any(|begin| file.starts_with(begin)))
             // The crate has one that is made already, beside the others.
             .map(|file| if file == "util/build_version.cc" { "../build_version.cc" } else { file })
             .map(|file| {
