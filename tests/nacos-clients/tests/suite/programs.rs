@@ -67,12 +67,16 @@ pub(crate) fn python(package: &str, program: &str) -> Runtime {
 
 /// The program of a package of the module in `go`.
 pub(crate) fn go(package: &str) -> Runtime {
+    /// Optimising the client takes longer than all that it does here.
+    const BUILD: [&str; 4] = ["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-w", "-o"];
+    // Two at a time would each compile all that they share.
+    static GO: Mutex<()> = Mutex::new(());
+    let _turn = GO.lock().unwrap_or_else(PoisonError::into_inner);
     let source = source("go");
     try_run(Command::new("go").args(["mod", "download"]).current_dir(&source))?;
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("go-{package}"));
     let package = format!("./{package}");
-    let built =
-        try_run(Command::new("go").args(["build", "-o"]).arg(&program).arg(package).current_dir(source));
+    let built = try_run(Command::new("go").args(BUILD).arg(&program).arg(package).current_dir(source));
     // All is there by now, so that it is the program that is wrong.
     built.unwrap_or_else(|error| panic!("{error}"));
     Ok(Command::new(program))
