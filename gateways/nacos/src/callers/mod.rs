@@ -18,8 +18,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often it is looked whether tokens are still of use.
-const PERIOD: Duration = Duration::from_secs(5);
+/// How often it is looked whether tokens are still of use. One that is not must end what it has open within five
+/// seconds, as at a node.
+const PERIOD: Duration = Duration::from_secs(2);
 /// Whoever asks for nothing for so long, and has no connection, is forgotten.
 const IDLE: Duration = Duration::from_secs(600);
 
