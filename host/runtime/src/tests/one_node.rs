@@ -66,6 +66,23 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn what_a_busy_store_machine_has_gathered_is_written_although_nothing_more_comes() {
+    let mut cluster = Cluster::start(1).await;
+    let group = cluster.group("acme/shelf", shelf()).await.id;
+    let state = cluster.registry(1).get(group).expect("its replica").shared.state.clone();
+    let written = || state.flush().expect("the disk works").expect("a point").index;
+    let applied = until("a commit is gathered", || async {
+        cluster.submit(group, "a1").await;
+        let applied = cluster.submit(group, "a2").await.position.index;
+        (written() < applied).then_some(applied)
+    })
+    .await;
+    until("it is written", || async { (written() >= applied).then_some(()) }).await;
+    drop(state);
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_memory_machine_counts_on_after_a_restart_from_its_log_and_from_its_snapshot() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.group("acme/counter", counter()).await.id;

@@ -477,6 +477,25 @@ mod tests {
     }
 
     #[test]
+    fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
+        struct Counted;
+        impl Worker for Counted {
+            type Work = usize;
+            fn count(work: &usize) -> usize {
+                *work
+            }
+            fn work(&mut self, _: usize) {}
+            fn panicked(&mut self, _: String) {}
+        }
+        let pool = Pool::start("test", 1).expect("threads");
+        pool.stop();
+        let mailbox = pool.mailbox("acme", Counted);
+        assert_eq!([9, 2, 1].map(|work| mailbox.try_push(work, 10)), [Ok(()), Ok(()), Err(1)]);
+        while mailbox.turn(Instant::now()) {}
+        assert_eq!(mailbox.try_push(1, 1), Ok(()));
+    }
+
+    #[test]
     fn tenants_without_mailboxes_are_forgotten() {
         let pool = Pool::start("test", 1).expect("threads");
         let (seen, _order) = mpsc::channel();
