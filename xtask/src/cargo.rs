@@ -48,7 +48,7 @@ pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Comman
 /// none again.
 pub(crate) fn build_server() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
-    say("building the server: 6 to 14 minutes on 2 cores the first time, and seconds later on");
+    say("building the server: 5 to 14 minutes on 2 cores the first time, and seconds later on");
     run(&mut command)
 }
 

@@ -44,8 +44,6 @@ pub(crate) fn run() -> Result<()> {
 /// there are tests that need none of it.
 fn build() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?;
-    say(
-        "building the server and the tests: 10 to 20 minutes on 2 cores the first time, and seconds later on",
-    );
+    say("building the server and the tests: 8 to 20 minutes on 2 cores the first time, and seconds later on");
     cargo::run(&mut command)
 }

@@ -139,7 +139,7 @@ impl Source {
 
     /// Compiles the library in the folder `work`.
     fn compile(&self, work: &Path) -> Result<PathBuf> {
-        say(&format!("compiling RocksDB in {} parts: once, and for 2 to 6 minutes on 2 cores", UNITS + 1));
+        say(&format!("compiling RocksDB in {} parts: once, and for 3 to 7 minutes on 2 cores", UNITS + 1));
         let units = self.write_units(work)?;
         let objects: Vec<_> = units.iter().map(|unit| unit.with_extension("o")).collect();
         on_all_cores(units, |unit| {
