@@ -32,7 +32,9 @@ fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
 impl Simulation {
     /// Whether a replica of this group is corrupted or damaged, and not replaced yet.
     pub(crate) fn is_hurt(&self, group: GroupId) -> bool {
-        let is_damaged = self.nodes.values().any(|node| node.disk.damaged().contains_key(&group));
+        // A node that was removed hears of nothing any more, and keeps what is on its disk.
+        let mut holders = self.nodes.values().filter(|node| node.disk.damaged().contains_key(&group));
+        let is_damaged = holders.any(|node| !self.catalog().was_removed(node.id));
         is_damaged || self.checks.is_any_corrupted(group)
     }
 
