@@ -13,7 +13,7 @@ use futures::{
     future::BoxFuture,
     stream::{self, BoxStream, FuturesUnordered},
 };
-use queries::{Answered, Queries, TOGETHER_MAX};
+use queries::{Answered, QUERIES_TOGETHER_MAX, Queries};
 use quorate_catalog::{Act, Allowed};
 use quorate_proto::{
     batch::{GROUPS_MAX, UNANSWERED_BYTES_MAX, UNANSWERED_MAX},
@@ -162,7 +162,7 @@ impl BatchStream {
                 alike.entry((group, consistency, max_staleness_ms, timeout_ms)).or_default().push(query);
             }
         }
-        for together in alike.values().flat_map(|alike| alike.chunks(TOGETHER_MAX)) {
+        for together in alike.values().flat_map(|alike| alike.chunks(QUERIES_TOGETHER_MAX)) {
             self.query(together, None);
         }
     }

@@ -11,7 +11,7 @@ use quorate_runtime::{Consistency, Deadline, NodeHandle, RequestError};
 use quorate_types::GroupName;
 
 /// More are asked side by side, so that several threads can answer them.
-pub(super) const TOGETHER_MAX: usize = 64;
+pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
 
 /// Queries that are asked together; at least one.
 pub(super) struct Queries {

@@ -21,7 +21,7 @@ use std::{
 
 /// Of queries that were asked together no further one is begun after so long: those before it have their answers, and
 /// others their turns.
-const TOGETHER_MAX: Duration = Duration::from_millis(1);
+const ANSWERING_TIME_MAX: Duration = Duration::from_millis(1);
 
 /// What an observer is asked to do.
 pub(crate) enum ObserveWork {
@@ -65,7 +65,7 @@ impl ObserveWorker {
                 QueryOutcome::Answered(call) => calls.push(call),
                 outcome => unanswered = Some(outcome),
             }
-            if unanswered.is_some() || begun.elapsed() >= TOGETHER_MAX {
+            if unanswered.is_some() || begun.elapsed() >= ANSWERING_TIME_MAX {
                 break;
             }
         }
