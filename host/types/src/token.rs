@@ -100,8 +100,9 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn check(text: &str) -> String {
-    hex(&Sha256::digest(text)[..CHECK_BYTES])
+fn check(text: &str) -> [u8; CHECK_BYTES] {
+    let digest = Sha256::digest(text);
+    std::array::from_fn(|place| digest[place])
 }
 
 fn number(text: &str) -> Option<u64> {
@@ -109,13 +110,14 @@ fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-fn secret(text: &str) -> Option<Secret> {
-    let digits = text.len() == 2 * SECRET_BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let mut bytes = [0; SECRET_BYTES];
-    for (place, byte) in bytes.iter_mut().enumerate().filter(|_| digits) {
-        *byte = u8::from_str_radix(text.get(2 * place..2 * place + 2)?, 16).ok()?;
+/// So many bytes from their hexadecimal digits. Every call of a client has a token read, so nothing is allocated.
+fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
+    let mut bytes = [0; N];
+    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
     }
-    digits.then_some(Secret(bytes))
+    (text.len() == 2 * N).then_some(bytes)
 }
 
 impl TokenText {
@@ -129,7 +131,7 @@ impl TokenText {
     #[must_use]
     pub fn reveal(&self) -> String {
         let text = format!("{PREFIX}_{}_{}_{}", self.token, self.index, hex(&self.secret.0));
-        format!("{text}_{}", check(&text))
+        format!("{text}_{}", hex(&check(&text)))
     }
 }
 
@@ -141,8 +143,8 @@ impl FromStr for TokenText {
             let (body, sum) = text.rsplit_once('_').filter(|_| text.len() <= TEXT_BYTES_MAX)?;
             let mut parts = body.strip_prefix(PREFIX)?.strip_prefix('_')?.split('_');
             let (token, index) = (number(parts.next()?)?, number(parts.next()?)?);
-            let secret = secret(parts.next()?)?;
-            let is_whole = parts.next().is_none() && check(body) == sum;
+            let secret = Secret(bytes(parts.next()?)?);
+            let is_whole = parts.next().is_none() && bytes(sum) == Some(check(body));
             is_whole.then_some(Self { token: TokenId(token), index, secret })
         };
         read(text).ok_or(TokenError)
