@@ -7,14 +7,21 @@ use rocksdb::{
 };
 use std::path::Path;
 
-/// Memory of both databases for writes that are not in a table file yet: one buffer.
-const WRITE_BUFFER_BYTES: usize = 32 << 20;
-/// Buffers of a column family, before writes wait for the disk.
-const WRITE_BUFFERS_MAX: i32 = 3;
+/// Memory for writes that are not in a table file yet: one buffer of the states, and one of anything else. Each is
+/// full before it is written out, so a node that works at all holds that much.
+const STATE_BUFFER_BYTES: usize = 8 << 20;
+const OTHER_BUFFER_BYTES: usize = 4 << 20;
+/// The full buffers of a column family have so much before writes wait for the disk.
+const BUFFERS_BYTES_MAX: usize = 96 << 20;
+/// The files made of buffers are merged with older ones when they were so much: the less, the more often the same is
+/// written again. Writes are slowed down, and stopped, at so many times that.
+const UNMERGED_BYTES: usize = 64 << 20;
+const UNMERGED_TIMES_SLOW: i32 = 8;
+const UNMERGED_TIMES_MAX: i32 = 12;
 /// When the write-ahead files of one database reach this, the oldest buffers are written out so that they can
 /// go. As much as one buffer takes: a family that is seldom written would keep them for long. With eight
 /// times as much, no fewer bytes are written, as the full buffers decide by themselves.
-const WAL_BYTES_MAX: u64 = WRITE_BUFFER_BYTES as u64;
+const WAL_BYTES_MAX: u64 = STATE_BUFFER_BYTES as u64;
 /// RocksDB's own log of what it does: so many files of so many bytes.
 const INFO_LOG_FILES_MAX: usize = 3;
 const INFO_LOG_FILE_BYTES_MAX: usize = 2 << 20;
@@ -132,8 +139,14 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
 
     let mut options = Options::default();
-    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-    options.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
+    let buffer_bytes =
+        if matches!(content, Content::Store) { STATE_BUFFER_BYTES } else { OTHER_BUFFER_BYTES };
+    let buffers = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("a few dozen");
+    options.set_write_buffer_size(buffer_bytes);
+    options.set_max_write_buffer_number(buffers(BUFFERS_BYTES_MAX));
+    options.set_level_zero_file_num_compaction_trigger(buffers(UNMERGED_BYTES));
+    options.set_level_zero_slowdown_writes_trigger(buffers(UNMERGED_BYTES) * UNMERGED_TIMES_SLOW);
+    options.set_level_zero_stop_writes_trigger(buffers(UNMERGED_BYTES) * UNMERGED_TIMES_MAX);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_level_compaction_dynamic_level_bytes(true);
     match content {
