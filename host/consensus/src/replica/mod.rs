@@ -272,7 +272,7 @@ impl Replica {
     }
 
     pub(crate) fn tick(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
-        self.commit_notices.tick();
+        self.tick_commit_notices();
         self.applying.tick();
         self.tick_recovery(effects)?;
         self.tick_timers(peers, effects);

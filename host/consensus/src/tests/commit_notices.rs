@@ -51,11 +51,17 @@ fn followers_are_told_once_a_tick_or_when_one_of_them_reads() {
     assert!(tells(&acknowledge(&mut lone, before + 1)));
     propose(&mut lone, 2);
     assert!(!tells(&acknowledge(&mut lone, before + 2)));
-    assert!(tells(&lone.tick()));
+    let effects = lone.tick();
+    assert!(!tells(&effects), "the heartbeat does");
+    assert!(sent(&effects).any(|message| message.to_replica == 2 && message.commit == before + 2));
 
     propose(&mut lone, 3);
     assert!(!tells(&acknowledge(&mut lone, before + 3)));
     let context = Bytes::from_static(b"0123456789abcdef");
     let read = RaftMessage { context, ..message(RaftMessageType::ReadIndex, 3, 0) };
     assert!(tells(&lone.receive(read)));
+
+    lone.tick();
+    propose(&mut lone, 4);
+    assert!(tells(&acknowledge(&mut lone, before + 4)), "the last heartbeat had nothing new");
 }
