@@ -263,7 +263,7 @@ impl v1::access_server::Access for Api {
         request: Request<v1::WatchAuditRequest>,
     ) -> Result<Response<Self::WatchAuditStream>, Status> {
         self.answer_to(request, |request, _, asker| async move {
-            let (held, ..) = self.node.quotas.watch(&request.tenant)?;
+            let (held, ..) = self.node.quotas.watch(&request.tenant, None)?;
             let gate = self.gate.until(asker.lapse());
             Ok(ReceiverStream::new(audit::start(self.node.clone(), request, gate, held)?))
         })

@@ -3,6 +3,7 @@
 use super::{api::Api, asks::asks, batch, convert, submit_stream, validate, watch};
 use quorate_consensus::Command;
 use quorate_proto::v1;
+use quorate_tls::ConnectionInfo;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -121,10 +122,11 @@ impl v1::commands_server::Commands for Api {
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let seen = watch::Seen::of(request.metadata())?;
+        let connection = request.extensions().get::<ConnectionInfo>().cloned();
         self.answer_to(request, |request, deadline, asker| async move {
             let topics = watch::topics(request.topics)?;
             let name = asker.may_group("group", &request.group)?;
-            let (held, runtime, pause) = self.node.quotas.watch(name.get().tenant())?;
+            let (held, tasks, pause) = self.node.quotas.watch(name.get().tenant(), connection.as_ref())?;
             let group = self.node.groups.resolve(&name, deadline).await?;
             let (first, events) = match seen {
                 Some(seen) => {
@@ -133,7 +135,7 @@ impl v1::commands_server::Commands for Api {
                 None => (Vec::new(), self.node.requests.watch(group)?),
             };
             let gate = self.gate.until(asker.lapse());
-            watch::start(&runtime, group, first, events.gathering(pause), topics, gate, held)
+            watch::start(&tasks, group, first, events.gathering(pause), topics, gate, held)
         })
         .await
     }

@@ -3,7 +3,7 @@
 use super::{
     MESSAGE_BYTES_MAX,
     api::Api,
-    connections::Acceptor,
+    connections::{self, Acceptor},
     error_details::ErrorDetails,
     guarded::Guarded,
     health::Health,
@@ -23,23 +23,8 @@ use tonic::{
     codegen::{Service, http},
     server::NamedService,
     service::Routes,
-    transport::Server,
 };
 
-/// Requests of one connection that may be served at a time.
-const CONCURRENT_STREAMS_MAX: u32 = 4096;
-/// How much of one stream may be on its way unread.
-const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
-/// How much of one connection may be on its way unread. HTTP/2 takes small frames that wait for an attack, and
-/// ends the connection, once they cost half of this at 256 bytes a frame: a stream that is full of commands of
-/// a few bytes must cost less.
-const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
-/// The largest piece in which a sender hands bytes over. At the least that is allowed, a large snapshot comes
-/// in as many pieces as it has 16 KiB, and each costs both sides some work.
-const FRAME_BYTES_MAX: u32 = 256 * 1024;
-/// How often a silent connection is asked whether it is still there, and how long it may take to say so.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long connections may take to end once all is answered.
 const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -60,9 +45,6 @@ pub enum ServeError {
         /// What the operating system says.
         error: io::Error,
     },
-    /// The server broke.
-    #[error("the server failed: {0}")]
-    Failed(#[from] tonic::transport::Error),
 }
 
 impl ServeError {
@@ -72,7 +54,6 @@ impl ServeError {
         match self {
             Self::AddressInUse { .. } => errors::ADDRESS_IN_USE,
             Self::AddressUnavailable { .. } => errors::ADDRESS_UNAVAILABLE,
-            Self::Failed(_) => errors::INTERNAL,
         }
     }
 }
@@ -151,16 +132,13 @@ impl ApiServer {
 
     /// Serves until `stop` is cancelled. Then it refuses what is new, answers what is in flight (which may
     /// take `shutdown_timeout`), runs `close`, which ends the node and the streams of its peers, and returns.
-    ///
-    /// # Errors
-    /// If the server itself breaks.
     pub async fn serve(
         self,
         listener: TcpListener,
         stop: CancellationToken,
         shutdown_timeout: Duration,
         close: impl Future<Output = ()>,
-    ) -> Result<(), ServeError> {
+    ) {
         let Self { routes, health, api, node } = self;
         let gate = api.gate.clone();
         let refuses = watch::Sender::new(false);
@@ -168,19 +146,9 @@ impl ApiServer {
         let (max, patience) = (node.nodes.connections_max(), node.config.first_request_timeout);
         let acceptor = Acceptor::new(listener, max, patience, node.certificates.clone(), refuses);
         let door = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
-        let incoming = acceptor.incoming();
         let closed = CancellationToken::new();
-        let hang_up = closed.clone();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));
-        let serving = Server::builder()
-            .max_concurrent_streams(Some(CONCURRENT_STREAMS_MAX))
-            .initial_stream_window_size(Some(STREAM_WINDOW_BYTES))
-            .initial_connection_window_size(Some(CONNECTION_WINDOW_BYTES))
-            .max_frame_size(Some(FRAME_BYTES_MAX))
-            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-            .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-            .accept_http1(true)
-            .serve_with_incoming_shutdown(door, incoming, async move { hang_up.cancelled().await });
+        let serving = connections::serve(acceptor, door, &node.quotas, closed.clone());
         let ending = async {
             tokio::select! {
                 () = stop.cancelled() => {}
@@ -200,8 +168,8 @@ impl ApiServer {
             // First, so that the health is known before anybody is served.
             biased;
             // Somebody holds a connection open, such as a watcher of health.
-            () = ending => Ok(()),
-            served = serving => Ok(served?),
+            () = ending => {}
+            () = serving => {}
         }
     }
 }

@@ -4,15 +4,12 @@ use futures::{
     stream::{self, BoxStream},
 };
 use quorate_proto::v1::{self, watch_response::Message};
-use quorate_runtime::{EventReceiver, EventsSince, GroupEvent, RequestError};
+use quorate_runtime::{ConnectionTasks, EventReceiver, EventsSince, GroupEvent, RequestError};
 use quorate_types::{GroupId, Position};
 use std::{collections::HashSet, fmt, str::FromStr};
-use tokio::{
-    runtime::Handle,
-    sync::{
-        broadcast::error::{RecvError, TryRecvError},
-        mpsc,
-    },
+use tokio::sync::{
+    broadcast::error::{RecvError, TryRecvError},
+    mpsc,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, metadata::MetadataMap};
@@ -100,12 +97,12 @@ fn missed(count: u64) -> Message {
     Message::Missed(v1::EventsMissed { count })
 }
 
-/// Passes events on, on this runtime, until the watcher goes, the replica is closed or the node stops.
+/// Passes events on, by one of these tasks, until the watcher goes, the replica is closed or the node stops.
 /// Before them comes what the watcher has missed. What is held is dropped at the end.
 ///
 /// All that has come when it is the watcher's turn goes on together: the connection is woken for it once.
 pub(super) fn start(
-    runtime: &Handle,
+    tasks: &ConnectionTasks,
     group: GroupId,
     first: Vec<Message>,
     mut events: EventReceiver,
@@ -115,7 +112,7 @@ pub(super) fn start(
 ) -> Result<Responses, ApiError> {
     let inside = gate.enter()?;
     let (sender, receiver) = mpsc::channel::<Result<Vec<v1::WatchResponse>, Status>>(1);
-    runtime.spawn(async move {
+    tasks.spawn(async move {
         let _held = (held, inside);
         let mut messages = vec![Message::Started(v1::WatchStarted {})];
         messages.extend(first);

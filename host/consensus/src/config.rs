@@ -1,7 +1,7 @@
 use quorate_types::NodeId;
 use std::time::Duration;
 
-/// How a shard drives its replicas. The same for all replicas of a cluster but for `node` and `seed`.
+/// How a shard drives its replicas. The same for all replicas of a cluster but for `node`, `tick_phase` and `seed`.
 #[derive(Clone, Debug)]
 pub struct ShardConfig {
     /// The node this shard is on.
@@ -11,6 +11,9 @@ pub struct ShardConfig {
     pub election_timeout: Duration,
     /// How often a leader shows that it lives. Also the shard's tick.
     pub heartbeat_interval: Duration,
+    /// By so much the first tick comes early, less than a whole one. A tick has work for all groups on all their nodes,
+    /// which nodes that were started together would otherwise bring at the same moment.
+    pub tick_phase: Duration,
     /// How much shorter than the election timeout a leader's lease is: more than the clocks of two nodes may
     /// differ by after one election timeout. A tenth of it is far more than clocks that work do.
     pub lease_margin: Duration,
@@ -39,6 +42,9 @@ pub struct ShardConfig {
     /// Entries of one group that are proposed and not yet committed. Beyond, commands wait and are packed
     /// together.
     pub inflight_entries_max: usize,
+    /// Groups that [give way](crate::Input::GiveWay) have fewer entries on their way when one takes so much longer to be
+    /// committed than twice the fastest.
+    pub neighbour_delay_max: Duration,
     /// A learner may become a voter when it lacks at most so many entries.
     pub promotion_lag_entries_max: u64,
     /// Bytes of one group's commands that wait or are not yet committed. Beyond, proposals are refused.
@@ -68,6 +74,7 @@ impl ShardConfig {
             node,
             election_timeout: Duration::from_millis(1_000),
             heartbeat_interval: Duration::from_millis(100),
+            tick_phase: Duration::ZERO,
             lease_margin: Duration::from_millis(100),
             disk_patience: Duration::from_secs(10),
             hibernate_after: Some(Duration::from_secs(10)),
@@ -79,6 +86,7 @@ impl ShardConfig {
             inflight_messages_max: 64,
             inflight_bytes_max: 16 * MIB,
             inflight_entries_max: 64,
+            neighbour_delay_max: Duration::from_millis(1),
             promotion_lag_entries_max: 1_000,
             waiting_bytes_max: 32 * MIB,
             waiting_reads_max: 16 * 1_024,

@@ -1,4 +1,4 @@
-use crate::{Command, EntryBody, LogEntry, LogPoint, Order, RaftMessage, RaftState};
+use crate::{Command, EntryBody, GivingWay, LogEntry, LogPoint, Order, RaftMessage, RaftState};
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -27,6 +27,9 @@ pub enum Input {
     Message(RaftMessage),
     /// A message to this node was lost, or the node cannot be reached.
     Unreachable { node: NodeId },
+    /// These groups give way from now on, and no others: those of one tenant append commands and timers in turns, and
+    /// only as many at a time as are committed [without delay](crate::ShardConfig::neighbour_delay_max).
+    GiveWay(GivingWay),
     /// Something for the replica of this group; late news of one that is gone means nothing.
     Group { group: GroupId, event: GroupInput },
 }

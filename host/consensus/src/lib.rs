@@ -30,6 +30,7 @@
 //! for it; meanwhile coalesced heartbeats show that its nodes live, and a node that falls silent wakes only
 //! the groups that it led.
 
+mod admission;
 mod clock_reading;
 mod clocks;
 mod coalesced_heartbeats;
@@ -50,6 +51,7 @@ mod shard;
 mod slot;
 mod status;
 
+pub use admission::GivingWay;
 pub use clock_reading::ClockReading;
 pub use clocks::{CLOCKS_APART_MAX, ClockReport};
 pub use config::{ConfigError, ShardConfig};

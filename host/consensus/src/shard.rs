@@ -1,6 +1,7 @@
 use crate::{
     ConfigError, Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, Refusal,
     ReplicaLag, ReplicaStatus, ShardConfig,
+    admission::{Admission, Admitted},
     clocks::Clocks,
     coalesced_heartbeats,
     peers::Peers,
@@ -22,6 +23,7 @@ pub struct Shard {
     /// The groups whose replicas run and do not hibernate.
     awake: BTreeSet<GroupId>,
     peers: Peers,
+    admission: Admission,
     /// The time at which the timers were last advanced; none before the first step.
     ticked: Option<Duration>,
     clocks: Clocks,
@@ -60,6 +62,7 @@ impl Shard {
             slots,
             awake,
             peers,
+            admission: Admission::default(),
             ticked: None,
             clocks,
             unfinished_ticks: 0,
@@ -91,15 +94,11 @@ impl Shard {
             unwritten_ticks = Some(self.tick(now, &mut touched, effects));
         }
         for group in touched {
-            self.work.replica_settles += 1;
-            if let Some(slot) = self.slots.get_mut(&group) {
-                let peers = &self.peers;
-                run(group, slot, effects, |replica, effects| {
-                    replica.set_now(now);
-                    replica.settle(peers, effects)
-                });
-            }
-            self.note_hibernation(group, effects);
+            let admitted = if self.admission.holds(group) { Admitted::Nothing } else { Admitted::Everything };
+            self.settle(now, group, admitted, effects);
+        }
+        while let Some(group) = self.admission.next(now.monotonic) {
+            self.settle(now, group, Admitted::OneEntry, effects);
         }
         // Behind what falls asleep in this step: that is to wake as well.
         if let Some(ticks) = unwritten_ticks {
@@ -108,6 +107,41 @@ impl Shard {
         }
         let due = self.peers.heartbeats_due().take(if ticks > 0 { usize::MAX } else { 0 });
         coalesced_heartbeats::coalesce(self.config.node, self.peers.run(), now, due, first, effects);
+    }
+
+    /// When to step again before the next tick, by the monotonic clock: a group that [gives way](Input::GiveWay) may
+    /// append then.
+    #[must_use]
+    pub fn next_admission(&self) -> Option<Duration> {
+        self.admission.due()
+    }
+
+    /// Has a replica do all that it can.
+    fn settle(&mut self, now: Now, group: GroupId, admitted: Admitted, effects: &mut Vec<Effect>) {
+        self.work.replica_settles += 1;
+        if let Some(slot) = self.slots.get_mut(&group) {
+            let (peers, admission, delay_max) =
+                (&self.peers, &mut self.admission, self.config.neighbour_delay_max);
+            run(group, slot, effects, |replica, effects| {
+                let last = (admitted == Admitted::OneEntry).then(|| replica.log_progress().last);
+                replica.set_now(now);
+                replica.admit(admitted);
+                replica.settle(peers, effects)?;
+                if admitted == Admitted::Everything {
+                    return Ok(());
+                }
+                let progress = replica.log_progress();
+                match last {
+                    // raft takes none now. The next tick tries again.
+                    Some(last) if last == progress.last => return Ok(()),
+                    Some(_) => admission.appended(group, progress.last, now.monotonic),
+                    None => {}
+                }
+                admission.note(group, &progress, || replica.nodes(), now.monotonic, delay_max);
+                Ok(())
+            });
+        }
+        self.note_hibernation(group, effects);
     }
 
     /// Finds out whose wall clocks are wrong, and lets no replica lead there if others can.
@@ -141,6 +175,7 @@ impl Shard {
             touched.insert(group);
             self.wake(group, effects);
         }
+        self.admission.forget_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
         let mut unwritten_ticks = 0;
         for group in &self.awake {
             let Some(slot) = self.slots.get_mut(group) else { continue };
@@ -214,7 +249,7 @@ impl Shard {
     /// The number of ticks by which the timers advance in this step.
     fn ticks(&mut self, now: Now) -> u32 {
         let interval = self.config.heartbeat_interval;
-        let ticked = *self.ticked.get_or_insert(now.monotonic);
+        let ticked = *self.ticked.get_or_insert(now.monotonic.saturating_sub(self.config.tick_phase));
         let passed = now.monotonic.saturating_sub(ticked).as_nanos() / interval.as_nanos().max(1);
         let passed = u32::try_from(passed).unwrap_or(u32::MAX);
         // However long this shard was kept from running, that alone must not make a follower campaign.
@@ -237,6 +272,7 @@ impl Shard {
         match input {
             Input::Tick => {}
             Input::Unreachable { node } => self.unreachable(node, touched, effects),
+            Input::GiveWay(groups) => touched.extend(self.admission.set(groups)),
             Input::Open(start) => {
                 touched.insert(start.group);
                 self.open(now, *start, effects);

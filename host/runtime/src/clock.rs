@@ -29,12 +29,42 @@ pub(super) fn suspended() -> Duration {
     monotonic().saturating_sub(awake)
 }
 
+/// The processor time that the thread that calls has had.
+pub(super) fn of_thread() -> Duration {
+    read(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
+/// The processor time of one thread, which others can read while it lives.
+#[derive(Clone, Copy)]
+pub(super) struct ThreadClock(clockid_t);
+
+impl ThreadClock {
+    /// That of the thread that calls, where the system has one.
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code)]
+    pub(super) fn own() -> Option<Self> {
+        let mut clock = 0;
+        // SAFETY: the thread lives, since it is the one that calls, and `clock` outlives the call that writes it.
+        let status = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) };
+        (status == 0).then_some(Self(clock))
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(super) fn own() -> Option<Self> {
+        None
+    }
+
+    pub(super) fn read(self) -> Duration {
+        read(self.0)
+    }
+}
+
 #[allow(unsafe_code)]
 fn read(clock: clockid_t) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the system writes one time to where the pointer points, and `time` outlives the call.
     let status = unsafe { libc::clock_gettime(clock, &raw mut time) };
-    assert_eq!(status, 0, "this system lacks the clock that leases are kept by");
+    assert_eq!(status, 0, "this system lacks a clock that a node needs");
     Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 

@@ -135,6 +135,8 @@ node_config! {
     plugin_bytes_max = 67_108_864 in 1024..=256 * MIB => plugin_bytes_max: usize;
     /// Commands of one tenant that are applied at a time. Others find a thread that is free.
     apply_threads = 2 in 1..=256 => apply_threads: usize;
+    /// What a busy tenant may add to the commits of one that wants little; 0: no limit.
+    neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize;
     /// Requests that may wait, of all groups; more are refused.

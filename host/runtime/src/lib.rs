@@ -55,7 +55,7 @@ pub use nodes::Nodes;
 pub use plugins::{Examined, PluginLoader, PublishedPlugins, examine, examine_and_log};
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_node::quotas::RateExceeded;
-pub use quotas::{Held, TenantQuotas};
+pub use quotas::{ConnectionTasks, Held, TenantQuotas};
 pub use replicas::{EventReceiver, EventsSince};
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake, on_behalf_of};

@@ -7,9 +7,25 @@ use std::{
     thread::available_parallelism,
 };
 
-/// How far a priority is lowered: where a core is free such a thread has it, and beside one other that wants the
-/// same core it keeps a quarter.
-const NICENESS: i32 = 5;
+/// What a thread gets of a core that others want as well. A core that is free it always has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Usual,
+    /// A quarter, beside one other.
+    Lower,
+    /// So little that whoever wakes has the core at once.
+    Lowest,
+}
+
+impl Priority {
+    fn niceness(self) -> i32 {
+        match self {
+            Self::Usual => 0,
+            Self::Lower => 5,
+            Self::Lowest => 19,
+        }
+    }
+}
 
 thread_local! {
     static TAKES_SHORT_TURNS: Cell<bool> = const { Cell::new(false) };
@@ -22,9 +38,9 @@ pub(crate) fn takes_short_turns() -> bool {
 
 /// Has a thread give way to others; on Linux none stands for the one that calls. What cannot be lowered stays as it
 /// is.
-pub(crate) fn lower_priority(thread: Option<Pid>) {
+pub(crate) fn lower_priority(thread: Option<Pid>, to: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
-        let _ = setpriority_process(thread, niceness.saturating_add(NICENESS));
+        let _ = setpriority_process(thread, niceness.saturating_add(to.niceness()));
     }
     turns::set(thread, turns::USUAL_NS);
 }
@@ -131,7 +147,7 @@ mod tests {
         let (short, started, lowered) = thread::spawn(|| {
             take_short_turns();
             let (short, started) = (turn(), thread::spawn(turn).join().expect("it does not panic"));
-            lower_priority(None);
+            lower_priority(None, Priority::Lower);
             (short, started, turn())
         })
         .join()

@@ -2,6 +2,7 @@ use crate::node_name;
 use quorate_types::NodeId;
 use std::{
     any::Any,
+    fmt,
     net::SocketAddr,
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
@@ -29,6 +30,15 @@ struct Learned {
     is_of_node: AtomicBool,
     /// What goes with the connection.
     held: Mutex<Option<Box<dyn Any + Send>>>,
+    gives_way: OnceLock<Condition>,
+}
+
+struct Condition(Box<dyn Fn() -> bool + Send + Sync>);
+
+impl fmt::Debug for Condition {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0().fmt(formatter)
+    }
 }
 
 impl ConnectionInfo {
@@ -66,6 +76,17 @@ impl ConnectionInfo {
     #[must_use]
     pub fn shows_certificate(&self) -> bool {
         self.shown().is_some()
+    }
+
+    /// Has the connection be served behind all others whenever this holds, unless there is such a condition already.
+    pub fn give_way_while(&self, holds: impl Fn() -> bool + Send + Sync + 'static) {
+        self.learned.gives_way.get_or_init(|| Condition(Box::new(holds)));
+    }
+
+    /// Whether it is to be served behind all others now.
+    #[must_use]
+    pub fn gives_way(&self) -> bool {
+        self.learned.gives_way.get().is_some_and(|condition| condition.0())
     }
 
     /// Has something live as long as the connection does: what is made the first time that this is called.

@@ -16,9 +16,16 @@ const BLOCKING_THREADS_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub struct Background {
     runtime: OnceLock<Option<Runtime>>,
+    is_lowest: bool,
 }
 
 impl Background {
+    /// One that gets next to nothing of a core that others want.
+    #[must_use]
+    pub fn lowest() -> Self {
+        Self { runtime: OnceLock::new(), is_lowest: true }
+    }
+
     /// The runtime to spawn on. Without a thread to be had that is the current one.
     ///
     /// # Panics
@@ -29,7 +36,7 @@ impl Background {
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(1).max_blocking_threads(BLOCKING_THREADS_MAX).enable_all();
             builder.thread_name("background");
-            give_way(&mut builder);
+            give_way(&mut builder, if self.is_lowest { NICENESS_MAX } else { NICENESS });
             builder
                 .build()
                 .map_err(|error| tracing::warn!(%error, "what is to give way goes on among everything else"))
@@ -50,12 +57,12 @@ impl Drop for Background {
 
 /// Lowers the priority of its threads, and of those that they start. What cannot be lowered stays as it is.
 #[cfg(target_os = "linux")]
-fn give_way(builder: &mut Builder) {
+fn give_way(builder: &mut Builder, by: i32) {
     use rustix::process::{getpriority_process, setpriority_process};
     // On Linux none stands for the thread that calls. Threads begin with the priority of whoever starts them,
     // which may be one of these: so it is not lowered by so much, but to so much.
     if let Ok(niceness) = getpriority_process(None) {
-        let lowered = niceness.saturating_add(NICENESS).min(NICENESS_MAX);
+        let lowered = niceness.saturating_add(by).min(NICENESS_MAX);
         builder.on_thread_start(move || {
             let _ = setpriority_process(None, lowered);
         });
@@ -63,7 +70,7 @@ fn give_way(builder: &mut Builder) {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn give_way(_: &mut Builder) {}
+fn give_way(_: &mut Builder, _: i32) {}
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {

@@ -7,9 +7,9 @@ pub const WEIGHT_DEFAULT: u32 = 100;
 /// Costs are counted in so many parts, so that a weight divides them well enough.
 const PARTS: u128 = 1 << 20;
 
-/// By so much a tenant may be ahead of one that waits for its own turns to end, in nanoseconds at the default weight. Who
+/// By so much a tenant may be ahead of one that waits for its own turns to end: 50 ms at the default weight. Who
 /// wants little is not to wait because one of its turns took long.
-const LEAD_MAX: u128 = 50_000_000;
+const LEAD_MAX: u128 = 50_000_000 * PARTS / WEIGHT_DEFAULT as u128;
 
 /// A queue that gives the next turn to the tenant that has had least for its weight. What a turn costs is known
 /// only afterwards, and charged then. With one tenant that wants anything it is a queue like any other.
@@ -23,6 +23,8 @@ pub struct FairQueue<T> {
     /// What those that wait have had at least, or the last one whose turn came. Who comes back begins there, so that
     /// nobody saves up turns.
     had: u128,
+    /// By so much less than that it may begin.
+    credit: u128,
     len: usize,
 }
 
@@ -36,11 +38,18 @@ struct Tenant<T> {
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
-        Self { tenants: Vec::new(), free: Vec::new(), waiting: BTreeSet::new(), had: 0, len: 0 }
+        Self { tenants: Vec::new(), free: Vec::new(), waiting: BTreeSet::new(), had: 0, credit: 0, len: 0 }
     }
 }
 
 impl<T> FairQueue<T> {
+    /// One for turns that run side by side, and are charged in nanoseconds. Of a tenant that wants all, nothing may
+    /// wait for a moment, since all of it has a turn: it keeps what it is behind, up to the lead that others may have.
+    #[must_use]
+    pub fn with_credit() -> Self {
+        Self { credit: LEAD_MAX, ..Self::default() }
+    }
+
     /// One more tenant; its number.
     pub fn add_tenant(&mut self) -> usize {
         let tenant = Tenant { weight: WEIGHT_DEFAULT.into(), had: 0, items: VecDeque::new() };
@@ -66,7 +75,7 @@ impl<T> FairQueue<T> {
     pub fn push(&mut self, tenant: usize, item: T) {
         let (number, tenant) = (tenant, &mut self.tenants[tenant]);
         if tenant.items.is_empty() {
-            tenant.had = tenant.had.max(self.had);
+            tenant.had = tenant.had.max(self.had.saturating_sub(self.credit));
             self.waiting.insert((tenant.had, number));
         }
         tenant.items.push_back(item);
@@ -78,7 +87,7 @@ impl<T> FairQueue<T> {
     /// over.
     fn next(&self, may: impl Fn(usize) -> bool) -> Option<(u128, usize)> {
         let (least, _) = self.waiting.first()?;
-        let most = least.saturating_add(LEAD_MAX * PARTS / u128::from(WEIGHT_DEFAULT));
+        let most = least.saturating_add(LEAD_MAX);
         let mut next = self.waiting.iter().take_while(|(had, _)| *had <= most);
         next.find(|(_, number)| may(*number)).copied()
     }
@@ -208,6 +217,26 @@ impl SharedRoom {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tenant_of_which_nothing_waits_for_a_moment_keeps_what_it_is_behind_up_to_a_bound() {
+        const TURN_NS: u64 = 10_000_000;
+        for (turns_of_other, turns_in_a_row) in [(3, 3), (100, 6)] {
+            let mut queue = FairQueue::with_credit();
+            let (back, other) = (queue.add_tenant(), queue.add_tenant());
+            let turn = |queue: &mut FairQueue<()>| {
+                let (tenant, ()) = queue.pop(|_| true).expect("they want more");
+                queue.push(tenant, ());
+                queue.charge(tenant, TURN_NS);
+                tenant
+            };
+            queue.push(other, ());
+            (0..turns_of_other).for_each(|_| assert_eq!(turn(&mut queue), other));
+            queue.push(back, ());
+            let turns = (0..).take_while(|_| turn(&mut queue) == back).count();
+            assert!(turns.abs_diff(turns_in_a_row) <= 1, "{turns} behind {turns_of_other}");
+        }
+    }
 
     /// What each tenant got of so much that was given out, when all want all, and each turn of a tenant costs
     /// so much.

@@ -31,6 +31,7 @@ pub(crate) enum Stream {
     Quotas,
     Stalls,
     Tears,
+    GivingWay,
 }
 
 /// A stream of numbers.
@@ -80,6 +81,7 @@ pub(crate) struct Randoms {
     pub(crate) sessions: Random,
     pub(crate) versions: Random,
     pub(crate) suspensions: Random,
+    pub(crate) giving_way: Random,
     pub(crate) levels: Random,
     pub(crate) operators: Random,
     pub(crate) quotas: Random,
@@ -99,6 +101,7 @@ impl Randoms {
             upsets: Random::new(seed, Stream::Upsets),
             sessions: Random::new(seed, Stream::Sessions),
             versions: Random::new(seed, Stream::Versions),
+            giving_way: Random::new(seed, Stream::GivingWay),
             suspensions: Random::new(seed, Stream::Suspensions),
             levels: Random::new(seed, Stream::Levels),
             operators: Random::new(seed, Stream::Operators),

@@ -12,7 +12,6 @@ use tokio::{
     net::TcpStream,
     time::{Sleep, sleep},
 };
-use tonic::transport::server::Connected;
 
 /// The size of a ping of HTTP/2 and of its answer, by which connections that nobody uses are kept.
 const PING_BYTES: usize = 17;
@@ -45,6 +44,11 @@ impl Connection {
         let stream = Layer::new(stream, connections.certificates.clone(), info.clone());
         let gathering = Gathering::default();
         Self { stream, info, activity, beginning, gathering, connections, number }
+    }
+
+    /// What is known of it, which comes along with each request.
+    pub(super) fn info(&self) -> &ConnectionInfo {
+        &self.info
     }
 
     fn moved(&self, bytes: usize) {
@@ -129,14 +133,6 @@ impl AsyncWrite for Connection {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = ConnectionInfo;
-
-    fn connect_info(&self) -> ConnectionInfo {
-        self.info.clone()
     }
 }
 

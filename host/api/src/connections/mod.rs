@@ -6,12 +6,14 @@ mod beginning;
 mod connection;
 mod gathering;
 mod layer;
+mod protocol;
 #[cfg(test)]
 mod tests;
 
+pub(super) use protocol::serve;
+
 use activity::Activity;
 use connection::Connection;
-use futures::{Stream, stream};
 use quorate_tls::{Certificates, ConnectionInfo};
 use std::{
     collections::BTreeMap,
@@ -156,14 +158,7 @@ impl Acceptor {
         self.connections.clone()
     }
 
-    /// The connections, one after the other.
-    pub(super) fn incoming(self) -> impl Stream<Item = io::Result<Connection>> {
-        stream::unfold(self, async |mut acceptor| {
-            let connection = acceptor.accept().await;
-            Some((Ok(connection), acceptor))
-        })
-    }
-
+    /// The next connection.
     async fn accept(&mut self) -> Connection {
         loop {
             match self.listener.accept().await {

@@ -1,9 +1,8 @@
 use super::*;
 use crate::tests::encrypted::certified;
-use futures::StreamExt;
 use quorate_tls::Plain;
 use quorate_types::NodeId;
-use std::{net::SocketAddr, pin::Pin};
+use std::net::SocketAddr;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::timeout,
@@ -17,23 +16,17 @@ const PATIENCE: Duration = Duration::from_millis(50);
 /// Far longer than anything takes.
 const GUARD: Duration = Duration::from_secs(60);
 
-type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
-
-async fn accepting(max: usize) -> (SocketAddr, Incoming) {
+async fn accepting(max: usize) -> (SocketAddr, Acceptor) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
     let acceptor = Acceptor::new(listener, max, GUARD, None, watch::Sender::new(false));
-    (address, Box::pin(acceptor.incoming()))
-}
-
-async fn next(incoming: &mut Incoming) -> Connection {
-    incoming.next().await.expect("it goes on").expect("a connection")
+    (address, acceptor)
 }
 
 /// A client that has begun to speak, with its connection.
-async fn speaker(address: SocketAddr, incoming: &mut Incoming) -> (TcpStream, Connection) {
+async fn speaker(address: SocketAddr, acceptor: &mut Acceptor) -> (TcpStream, Connection) {
     let mut client = TcpStream::connect(address).await.expect("it listens");
-    let mut connection = next(incoming).await;
+    let mut connection = acceptor.accept().await;
     client.write_all(PREFACE).await.expect("room");
     connection.read_exact(&mut [0; PREFACE.len()]).await.expect("all of it");
     (client, connection)
@@ -41,16 +34,16 @@ async fn speaker(address: SocketAddr, incoming: &mut Incoming) -> (TcpStream, Co
 
 #[tokio::test]
 async fn a_client_gets_in_however_many_others_say_nothing() {
-    let (address, mut incoming) = accepting(3).await;
-    let (_client, mut used) = speaker(address, &mut incoming).await;
+    let (address, mut acceptor) = accepting(3).await;
+    let (_client, mut used) = speaker(address, &mut acceptor).await;
     let (mut silent, mut connections) = (Vec::new(), Vec::new());
     for _ in 0..20 {
         silent.push(TcpStream::connect(address).await.expect("it listens"));
-        connections.push(next(&mut incoming).await);
+        connections.push(acceptor.accept().await);
     }
     let first = connections.first_mut().expect("twenty").read_u8().await;
     assert_eq!(first.expect_err("it has made room").kind(), ErrorKind::ConnectionAborted);
-    let (mut client, mut last) = speaker(address, &mut incoming).await;
+    let (mut client, mut last) = speaker(address, &mut acceptor).await;
     client.write_all(b"more").await.expect("room");
     last.read_exact(&mut [0; 4]).await.expect("nobody closes it");
     // Who has spoken stays.
@@ -60,19 +53,19 @@ async fn a_client_gets_in_however_many_others_say_nothing() {
 
 #[tokio::test]
 async fn nobody_who_is_served_is_closed_for_another() {
-    let (address, mut incoming) = accepting(2).await;
-    let [mut one, _other] = [speaker(address, &mut incoming).await, speaker(address, &mut incoming).await];
+    let (address, mut acceptor) = accepting(2).await;
+    let [mut one, _other] = [speaker(address, &mut acceptor).await, speaker(address, &mut acceptor).await];
     let mut refused = TcpStream::connect(address).await.expect("it listens");
     let mut byte = [0];
     tokio::select! {
-        _ = next(&mut incoming) => panic!("there is no room"),
+        _ = acceptor.accept() => panic!("there is no room"),
         end = refused.read(&mut byte) => assert!(end.is_ok_and(|bytes| bytes == 0)),
     }
     one.0.write_all(b"more").await.expect("room");
     one.1.read_exact(&mut [0; 4]).await.expect("it is served");
     // With one less there is room for another.
     drop(one);
-    speaker(address, &mut incoming).await;
+    speaker(address, &mut acceptor).await;
 }
 
 /// A client that has said this, and the other end, with so much patience.
@@ -120,8 +113,8 @@ async fn a_client_that_has_begun_may_be_silent() {
 
 #[tokio::test]
 async fn all_that_a_busy_connection_writes_arrives() {
-    let (address, mut incoming) = accepting(1).await;
-    let (mut client, mut connection) = speaker(address, &mut incoming).await;
+    let (address, mut acceptor) = accepting(1).await;
+    let (mut client, mut connection) = speaker(address, &mut acceptor).await;
     let said: Vec<u8> = (0..=u8::MAX).collect();
     let mut heard = vec![0; said.len()];
     let writing = async {

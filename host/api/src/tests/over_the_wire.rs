@@ -238,7 +238,7 @@ async fn a_stopping_server_ends_watches_with_the_reason_and_returns() {
     let status = messages.message().await.expect_err("the end");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::SHUTTING_DOWN);
     drop((messages, client, served.channel));
-    served.server.await.expect("no panic").expect("a good end");
+    served.server.await.expect("no panic");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! A node with an echo for a plugin, served over a real connection.
 
-use crate::{ApiServer, ServeError, bind};
+use crate::{ApiServer, bind};
 use quorate_guests::Guest;
 use quorate_proto::v1::{
     CreateGroupRequest, GroupLimits, SubmitRequest, SubmitResponse, UploadPluginHeader, UploadPluginRequest,
@@ -26,7 +26,7 @@ pub(super) struct Served {
     pub(super) address: String,
     pub(super) channel: Channel,
     pub(super) stop: CancellationToken,
-    pub(super) server: JoinHandle<Result<(), ServeError>>,
+    pub(super) server: JoinHandle<()>,
     _folder: TempDir,
 }
 

@@ -53,6 +53,8 @@ pub(crate) struct Proposals {
     bytes: usize,
     checkpoint_waits: bool,
     timers_wait: bool,
+    /// Whether a sign of life has come since nothing waited.
+    has_sign_of_life: bool,
     orders: VecDeque<(RequestId, Order)>,
     /// Entries of the host's own, without their stamps.
     own: VecDeque<EntryBody>,
@@ -101,6 +103,8 @@ impl Proposals {
             return Err(Refusal::Overloaded { waiting_bytes, waiting_bytes_max });
         }
         self.bytes += bytes;
+        self.has_sign_of_life =
+            waiting.command.is_sign_of_life() || (self.has_sign_of_life && !self.waiting.is_empty());
         self.waiting.push_back(waiting);
         Ok(())
     }
@@ -135,17 +139,28 @@ impl Proposals {
         }
     }
 
+    /// Whether timers wait, or commands that are [worth an entry](Self::are_worth_an_entry).
+    pub(crate) fn want_entry(&self, config: &ShardConfig, committed: u64) -> bool {
+        self.timers_wait || (!self.waiting.is_empty() && self.are_worth_an_entry(config, committed))
+    }
+
+    /// Whether a session waits with them to show that it lives.
+    pub(crate) fn has_sign_of_life(&self) -> bool {
+        self.has_sign_of_life && !self.waiting.is_empty()
+    }
+
     /// The next entry: one of the host's own that waits, or an order, or as many commands as fit.
     pub(crate) fn pack(
         &mut self,
         config: &ShardConfig,
         time_ms: u64,
+        packs_timers: bool,
         packs_commands: bool,
     ) -> Option<Packed> {
         if mem::take(&mut self.checkpoint_waits) {
             return Some(Packed { body: EntryBody::Checkpoint { time_ms }, requests: Vec::new(), bytes: 0 });
         }
-        if mem::take(&mut self.timers_wait) {
+        if packs_timers && mem::take(&mut self.timers_wait) {
             return Some(Packed { body: EntryBody::Timers { time_ms }, requests: Vec::new(), bytes: 0 });
         }
         if let Some(body) = self.own.pop_front() {

@@ -3,6 +3,7 @@
 use super::{Replica, ReplicaFault, lease::Lease, snapshots::Restoring};
 use crate::{
     CommittedEntry, Effect, EntryBody, LogEntry, Persist, RaftMessage, RestoredLog,
+    admission::{Admitted, LogProgress},
     log_window::{hard_state, log_entry, read_snapshot},
     message::to_wire,
     peers::Peers,
@@ -50,12 +51,16 @@ impl Replica {
         let mut moved = false;
         let committed = self.raw.raft.raft_log.committed;
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
-        while self.is_leader()
-            && self.raw.raft.lead_transferee.is_none()
-            && self.proposals.in_flight(self.raw.raft.raft_log.committed) < self.config.inflight_entries_max
-        {
+        while self.may_append() {
             let time_ms = self.stamp_ms(peers);
-            let Some(packed) = self.proposals.pack(&self.config, time_ms, packs_commands) else { break };
+            // No session is to end because its tenant gives way.
+            let is_admitted = self.admitted != Admitted::Nothing || self.proposals.has_sign_of_life();
+            let packed =
+                self.proposals.pack(&self.config, time_ms, is_admitted, is_admitted && packs_commands);
+            let Some(packed) = packed else { break };
+            if self.admitted == Admitted::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
+                self.admitted = Admitted::Nothing;
+            }
             let mut message = Message { from: self.replica.0, ..Message::default() };
             message.set_msg_type(MessageType::MsgPropose);
             message.set_entries(vec![Entry { data: packed.body.encode(), ..Entry::default() }].into());
@@ -68,6 +73,24 @@ impl Replica {
             moved = true;
         }
         moved
+    }
+
+    fn may_append(&self) -> bool {
+        let raft = &self.raw.raft;
+        self.is_leader()
+            && raft.lead_transferee.is_none()
+            && self.proposals.in_flight(raft.raft_log.committed) < self.config.inflight_entries_max
+    }
+
+    /// Says what is appended of commands and timers when it settles next.
+    pub(crate) fn admit(&mut self, admitted: Admitted) {
+        self.admitted = admitted;
+    }
+
+    pub(crate) fn log_progress(&self) -> LogProgress {
+        let log = &self.raw.raft.raft_log;
+        let wants_entry = self.may_append() && self.proposals.want_entry(&self.config, log.committed);
+        LogProgress { last: log.last_index(), committed: log.committed, wants_entry }
     }
 
     fn ask_reads(&mut self) -> bool {

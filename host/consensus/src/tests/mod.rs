@@ -1,5 +1,6 @@
 //! A shard seen from outside: one at a time, and many as a cluster under faults.
 
+mod admission;
 mod applying;
 mod chaos;
 mod checks;

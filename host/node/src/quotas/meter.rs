@@ -1,4 +1,4 @@
-use super::allowance::Allowance;
+use super::{Load, allowance::Allowance};
 use quorate_types::{RateUse, Rates};
 use std::{
     sync::{
@@ -28,6 +28,7 @@ pub struct Meter {
     /// What the instances of its plugins have, which the engine counts.
     memory_bytes: Arc<AtomicU64>,
     memory_bytes_max: AtomicU64,
+    load: Arc<Load>,
 }
 
 impl Default for Meter {
@@ -45,7 +46,14 @@ impl Meter {
             max: Rates::default(),
             memory_bytes,
             memory_bytes_max: AtomicU64::new(u64::MAX),
+            load: Arc::default(),
         }
+    }
+
+    /// How busy the tenant keeps this node.
+    #[must_use]
+    pub fn load(&self) -> &Arc<Load> {
+        &self.load
     }
 
     /// Says how much may be used in a second: on all nodes, and on this one.

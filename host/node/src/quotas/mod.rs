@@ -8,12 +8,14 @@
 mod allowance;
 mod division;
 mod fullness;
+mod giving_way;
 mod measuring;
 mod meter;
 mod parts;
 
 pub use division::Division;
 pub use fullness::{Fullness, StoredStep};
+pub use giving_way::{Load, decide_who_gives_way};
 pub use measuring::Measuring;
 pub use meter::{Meter, RateExceeded};
 pub use parts::Parts;

@@ -23,6 +23,9 @@ use std::{
 };
 use tokio::task::AbortHandle;
 
+/// About the processor time in which an event is passed on to one watcher, by threads that work for all tenants.
+const EVENT_DELIVERY: Duration = Duration::from_micros(4);
+
 impl ApplyWorker {
     pub(super) fn carry_out(&mut self, effect: ApplyEffect<Caller>) {
         let (shared, services) = (&self.shared, &self.shared.services);
@@ -143,7 +146,11 @@ impl ApplyWorker {
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
             for event in events {
                 let (topic, payload) = (event.topic, event.payload);
-                self.shared.events.publish(GroupEvent { position, topic, payload });
+                let watchers = self.shared.events.publish(GroupEvent { position, topic, payload });
+                self.shared
+                    .meter
+                    .load()
+                    .note_work(EVENT_DELIVERY * u32::try_from(watchers).unwrap_or(u32::MAX));
             }
         });
         drop(spans);

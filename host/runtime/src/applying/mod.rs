@@ -12,11 +12,12 @@ mod workers;
 pub(crate) use callers::Caller;
 pub(crate) use observe_worker::{ObserveWork, ObserveWorker};
 pub(crate) use observers::{CloseSignal, Observers};
-pub(crate) use pool::{Mailbox, Pool, Worker, panic_message};
+pub(crate) use pool::{Mailbox, Pool, Pools, Worker, panic_message};
 pub(crate) use workers::Workers;
 
 use crate::{clock, replicas::ReplicaShared};
 use gathering::{GATHERED_FOR, Gathering};
+use quorate_consensus::{Command, EntryBody};
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
 use quorate_types::{MachineKind, PluginDigest};
@@ -97,6 +98,9 @@ impl ApplyWorker {
             && let Some((last, _)) = entries.last()
         {
             self.shared.history.committed(last.index);
+            if entries.iter().any(|(entry, _)| has_request(&entry.body)) {
+                self.shared.meter.load().note_request();
+            }
             self.begun = self.shared.services.metrics.begin();
             if self.shared.services.traces.is_following() {
                 self.began = SystemTime::now();
@@ -130,6 +134,11 @@ impl ApplyWorker {
         }
         self.effects = effects;
     }
+}
+
+/// Whether a client waits for what comes of an entry, beyond the life of its session.
+fn has_request(body: &EntryBody) -> bool {
+    matches!(body, EntryBody::Commands { commands, .. } if !commands.iter().all(Command::is_sign_of_life))
 }
 
 impl Worker for ApplyWorker {

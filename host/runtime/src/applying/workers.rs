@@ -1,7 +1,7 @@
 //! The threads on which replicas are applied and observed.
 
-use super::Pool;
-use crate::NodeConfig;
+use super::{Pool, Pools};
+use crate::{NodeConfig, thread_priority::Priority};
 use std::{collections::BTreeMap, io};
 
 /// Snapshots of one tenant that are written at a time. Most of that is waiting for the disk, for which the log of
@@ -11,9 +11,9 @@ const SNAPSHOTS_WRITTEN_MAX: usize = 1;
 /// The pools that do the work of all replicas of a node.
 pub(crate) struct Workers {
     /// Applies what is committed.
-    pub(crate) apply: Pool,
+    pub(crate) apply: Pools,
     /// Runs queries and callbacks.
-    pub(crate) observe: Pool,
+    pub(crate) observe: Pools,
     /// Writes snapshots.
     pub(crate) write: Pool,
 }
@@ -22,17 +22,17 @@ impl Workers {
     /// Starts their threads.
     pub(crate) fn start(config: &NodeConfig) -> io::Result<Self> {
         Ok(Self {
-            apply: Pool::start("apply", config.apply_threads)?,
-            observe: Pool::start("observe", config.observer_threads)?,
-            write: Pool::start_in_background("write", SNAPSHOTS_WRITTEN_MAX)?,
+            apply: Pools::start("apply", config.apply_threads)?,
+            observe: Pools::start("observe", config.observer_threads)?,
+            write: Pool::start("write", SNAPSHOTS_WRITTEN_MAX, Priority::Lower)?,
         })
     }
 
     /// Gives tenants these weights, and all others the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
-        for pool in [&self.apply, &self.observe, &self.write] {
-            pool.set_weights(weights);
-        }
+        self.apply.set_weights(weights);
+        self.observe.set_weights(weights);
+        self.write.set_weights(weights);
     }
 
     /// Works off what waits and ends the threads.

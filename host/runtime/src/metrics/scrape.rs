@@ -54,6 +54,7 @@ impl Node {
         let written = self.metrics.background.handle().spawn_blocking(move || {
             let mut families = node.metrics.families(survey.as_ref());
             families.extend(node.metrics.tenants(&node.quotas));
+            families.push(node.metrics.giving_way());
             write(families)
         });
         written.await.ok()

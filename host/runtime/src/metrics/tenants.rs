@@ -1,4 +1,4 @@
-//! The metrics of tenants. Only the node that leads the catalog has them: the others tell it what is used there.
+//! The metrics of tenants. Only the node that leads the catalog has those of quotas: the others tell it what is used there.
 
 use super::{Family, Labels, NodeMetrics};
 use crate::quotas::TenantQuotas;
@@ -25,6 +25,16 @@ fn quotas(
 }
 
 impl NodeMetrics {
+    /// Every node has this, of itself.
+    pub(super) fn giving_way(&self) -> Family {
+        let tenants = self.services.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
+        Family::gauges(
+            "quorate_tenant_gives_way",
+            "1 for each tenant that gives way on this node to one that wants much less.",
+            tenants.take(self.config.metrics_groups_max).map(|(tenant, _)| (vec![("tenant", tenant)], 1_u64)),
+        )
+    }
+
     pub(super) fn tenants(&self, counted: &TenantQuotas) -> [Family; 2] {
         let (mut used, mut allowed) = (Vec::new(), Vec::new());
         let state = self.cluster.catalog_state();

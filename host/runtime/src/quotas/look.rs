@@ -7,7 +7,9 @@ use quorate_node::{
     applying::ApplyInput,
     quotas::{Fullness, Measuring, Meter, Parts},
 };
-use quorate_types::{MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses};
+use quorate_types::{
+    MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
+};
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -92,6 +94,11 @@ fn weights(state: &CatalogState) -> BTreeMap<String, u32> {
     let weight = |tenant: &Tenant| Some((tenant.name.to_string(), tenant.quotas.weight?));
     let catalog = (catalog_group().name.tenant().to_owned(), u32::MAX);
     state.access().tenants().filter_map(weight).chain([catalog]).collect()
+}
+
+/// The weight of one tenant.
+pub(super) fn weight(state: &CatalogState, tenant: &str) -> u32 {
+    state.access().tenant(tenant).and_then(|tenant| tenant.quotas.weight).unwrap_or(WEIGHT_DEFAULT)
 }
 
 /// What tenants that have a record use here.

@@ -30,7 +30,7 @@ impl Meters {
     }
 
     /// All of them. Those that no replica has any more are forgotten.
-    pub(super) fn all(&self) -> Vec<(String, Arc<Meter>)> {
+    pub(crate) fn all(&self) -> Vec<(String, Arc<Meter>)> {
         let mut meters = self.lock();
         meters.retain(|_, meter| Arc::strong_count(meter) > 1);
         meters.iter().map(|(tenant, meter)| (tenant.clone(), meter.clone())).collect()

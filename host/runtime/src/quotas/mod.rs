@@ -1,12 +1,15 @@
 //! What tenants use, and may: each node counts what its own replicas lead, and the one that leads the catalog
 //! adds it up and divides the quotas.
 
+mod giving_way;
 mod held;
 mod look;
 mod meters;
+mod tasks;
 
 pub use held::Held;
 pub(crate) use meters::Meters;
+pub use tasks::ConnectionTasks;
 
 use crate::{
     Deadline, RequestError, catalog::Catalog, clock, nodes::Cluster, replicas::Registry, services::Services,
@@ -29,7 +32,10 @@ const TELL_TIMEOUT: Duration = Duration::from_secs(1);
 /// So many watches of a tenant are served at once, whatever others want of the node.
 const WATCHES_SERVED_AT_ONCE: usize = 64;
 /// Further ones have events gather for so long: where many come, each watch costs by the time and not by the event.
-const GATHERING: Duration = Duration::from_millis(50);
+const GATHERING: Duration = Duration::from_millis(40);
+/// And up to so many steps longer, so that those of one group do not all wake at once.
+const GATHERING_STEPS: usize = 21;
+const GATHERING_STEP: Duration = Duration::from_millis(1);
 
 /// Keeps tenants to their quotas.
 pub struct TenantQuotas {
@@ -44,6 +50,8 @@ pub struct TenantQuotas {
     connections: Arc<Holdings>,
     /// Serves further watches.
     background: Background,
+    /// Serves their connections while their tenant gives way.
+    lowest: Arc<Background>,
 }
 
 impl TenantQuotas {
@@ -59,7 +67,19 @@ impl TenantQuotas {
         // How many there may be of all tenants is decided where they are accepted.
         let connections = Holdings::new("connections", "the number of connections", usize::MAX);
         let (division, background) = (Mutex::default(), Background::default());
-        Self { cluster, catalog, registry, services, division, watches, uploads, connections, background }
+        let lowest = Arc::new(Background::lowest());
+        Self {
+            cluster,
+            catalog,
+            registry,
+            services,
+            division,
+            watches,
+            uploads,
+            connections,
+            background,
+            lowest,
+        }
     }
 
     /// What a tenant may hold on each node.
@@ -68,19 +88,38 @@ impl TenantQuotas {
         state.access().tenant(tenant).map(|tenant| tenant.quotas.per_node_max).unwrap_or_default()
     }
 
-    /// Lets a group of this tenant be watched by one more, until what this returns is dropped. With the runtime on
+    /// Lets a group of this tenant be watched by one more, until what this returns is dropped. With the tasks by
     /// which to pass events on, and how long to let them gather: each wakes all who watch the group, and where a
-    /// tenant has many of them they are to give way to commands.
+    /// tenant has many of them they are to give way to commands. Their connections give way whenever the tenant does.
     ///
     /// # Errors
     /// When the tenant has as many as it may, or there are as many as there may be and it has its part of them.
-    pub fn watch(&self, tenant: &str) -> Result<(Held, Handle, Duration), RequestError> {
+    pub fn watch(
+        &self,
+        tenant: &str,
+        connection: Option<&ConnectionInfo>,
+    ) -> Result<(Held, ConnectionTasks, Duration), RequestError> {
         let held = self.watches.take(tenant, self.per_node_max(tenant).watches)?;
-        Ok(if held.place <= WATCHES_SERVED_AT_ONCE {
-            (held, Handle::current(), Duration::ZERO)
-        } else {
-            (held, self.background.handle(), GATHERING)
-        })
+        let connection = connection.filter(|connection| !connection.is_of_node());
+        let (mut runtime, mut pause) = (Handle::current(), Duration::ZERO);
+        if held.place > WATCHES_SERVED_AT_ONCE {
+            let steps = u32::try_from(held.place % GATHERING_STEPS).unwrap_or_default();
+            (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
+            let meter = self.services.meters.of(tenant);
+            connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
+        }
+        let tasks = ConnectionTasks::on(runtime);
+        let tasks = match connection {
+            Some(connection) => tasks.giving_way(connection.clone(), self.lowest.clone()),
+            None => tasks,
+        };
+        Ok((held, tasks, pause))
+    }
+
+    /// The tasks that serve a connection which the runtime that calls has accepted.
+    #[must_use]
+    pub fn tasks(&self, connection: &ConnectionInfo) -> ConnectionTasks {
+        ConnectionTasks::on(Handle::current()).giving_way(connection.clone(), self.lowest.clone())
     }
 
     /// Lets one more plugin of this tenant be uploaded, until what this returns is dropped.

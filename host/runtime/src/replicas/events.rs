@@ -123,15 +123,15 @@ impl Watched {
         EventReceiver::new(self.channel.subscribe(), self.many.clone())
     }
 
-    /// Gives an event to those who watch, if there are any.
-    fn send(&mut self, event: GroupEvent) -> bool {
-        let is_seen = self.channel.send(event).is_ok();
+    /// Gives an event to those who watch, and tells how many they are.
+    fn send(&mut self, event: GroupEvent) -> usize {
+        let watchers = self.channel.send(event).unwrap_or_default();
         self.gathered += 1;
         if self.gathered >= GATHERED_MAX {
             self.gathered = 0;
             self.many.notify_waiters();
         }
-        is_seen
+        watchers
     }
 
     fn keep(&mut self, event: GroupEvent) {
@@ -169,24 +169,26 @@ impl Events {
         *self.watched() = None;
     }
 
-    /// Gives an event to those who watch.
-    pub(crate) fn publish(&self, event: GroupEvent) {
-        self.publish_at(Instant::now, event);
+    /// Gives an event to those who watch, and tells how many they are.
+    pub(crate) fn publish(&self, event: GroupEvent) -> usize {
+        self.publish_at(Instant::now, event)
     }
 
-    fn publish_at(&self, now: impl FnOnce() -> Instant, event: GroupEvent) {
+    fn publish_at(&self, now: impl FnOnce() -> Instant, event: GroupEvent) -> usize {
         let mut watched = self.watched();
-        let Some(here) = &mut *watched else { return };
+        let Some(here) = &mut *watched else { return 0 };
         here.keep(event.clone());
-        if here.send(event) {
+        let watchers = here.send(event);
+        if watchers > 0 {
             here.left = None;
-            return;
+            return watchers;
         }
         // The last of them has gone, and may come back.
         let now = now();
         if now.saturating_duration_since(*here.left.get_or_insert(now)) >= ABSENCE_MAX {
             *watched = None;
         }
+        0
     }
 }
 
@@ -235,7 +237,7 @@ mod tests {
         assert!(poll!(&mut next).is_pending());
         events.publish(event(2, "one"));
         assert!(poll!(&mut next).is_pending(), "it gathers");
-        (3..=GATHERED_MAX as u64).for_each(|index| events.publish(event(index, "many")));
+        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(event(index, "many")));
         assert_eq!(next.await.expect("none is lost").position.index, 2);
 
         let mut watcher = events.subscribe().gathering(Duration::from_millis(1));
@@ -263,14 +265,14 @@ mod tests {
     fn who_comes_back_gets_what_came_meanwhile_or_is_told_that_something_is_missing() {
         let events = Events::default();
         drop(events.subscribe());
-        (1..=3).for_each(|index| events.publish(event(index, "meanwhile")));
+        (1..=3).for_each(|index| _ = events.publish(event(index, "meanwhile")));
         let place = |index| Position { index, ..Position::default() };
         let since = events.since(place(2));
         let indexes =
             since.recent.expect("all are there").iter().map(|event| event.position.index).collect::<Vec<_>>();
         assert_eq!(indexes, [2, 3]);
         assert!(events.since(place(7)).recent.is_none(), "it was never here");
-        (4..=3 + RECENT_MAX as u64).for_each(|index| events.publish(event(index, "many")));
+        (4..=3 + RECENT_MAX as u64).for_each(|index| _ = events.publish(event(index, "many")));
         assert!(events.since(place(3)).recent.is_none(), "it is gone");
         assert!(events.since(place(4)).recent.is_some());
     }

@@ -147,7 +147,8 @@ impl ReplicaOpener {
         ));
         let observers = self.observers(&shared, &replica);
         let worker = ApplyWorker::new(shared.clone(), observers.clone(), replica);
-        let apply = self.services.workers.apply.mailbox(shared.info.name.tenant(), worker);
+        let apply =
+            self.services.workers.apply.mailbox(shared.info.name.tenant(), shared.meter.load(), worker);
         // The mailbox is set once, here.
         let _ = shared.apply.set(Arc::downgrade(&apply));
         shared.set_checkpoint_mode(checkpoint_mode);
@@ -165,7 +166,8 @@ impl ReplicaOpener {
         };
         let worker = |number| ObserveWorker::new(number, shared.clone(), replica.observer());
         let tenant = shared.info.name.tenant();
-        let mailbox = |number| self.services.workers.observe.mailbox(tenant, worker(number));
+        let mailbox =
+            |number| self.services.workers.observe.mailbox(tenant, shared.meter.load(), worker(number));
         let mailboxes = (0..count).map(mailbox).collect();
         Observers::new(mailboxes, self.config.observer_inbox_max)
     }

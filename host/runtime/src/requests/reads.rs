@@ -65,6 +65,7 @@ impl Requests {
         refuse_catalog(group)?;
         let replica = self.router.replica(group)?;
         let shared = &replica.shared;
+        shared.meter.load().note_request();
         shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         let bytes_max = usize::try_from(shared.limits.command_bytes_max).unwrap_or(usize::MAX);
         drop(replica);

@@ -149,26 +149,26 @@ impl Waiters {
         if answers.is_empty() {
             return;
         }
-        let mut together: Option<(mpsc::UnboundedSender<BatchAnswers>, BatchAnswers)> = None;
+        let (mut alone, mut together) = (Vec::new(), Vec::<(mpsc::UnboundedSender<_>, BatchAnswers)>::new());
         let mut pending = self.lock();
         for (request, answer) in answers {
             let came = Came::Answered(answer);
             let Some(reply) = pending.batches.get(request) else {
-                if let Some((waiter, answer)) = pending.requests.end(request, came) {
-                    waiter.tell(answer);
-                }
+                alone.extend(pending.requests.end(request, came));
                 continue;
             };
-            match &mut together {
+            match together.last_mut() {
                 Some((same, told)) if same.same_channel(reply) => told.push((request, came.into_answer())),
-                _ => {
-                    let next = (reply.clone(), vec![(request, came.into_answer())]);
-                    tell_together(together.replace(next));
-                }
+                _ => together.push((reply.clone(), vec![(request, came.into_answer())])),
             }
         }
+        // Whoever is woken may take the core of this thread, and needs the lock next.
         drop(pending);
-        tell_together(together);
+        alone.into_iter().for_each(|(waiter, answer)| waiter.tell(answer));
+        for (reply, answers) in together {
+            // Whoever asked may have gone.
+            let _ = reply.send(answers);
+        }
     }
 
     /// Raft does not answer this request.
@@ -199,13 +199,6 @@ impl Waiters {
 
     fn take(&self, request: RequestId) -> Option<Waiter> {
         self.lock().requests.take(request)
-    }
-}
-
-/// Whoever asked may have gone.
-fn tell_together(answers: Option<(mpsc::UnboundedSender<BatchAnswers>, BatchAnswers)>) {
-    if let Some((reply, answers)) = answers {
-        let _ = reply.send(answers);
     }
 }
 

@@ -52,6 +52,8 @@ struct Stepped {
     effects: Vec<Effect>,
     commits: CommitTime,
     next_tick: Duration,
+    /// Until when the shard's own thread sleeps at most.
+    wakes_at: Duration,
     /// How long the machine has been suspended in all.
     suspended: Duration,
     has_panicked: bool,
@@ -68,6 +70,7 @@ impl ShardThread {
             effects: Vec::new(),
             commits: CommitTime::default(),
             next_tick: clock::now().monotonic + tick,
+            wakes_at: Duration::ZERO,
             suspended: clock::suspended(),
             has_panicked: false,
         }));
@@ -77,14 +80,18 @@ impl ShardThread {
             // Its thread has woken for a tick.
             let Ok(mut shard) = shard.try_lock() else { return false };
             // Ticks have work for all groups, which may be thousands.
-            clock::now().monotonic < shard.next_tick && shard.go_on()
+            let is_taken = clock::now().monotonic < shard.next_tick && shard.go_on();
+            if shard.next_step() < shard.wakes_at {
+                shard.thread.services.inbox.feedback([]);
+            }
+            is_taken
         });
         thread::Builder::new().name("shard".to_owned()).spawn(move || {
             take_short_turns();
             let lock = || shard.lock().unwrap_or_else(PoisonError::into_inner);
             loop {
-                let next_tick = lock().next_tick;
-                inbox.wait(next_tick.saturating_sub(clock::now().monotonic));
+                let wakes_at = lock().fall_asleep();
+                inbox.wait(wakes_at.saturating_sub(clock::now().monotonic));
                 if !lock().go_on() {
                     return;
                 }
@@ -195,6 +202,17 @@ impl ShardThread {
 }
 
 impl Stepped {
+    /// When the shard is to step if nothing comes.
+    fn next_step(&self) -> Duration {
+        self.thread.shard.next_admission().map_or(self.next_tick, |admission| admission.min(self.next_tick))
+    }
+
+    /// Notes until when the shard's own thread sleeps, and gives that.
+    fn fall_asleep(&mut self) -> Duration {
+        self.wakes_at = self.next_step();
+        self.wakes_at
+    }
+
     /// Has the shard take what waits, and does what follows of it. False once the inbox is stopped and empty.
     fn go_on(&mut self) -> bool {
         if self.has_panicked {

@@ -1,6 +1,6 @@
 //! The threads that compile plugins: a tenant that uploads one after the other is not to be felt by others.
 
-use crate::thread_priority::lower_priority;
+use crate::thread_priority::{Priority, lower_priority};
 use rayon::ThreadPoolBuilder;
 
 /// Lowers the priority of all threads of this process that will compile.
@@ -9,7 +9,7 @@ pub(super) fn give_way() {
     if cfg!(target_os = "linux") {
         let _ = ThreadPoolBuilder::new()
             .thread_name(|_| "compile".to_owned())
-            .start_handler(|_| lower_priority(None))
+            .start_handler(|_| lower_priority(None, Priority::Lower))
             .build_global();
     }
 }

@@ -139,6 +139,7 @@ impl RunningNode {
             tasks.spawn(certificates::keep_fresh(certificates, stopping.clone()));
         }
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
+        tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
         tasks.spawn(run_schedule(config.clone(), registry.clone(), stopping.clone()));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));

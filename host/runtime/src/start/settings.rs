@@ -7,6 +7,7 @@ use quorate_replica::ports::COMMAND_BYTES_MAX;
 use quorate_storage::DataFolder;
 use quorate_tls::Certificates;
 use quorate_transport::{PeerIdentity, PeersConfig};
+use std::time::Duration;
 use std::{
     hash::{BuildHasher, Hasher, RandomState},
     sync::Arc,
@@ -27,13 +28,20 @@ fn drawn() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
 
+/// Steps of three eighths of a tick keep nodes apart whose numbers follow each other.
+fn tick_phase(config: &NodeConfig) -> Duration {
+    config.heartbeat_interval * u32::try_from(config.node.0 % 8 * 3 % 8).unwrap_or_default() / 8
+}
+
 pub(super) fn shard_config(config: &NodeConfig) -> ShardConfig {
     let seed = drawn();
     ShardConfig {
         election_timeout: config.election_timeout,
         heartbeat_interval: config.heartbeat_interval,
+        tick_phase: tick_phase(config),
         lease_margin: config.lease_margin.unwrap_or(config.election_timeout / LEASE_MARGIN_PART),
         hibernate_after: config.hibernate_after,
+        neighbour_delay_max: config.neighbour_delay_max.unwrap_or_default(),
         log_margin_entries: config.log_margin_entries,
         command_bytes_max: command_bytes_max(),
         ..ShardConfig::new(config.node, seed)

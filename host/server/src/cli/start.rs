@@ -181,7 +181,7 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
     ready(&config);
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
-    server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await?;
+    server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await;
     tracing::info!("the node has stopped");
     if ending.is_cancelled() && !stop.is_cancelled() {
         return Err(started_again());

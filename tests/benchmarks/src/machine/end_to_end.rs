@@ -61,7 +61,7 @@ impl Served {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let serving = tokio::spawn(async move {
-            server.serve(listener, stopped, PATIENCE, node.shut_down()).await.expect("it serves");
+            server.serve(listener, stopped, PATIENCE, node.shut_down()).await;
         });
         let config =
             ClientConfig { deadline: DEADLINE, pipeline_commands_max: IN_FLIGHT, ..ClientConfig::default() };

@@ -44,9 +44,15 @@ pub(super) struct BusyTenant {
 /// What it is doing.
 pub(super) struct Work {
     calls: JoinSet<()>,
+    ended: Arc<AtomicU64>,
 }
 
 impl Work {
+    /// How many of its calls have ended.
+    pub(super) fn ended(&self) -> u64 {
+        self.ended.load(Ordering::Relaxed)
+    }
+
     /// Has it do no more.
     pub(super) async fn end(mut self) {
         self.calls.shutdown().await;
@@ -94,7 +100,7 @@ impl BusyTenant {
 
     /// Begins to do one thing, as much of it as there is to be had.
     pub(super) async fn begin(&self, load: Load) -> Work {
-        let mut work = Work { calls: JoinSet::new() };
+        let mut work = Work { calls: JoinSet::new(), ended: Arc::default() };
         match load {
             Load::Commands => self.submit(&mut work, &self.pairs, |number| {
                 format!("put key-{} {}", number % 1_000, "v".repeat(256))
@@ -151,10 +157,11 @@ impl BusyTenant {
         call: impl Fn(Client, String, usize) -> F + Copy + Send + Sync + 'static,
     ) {
         for (place, group) in groups.iter().cycle().take(groups.len() * callers).enumerate() {
-            let (client, group) = (self.client.clone(), group.clone());
+            let (client, group, ended) = (self.client.clone(), group.clone(), work.ended.clone());
             let calls = async move {
                 for number in 0.. {
                     call(client.clone(), group.clone(), place + number).await;
+                    ended.fetch_add(1, Ordering::Relaxed);
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());
@@ -178,11 +185,13 @@ impl BusyTenant {
         let plugin = fs::read(component("kv")).expect("the component can be read");
         for _ in 0..CALLERS {
             let (client, uploads, plugin) = (self.client.clone(), self.uploads.clone(), plugin.clone());
+            let ended = work.ended.clone();
             let calls = async move {
                 loop {
                     let number = uploads.fetch_add(1, Ordering::Relaxed);
                     let bytes = [&plugin, &section(number)[..]].concat();
                     drop(client.upload_plugin(&format!("busy/copy@{number}"), bytes, |_| {}).await);
+                    ended.fetch_add(1, Ordering::Relaxed);
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());

@@ -25,6 +25,8 @@ const GROUP: &str = "test/steady";
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The time that a load has to become all that it can be.
 const WARM_UP: Duration = Duration::from_secs(1);
+/// The time behind which the other tenant gives way no longer.
+const GIVES_WAY_FOR: Duration = Duration::from_millis(3_500);
 /// How often commands are submitted that are due.
 const TICK: Duration = Duration::from_millis(1);
 const KEYS: u32 = 1_000;
@@ -66,13 +68,22 @@ pub(crate) async fn run(arguments: &Arguments) {
     for load in &arguments.loads {
         say(&format!("{load}, {} rounds", arguments.rounds));
         let (mut alone, mut beside, mut program) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..arguments.rounds.max(1) {
+        let mut kept = 0.0;
+        for round in 0..arguments.rounds.max(1) {
             let (p99, quiet) = used_meanwhile(&cluster, steady.measure(rate, time)).await;
             alone.push(p99);
             let work = busy.begin(*load).await;
             sleep(WARM_UP).await;
+            let before = work.ended();
             let (p99, used) = used_meanwhile(&cluster, steady.measure(rate, time)).await;
             beside.push(p99);
+            if round == 0 {
+                let ended_beside = work.ended() - before;
+                sleep(GIVES_WAY_FOR).await;
+                let before = work.ended();
+                sleep(time).await;
+                kept = ended_beside as f64 / (work.ended() - before).max(1) as f64;
+            }
             work.end().await;
             busy.settle().await;
             let mut programs = used.beyond(quiet).use_as_much(&cluster);
@@ -89,7 +100,8 @@ pub(crate) async fn run(arguments: &Arguments) {
             spread(&beside.iter().zip(others).map(|(one, other)| ratio(*one, *other)).collect::<Vec<_>>(), 1)
         };
         line(&format!(
-            "  {load}: {}, {} and {}: {} times the first, {} times the last",
+            "  {load}: {}, {} and {}: {} times the first, {} times the last; the other tenant does {kept:.2} of what \
+             it does alone",
             times(&alone),
             times(&beside),
             times(&program),

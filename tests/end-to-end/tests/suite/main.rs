@@ -20,6 +20,7 @@ mod first_plugins;
 mod first_road;
 mod founding;
 mod full_disk;
+mod giving_way;
 mod http;
 mod kills;
 mod large_states;

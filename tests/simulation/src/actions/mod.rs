@@ -36,6 +36,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// So often a machine is suspended when something goes wrong.
 const SUSPENSIONS_PER_MILLE: u64 = 60;
+/// How often, of a thousand upsets, a node decides anew whether its groups give way.
+const GIVING_WAY_PER_MILLE: u64 = 100;
 
 /// So often a disk finishes nothing for a while when something goes wrong.
 const STALLS_PER_MILLE: u64 = 60;
@@ -115,6 +117,9 @@ impl Simulation {
         if self.random.suspensions.chance(SUSPENSIONS_PER_MILLE) {
             self.if_has(FaultKind::Suspend, Self::suspend);
         }
+        if self.random.giving_way.chance(GIVING_WAY_PER_MILLE) {
+            self.give_way();
+        }
         let (what, node) = (self.random.upsets.below(100), self.random.upsets.between(1, self.plan.nodes));
         let (node, group) = (NodeId(node), self.some_group());
         match what {
@@ -164,6 +169,15 @@ impl Simulation {
                 simulation.if_has(FaultKind::Crash, Self::crash_amid_change);
             }),
         }
+    }
+
+    /// All groups give way on some node, as those of one busy tenant, or do so no longer.
+    fn give_way(&mut self) {
+        let node = NodeId(self.random.giving_way.between(1, self.plan.nodes));
+        let does = self.random.giving_way.chance(700);
+        let groups =
+            self.catalog().groups().filter(|_| does).map(|group| (group.id, "busy".into())).collect();
+        self.tell(node, [Input::GiveWay(groups)]);
     }
 
     /// A machine stands still for a while: what comes for it waits.

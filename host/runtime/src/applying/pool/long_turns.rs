@@ -1,7 +1,10 @@
 //! Turns that last, and the threads that there are beside them.
 
 use super::{Ready, Shared, lock, start_thread};
-use crate::thread_priority::lower_priority;
+use crate::{
+    clock::ThreadClock,
+    thread_priority::{Priority, lower_priority},
+};
 use rustix::process::Pid;
 use std::{
     fs,
@@ -15,9 +18,9 @@ use std::{
 
 /// A turn that has taken so long lasts: there is another thread for it.
 const LONG: Duration = Duration::from_millis(10);
-/// After so long its thread gives way to others: it has a part of a core that they want as well. What takes only a
-/// moment is seldom held up for so long by other threads.
-const VERY_LONG: Duration = Duration::from_millis(20);
+/// When it has had a core for so long since, its thread gives way to others: it has a part of a core that they want as
+/// well. A turn that only waits, for a core or the disk, would last longer by that.
+const COMPUTES_LONG: Duration = Duration::from_millis(10);
 /// While no turns last, nobody waits and a thread is free, it is looked only so often.
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Behind a turn that has lasted, others that do are expected for so long.
@@ -34,9 +37,10 @@ pub(super) struct Slots {
 }
 
 struct Thread {
-    /// By this the system knows it, if it says so.
-    id: Option<Pid>,
+    /// By this the system knows it, and its clock; none: its priority stays as it is.
+    id: Option<(Pid, ThreadClock)>,
     turn: Option<CurrentTurn>,
+    /// Whether it has a lower priority.
     gives_way: bool,
 }
 
@@ -46,6 +50,8 @@ struct CurrentTurn {
     /// Until when its tenant has been charged for it.
     charged: Instant,
     is_long: bool,
+    /// The processor time of its thread when it was first seen to last.
+    computed: Option<Duration>,
 }
 
 impl CurrentTurn {
@@ -57,9 +63,9 @@ impl CurrentTurn {
 }
 
 impl Slots {
-    /// A thread begins to work; its place.
+    /// The thread that calls begins to work; its place. Only one with an id is ever told to give way.
     pub(super) fn enter(&mut self, id: Option<Pid>) -> usize {
-        let thread = Some(Thread { id, turn: None, gives_way: false });
+        let thread = Some(Thread { id: id.zip(ThreadClock::own()), turn: None, gives_way: false });
         match self.threads.iter().position(Option::is_none) {
             Some(free) => {
                 self.threads[free] = thread;
@@ -88,7 +94,7 @@ impl Slots {
 
     pub(super) fn begin(&mut self, place: usize, tenant: usize, begun: Instant) {
         if let Some(thread) = &mut self.threads[place] {
-            thread.turn = Some(CurrentTurn { tenant, begun, charged: begun, is_long: false });
+            thread.turn = Some(CurrentTurn { tenant, begun, charged: begun, is_long: false, computed: None });
         }
     }
 
@@ -110,13 +116,16 @@ impl Slots {
                 turn.is_long = true;
                 self.long += 1;
             }
-            if turn.is_long {
-                charge(turn.tenant, turn.charge());
+            if !turn.is_long {
+                continue;
             }
-            if took >= VERY_LONG && !thread.gives_way {
-                thread.gives_way = true;
-                if thread.id.is_some() {
-                    lower_priority(thread.id);
+            charge(turn.tenant, turn.charge());
+            if let Some((id, clock)) = thread.id.filter(|_| !thread.gives_way) {
+                let computed = clock.read();
+                thread.gives_way =
+                    computed.saturating_sub(*turn.computed.get_or_insert(computed)) >= COMPUTES_LONG;
+                if thread.gives_way {
+                    lower_priority(Some(id), Priority::Lower);
                 }
             }
         }

@@ -1,0 +1,142 @@
+//! Groups that give way: a few entries at a time, in turns.
+
+use super::{
+    cluster::voters,
+    lone::{Lone, config, persists},
+};
+use crate::{Command, Effect, GivingWay, GroupInput, Input, RaftState, Request, RequestId};
+use quorate_types::{GroupId, ReplicaId, SessionId};
+use std::{ops::RangeInclusive, time::Duration};
+
+/// Far less than makes an entry late, and far more.
+const FAST: Duration = Duration::from_micros(100);
+const SLOW: Duration = Duration::from_millis(5);
+
+/// A shard that leads groups of one replica, on a disk that the test plays.
+struct Leader {
+    lone: Lone,
+    /// The writes that are not finished, each with its group.
+    writes: Vec<(u64, u64)>,
+    requests: u64,
+}
+
+impl Leader {
+    /// Of these groups those give way, as one tenant.
+    fn new(groups: RangeInclusive<u64>, giving_way: RangeInclusive<u64>) -> Self {
+        let mut leader = Self { lone: Lone::closed(config()), writes: Vec::new(), requests: 0 };
+        let open =
+            |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
+        leader.step(groups.map(open).collect());
+        while !leader.writes.is_empty() {
+            leader.finish(Duration::ZERO);
+        }
+        leader.step(vec![Input::GiveWay(giving_way.map(|group| (GroupId(group), "busy".into())).collect())]);
+        leader
+    }
+
+    /// The groups that append something.
+    fn step(&mut self, inputs: Vec<Input>) -> Vec<u64> {
+        let effects = self.lone.step(inputs);
+        assert!(!effects.iter().any(|effect| matches!(effect, Effect::Refused { .. })), "{effects:?}");
+        self.writes.extend(persists(&effects).map(|persist| (persist.group.0, persist.number)));
+        persists(&effects)
+            .filter(|persist| !persist.entries.is_empty())
+            .map(|persist| persist.group.0)
+            .collect()
+    }
+
+    fn propose(&mut self, groups: impl IntoIterator<Item = u64>, command: &Command) -> Vec<u64> {
+        let propose = |group| {
+            self.requests += 1;
+            Input::request(GroupId(group), RequestId(self.requests), Request::Propose(command.clone()))
+        };
+        let inputs = groups.into_iter().map(propose).collect();
+        self.step(inputs)
+    }
+
+    fn submit(&mut self, groups: impl IntoIterator<Item = u64>) -> Vec<u64> {
+        self.propose(groups, &Command::new("x"))
+    }
+
+    /// The disk finishes all that it has after so long.
+    fn finish(&mut self, after: Duration) -> Vec<u64> {
+        self.lone.now.monotonic += after;
+        let persisted = |(group, number)| Input::group(GroupId(group), GroupInput::Persisted { number });
+        let inputs = self.writes.drain(..).map(persisted).collect();
+        self.step(inputs)
+    }
+}
+
+#[test]
+fn groups_that_give_way_append_in_turns_and_others_at_once() {
+    let mut leader = Leader::new(1..=5, 1..=3);
+    assert_eq!(leader.submit(1..=5), [4, 5, 1]);
+    assert_eq!(leader.submit([1, 4]), [4], "the first waits behind the others");
+    assert_eq!(leader.finish(FAST), [2, 3]);
+    assert_eq!(leader.finish(FAST), [1]);
+    assert_eq!(leader.finish(FAST), [0; 0]);
+}
+
+#[test]
+fn more_are_on_their_way_while_they_are_in_time_and_half_as_many_behind_a_late_one() {
+    let mut leader = Leader::new(1..=16, 1..=16);
+    let mut appended = leader.submit(1..=16);
+    let sizes = [FAST, FAST, FAST, FAST, FAST, SLOW, SLOW, FAST].map(|after| {
+        leader.submit(appended.clone());
+        appended = leader.finish(after);
+        appended.len()
+    });
+    assert_eq!(sizes, [2, 3, 4, 5, 6, 3, 2, 3]);
+}
+
+#[test]
+fn they_pause_where_one_at_a_time_is_late_until_enough_were_in_time() {
+    let mut leader = Leader::new(1..=2, 1..=2);
+    leader.submit([1]);
+    leader.finish(FAST);
+    assert_eq!((leader.submit(1..=2), leader.lone.shard.next_admission()), (vec![1], None));
+    assert_eq!(leader.finish(SLOW), [0; 0]);
+    let mut pauses = Vec::new();
+    while let Some(due) = leader.lone.shard.next_admission() {
+        pauses.push(due - leader.lone.now.monotonic);
+        leader.lone.now.monotonic = due;
+        let [group] = leader.step(Vec::new())[..] else { panic!("one has its turn") };
+        leader.submit([3 - group]);
+        leader.finish(FAST);
+    }
+    assert!(pauses.len() > 1 && pauses.is_sorted_by(|before, behind| before > behind), "{pauses:?}");
+}
+
+#[test]
+fn a_group_waits_for_a_bounded_number_of_commits_however_many_wait() {
+    let mut leader = Leader::new(1..=160, 1..=160);
+    assert_eq!(leader.submit(1..=160).len(), 10);
+}
+
+#[test]
+fn an_entry_that_is_not_committed_holds_up_others_for_two_ticks_at_most() {
+    let mut leader = Leader::new(1..=2, 1..=2);
+    assert_eq!(leader.submit(1..=2), [1]);
+    leader.lone.now.monotonic += 2 * config().heartbeat_interval;
+    assert_eq!(leader.step(Vec::new()), [2]);
+}
+
+#[test]
+fn timers_wait_for_their_turn_and_signs_of_life_do_not() {
+    let mut leader = Leader::new(1..=3, 1..=3);
+    assert_eq!(leader.submit([1]), [1]);
+    assert_eq!(leader.step(vec![Input::group(GroupId(2), GroupInput::ProposeTimers)]), [0; 0]);
+    let sign = Command::KeepSession { session: SessionId { term: 1, number: 1 }, answered_below: 0 };
+    assert_eq!(leader.propose([3], &sign), [3]);
+    assert_eq!(leader.submit([3]), [0; 0]);
+    assert_eq!(leader.finish(FAST), [2, 3]);
+}
+
+#[test]
+fn all_that_waits_goes_on_when_its_group_gives_way_no_longer() {
+    let mut leader = Leader::new(1..=4, 1..=4);
+    assert_eq!(leader.submit(1..=4), [1]);
+    let fewer = [1, 2, 3].map(|group| (GroupId(group), "busy".into()));
+    assert_eq!(leader.step(vec![Input::GiveWay(fewer.into())]), [4]);
+    assert_eq!(leader.step(vec![Input::GiveWay(GivingWay::new())]), [2, 3]);
+}

@@ -1,0 +1,44 @@
+//! Two pools for the same work: a thread cannot raise its priority again, so tenants that give way have their own.
+
+use super::{Mailbox, Pool, Worker};
+use crate::thread_priority::Priority;
+use quorate_node::quotas::Load;
+use std::{collections::BTreeMap, io, sync::Arc};
+
+/// The threads of all tenants.
+pub(crate) struct Pools {
+    usual: Pool,
+    giving_way: Pool,
+}
+
+impl Pools {
+    /// Starts threads whose names begin so, on which a tenant has so many turns at a time.
+    pub(crate) fn start(name: &str, turns_max: usize) -> io::Result<Self> {
+        Ok(Self {
+            usual: Pool::start(name, turns_max, Priority::Usual)?,
+            giving_way: Pool::start(&format!("{name}-low"), turns_max, Priority::Lowest)?,
+        })
+    }
+
+    /// A mailbox of the tenant with this load, to which its work is added.
+    pub(crate) fn mailbox<W: Worker>(&self, tenant: &str, load: &Arc<Load>, worker: W) -> Arc<Mailbox<W>> {
+        Mailbox::new(self.usual.queue(tenant), Some((load.clone(), self.giving_way.queue(tenant))), worker)
+    }
+
+    /// As [`Pool::set_weights`].
+    pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
+        self.usual.set_weights(weights);
+        self.giving_way.set_weights(weights);
+    }
+
+    /// How many mailboxes wait for a thread.
+    pub(crate) fn waiting(&self) -> usize {
+        self.usual.waiting() + self.giving_way.waiting()
+    }
+
+    /// Works off what waits and ends the threads.
+    pub(crate) fn stop(&self) {
+        self.giving_way.stop();
+        self.usual.stop();
+    }
+}

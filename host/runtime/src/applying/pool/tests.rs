@@ -1,0 +1,291 @@
+use super::{mailbox::TURN_MAX, *};
+use crate::thread_priority::takes_short_turns;
+use std::{sync::mpsc, time::Duration};
+
+struct Collector {
+    seen: mpsc::Sender<Result<u32, String>>,
+}
+
+impl Worker for Collector {
+    type Work = u32;
+
+    fn work(&mut self, work: u32) {
+        assert!(work != 13, "thirteen");
+        self.seen.send(Ok(work)).expect("the test listens");
+    }
+
+    fn panicked(&mut self, message: String) {
+        self.seen.send(Err(message)).expect("the test listens");
+    }
+}
+
+#[test]
+fn work_of_one_mailbox_is_done_in_order_whatever_the_number_of_threads() {
+    let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
+    let (seen, order) = mpsc::channel();
+    let mailbox = pool.mailbox("acme", Collector { seen });
+    for number in 100..1100 {
+        mailbox.push(number);
+    }
+    pool.stop();
+    drop(mailbox);
+    let seen: Vec<_> = order.iter().map(|number| number.expect("no panic")).collect();
+    assert_eq!(seen, (100..1100).collect::<Vec<_>>());
+}
+
+#[test]
+fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
+    struct Counted;
+    impl Worker for Counted {
+        type Work = usize;
+        fn count(work: &usize) -> usize {
+            *work
+        }
+        fn work(&mut self, _: usize) {}
+        fn panicked(&mut self, _: String) {}
+    }
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    pool.stop();
+    let mailbox = pool.mailbox("acme", Counted);
+    assert_eq!([9, 2, 1].map(|work| mailbox.try_push(work, 10)), [Ok(()), Ok(()), Err(1)]);
+    while mailbox.work_off(Instant::now()) {}
+    assert_eq!(mailbox.try_push(1, 1), Ok(()));
+}
+
+#[test]
+fn tenants_without_mailboxes_are_forgotten() {
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (seen, _order) = mpsc::channel();
+    let kept = pool.mailbox("kept", Collector { seen: seen.clone() });
+    drop(pool.mailbox("gone", Collector { seen }));
+    pool.set_weights(&BTreeMap::new());
+    assert_eq!(lock(&pool.shared.ready).tenants.keys().collect::<Vec<_>>(), ["kept"]);
+    drop(kept);
+    pool.stop();
+}
+
+#[test]
+fn a_tenant_has_its_weight_from_its_first_mailbox_on() {
+    struct Idle;
+    impl Turn for Idle {
+        fn turn(self: Arc<Self>, _: Instant, _: Priority) -> Option<Arc<dyn Turn>> {
+            None
+        }
+    }
+    let mut ready = Ready { weights: [("heavy".to_owned(), 2 * WEIGHT_DEFAULT)].into(), ..Ready::default() };
+    let (light, heavy) = (ready.tenant("light"), ready.tenant("heavy"));
+    for tenant in [&light, &heavy] {
+        ready.mailboxes.charge(**tenant, 1_000_000);
+        ready.mailboxes.push(**tenant, Arc::new(Idle));
+    }
+    assert_eq!(ready.mailboxes.pop(|_| true).map(|(tenant, _)| tenant), Some(*heavy));
+}
+
+#[test]
+fn a_thread_that_is_about_to_sleep_is_woken() {
+    /// Work for which nobody is woken is never done.
+    const PATIENCE: Duration = Duration::from_secs(60);
+    let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
+    let (seen, done) = mpsc::channel();
+    let mailboxes = [(); 3].map(|()| pool.mailbox("acme", Collector { seen: seen.clone() }));
+    for number in 100..3_100 {
+        mailboxes.iter().for_each(|mailbox| mailbox.push(number));
+        for _ in &mailboxes {
+            assert_eq!(done.recv_timeout(PATIENCE), Ok(Ok(number)));
+        }
+    }
+    pool.stop();
+}
+
+#[test]
+fn no_thread_that_may_have_to_give_way_does_what_others_wait_for() {
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (told, is_trusted) = mpsc::channel();
+    pool.spawn("acme", move || told.send(takes_short_turns()).expect("the test listens"));
+    assert_eq!(is_trusted.recv(), Ok(false));
+    pool.stop();
+}
+
+#[test]
+fn what_goes_with_a_mailbox_holds_up_nobody() {
+    struct Last(Arc<Pool>);
+    impl Worker for Last {
+        type Work = ();
+        fn work(&mut self, (): ()) {}
+        fn panicked(&mut self, _: String) {}
+    }
+    impl Drop for Last {
+        fn drop(&mut self) {
+            // This takes the lock under which threads find their next turn.
+            self.0.waiting();
+        }
+    }
+    let pool = Arc::new(Pool::start("test", 1, Priority::Usual).expect("threads"));
+    for _ in 0..100 {
+        pool.mailbox("acme", Last(pool.clone())).push(());
+    }
+    pool.stop();
+}
+
+#[test]
+fn a_panic_is_told_to_the_worker_and_the_mailbox_goes_on() {
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (seen, order) = mpsc::channel();
+    let mailbox = pool.mailbox("acme", Collector { seen });
+    for number in [12, 13, 14] {
+        mailbox.push(number);
+    }
+    pool.stop();
+    drop(mailbox);
+    let seen: Vec<_> = order.iter().collect();
+    assert_eq!(seen, [Ok(12), Err("thirteen".to_owned()), Ok(14)]);
+}
+
+#[test]
+fn a_turn_ends_before_others_have_theirs_and_when_nothing_waits() {
+    struct Turns(mpsc::Sender<Option<u32>>);
+    impl Worker for Turns {
+        type Work = u32;
+        fn work(&mut self, work: u32) {
+            thread::sleep(TURN_MAX);
+            self.0.send(Some(work)).expect("the test listens");
+        }
+        fn end_turn(&mut self) {
+            self.0.send(None).expect("the test listens");
+        }
+        fn panicked(&mut self, _: String) {}
+    }
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (told, seen) = mpsc::channel();
+    let mailbox = pool.mailbox("acme", Turns(told));
+    mailbox.push(1);
+    mailbox.push(2);
+    pool.stop();
+    drop(mailbox);
+    let mut seen: Vec<_> = seen.iter().collect();
+    // One that ended with work behind it begins once more to find nothing.
+    seen.dedup();
+    assert_eq!(seen, [Some(1), None, Some(2), None]);
+}
+
+#[test]
+fn a_full_mailbox_gives_the_work_back() {
+    struct Blocked(mpsc::Receiver<()>);
+    impl Worker for Blocked {
+        type Work = u32;
+        fn work(&mut self, _: u32) {
+            // Until the test lets go.
+            let _ = self.0.recv();
+        }
+        fn panicked(&mut self, _: String) {}
+    }
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (release, blocked) = mpsc::channel();
+    let mailbox = pool.mailbox("acme", Blocked(blocked));
+    mailbox.push(1);
+    mailbox.push(2);
+    let refused = mailbox.try_push(3, 1);
+    drop(release);
+    pool.stop();
+    assert_eq!(refused, Err(3), "one or two wait already, and one may");
+}
+
+/// Turns that last until the test lets go, or are over at once.
+struct Lasting {
+    begun: mpsc::Sender<()>,
+    goes_on: Arc<Mutex<mpsc::Receiver<()>>>,
+}
+
+impl Worker for Lasting {
+    type Work = ();
+
+    fn work(&mut self, (): ()) {
+        self.begun.send(()).expect("the test listens");
+        // Until the test lets go.
+        let _ = lock(&self.goes_on).recv();
+    }
+
+    fn panicked(&mut self, _: String) {}
+}
+
+#[test]
+fn who_comes_beside_turns_that_last_finds_a_thread() {
+    const PATIENCE: Duration = Duration::from_secs(60);
+    let pool = Pool::start("test", 2, Priority::Usual).expect("threads");
+    let ((begun, lasts), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
+    let goes_on = Arc::new(Mutex::new(goes_on));
+    let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
+    let greedy = [(); 5].map(|()| pool.mailbox("greedy", lasting()));
+    greedy.iter().for_each(|mailbox| mailbox.push(()));
+    (0..2).for_each(|_| lasts.recv_timeout(PATIENCE).expect("it has two turns"));
+    let (seen, done) = mpsc::channel();
+    let modest = pool.mailbox("modest", Collector { seen });
+    for number in 0..10 {
+        modest.push(number);
+        assert_eq!(done.recv_timeout(PATIENCE), Ok(Ok(number)));
+    }
+    assert!(lasts.try_recv().is_err(), "it has as many turns as there are threads without them");
+    drop(release);
+    pool.stop();
+    assert_eq!(lasts.try_iter().count(), 3);
+}
+
+#[test]
+fn a_turn_that_lasts_keeps_nobody_back_when_the_pool_ends() {
+    const PATIENCE: Duration = Duration::from_secs(60);
+    const TAKES: Duration = Duration::from_millis(20);
+    const JOBS: usize = 9;
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let ((begun, lasts), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
+    let goes_on = Arc::new(Mutex::new(goes_on));
+    let lasting = || Lasting { begun: begun.clone(), goes_on: goes_on.clone() };
+    let greedy = [(); 2].map(|()| pool.mailbox("greedy", lasting()));
+    greedy.iter().for_each(|mailbox| mailbox.push(()));
+    lasts.recv_timeout(PATIENCE).expect("it has a turn");
+    let (seen, done) = mpsc::channel();
+    for _ in 0..JOBS {
+        let seen = seen.clone();
+        let job = move || {
+            thread::sleep(TAKES);
+            seen.send(()).expect("the test listens");
+        };
+        pool.spawn("modest", job);
+    }
+    thread::scope(|scope| {
+        scope.spawn(|| pool.stop());
+        let ended = (0..JOBS).take_while(|_| done.recv_timeout(PATIENCE).is_ok()).count();
+        drop(release);
+        assert_eq!(ended, JOBS);
+    });
+}
+
+#[test]
+fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
+    use quorate_node::quotas::{Load, decide_who_gives_way};
+    /// Says its thread, and waits until the test lets go.
+    struct Named(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
+    impl Worker for Named {
+        type Work = ();
+        fn work(&mut self, (): ()) {
+            self.0.send(thread::current().name().map(str::to_owned)).expect("the test listens");
+            thread::sleep(TURN_MAX);
+            self.1.recv().expect("the test lets go");
+        }
+        fn panicked(&mut self, _: String) {}
+    }
+    let (pools, busy, modest) =
+        (Pools::start("test", 1).expect("threads"), Arc::<Load>::default(), Load::default());
+    let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
+    let mailbox = pools.mailbox("busy", &busy, Named(told, goes_on));
+    (0..3).for_each(|_| mailbox.push(()));
+    for (name, is_other_asked) in [("test", true), ("test-low", false), ("test", false)] {
+        assert_eq!(names.recv(), Ok(Some(name.to_owned())));
+        busy.note_work(Duration::from_secs(10));
+        if is_other_asked {
+            modest.note_request();
+        }
+        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
+        release.send(()).expect("it waits");
+    }
+    pools.stop();
+}

@@ -1,0 +1,52 @@
+//! Has busy tenants give way to those that want little.
+
+use super::{TenantQuotas, look::weight};
+use crate::clock;
+use quorate_catalog::catalog_group;
+use quorate_consensus::{GivingWay, Input};
+use quorate_node::quotas::decide_who_gives_way;
+use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
+use tokio_util::sync::CancellationToken;
+
+/// How often it is decided.
+const DECISION_INTERVAL: Duration = Duration::from_millis(100);
+
+impl TenantQuotas {
+    /// Decides who gives way and tells the shard, for as long as the node runs. The pools look for themselves.
+    pub(crate) async fn have_busy_tenants_give_way(self: Arc<Self>, stopping: CancellationToken) {
+        if self.cluster.config.neighbour_delay_max.is_none() {
+            return;
+        }
+        let decide = async {
+            let (mut decided, mut told) = (clock::monotonic(), GivingWay::new());
+            loop {
+                tokio::time::sleep(DECISION_INTERVAL).await;
+                let now = clock::monotonic();
+                let groups = self.groups_giving_way(now.saturating_sub(mem::replace(&mut decided, now)));
+                if groups != told {
+                    self.services.inbox.feedback([Input::GiveWay(groups.clone())]);
+                    told = groups;
+                }
+            }
+        };
+        stopping.run_until_cancelled(decide).await;
+    }
+
+    fn groups_giving_way(&self, elapsed: Duration) -> GivingWay {
+        let (state, catalog) = (self.cluster.catalog_state(), catalog_group().name);
+        let mut meters = self.services.meters.all();
+        meters.retain(|(tenant, _)| tenant != catalog.tenant());
+        let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
+        if !decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed) {
+            return GivingWay::new();
+        }
+        let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());
+        let tenants: BTreeMap<&str, Arc<str>> =
+            tenants.map(|(tenant, _)| (tenant.as_str(), tenant.as_str().into())).collect();
+        let replicas = self.registry.all_that(|replica| replica.shared.meter.load().gives_way());
+        let groups = replicas.iter().filter_map(|replica| {
+            Some((replica.shared.group, tenants.get(replica.shared.info.name.tenant())?.clone()))
+        });
+        groups.collect()
+    }
+}

@@ -1,0 +1,75 @@
+//! A busy tenant beside one that wants little.
+
+use crate::load::patient;
+use futures::future::join_all;
+use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
+use quorate_end_to_end::{Cluster, plain_http::ask, wait};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+const GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
+/// What each of its commands burns: some milliseconds.
+const FUEL: u64 = 10_000_000;
+/// More than a tenant has before their connections give way, too.
+const WATCHES: usize = 70;
+
+/// Burns until it is told to end. Each command is answered.
+async fn burn(client: Client, group: &str, ends: Arc<AtomicBool>) {
+    while !ends.load(Ordering::Relaxed) {
+        client.submit(group, "spin").await.expect("it traps, and is not refused");
+    }
+}
+
+/// The tenants that give way on the first node.
+async fn giving_way(cluster: &Cluster) -> Vec<String> {
+    let page = ask(&cluster.addresses()[0], "GET /metrics", "", b"").await.body;
+    page.lines().filter_map(|line| line.strip_prefix("quorate_tenant_gives_way")).map(str::to_owned).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_tenant_gives_way_while_another_is_asked_and_loses_nothing_by_it() {
+    let cluster = Cluster::start().await;
+    cluster.upload("faulty").await;
+    cluster.create("modest", "faulty").await;
+    let [client, watcher] = [(); 2].map(|()| patient(cluster.addresses().iter().map(String::as_str)));
+    for name in GROUPS {
+        let request = CreateGroupRequest {
+            name: name.to_owned(),
+            plugin: "test/faulty@1".to_owned(),
+            limits: Some(GroupLimits { fuel_per_command: Some(FUEL), ..GroupLimits::default() }),
+            ..CreateGroupRequest::default()
+        };
+        client.create_group(request).await.expect("there is room");
+    }
+    let mut watches = Vec::new();
+    for _ in 0..WATCHES {
+        watches.push(watcher.watch(GROUPS[0], ["news"]).await.expect("there is room"));
+    }
+    let ends = Arc::<AtomicBool>::default();
+    let burning = GROUPS.map(|group| tokio::spawn(burn(client.clone(), group, ends.clone())));
+
+    wait::until("the busy one gives way", || async {
+        client.submit("test/modest", "time").await.expect("it is served");
+        let tenants = giving_way(&cluster).await;
+        if tenants == ["{tenant=\"busy\"} 1"] { Ok(()) } else { Err(format!("{tenants:?}")) }
+    })
+    .await;
+    client.submit(GROUPS[0], "emit news first").await.expect("it is served");
+    wait::until("it gives way no longer", || async {
+        let tenants = giving_way(&cluster).await;
+        if tenants.is_empty() { Ok(()) } else { Err(format!("{tenants:?}")) }
+    })
+    .await;
+    client.submit(GROUPS[0], "emit news second").await.expect("it is served");
+
+    ends.store(true, Ordering::Relaxed);
+    join_all(burning).await.into_iter().for_each(|burnt| burnt.expect("all were answered"));
+    for mut watch in watches {
+        for payload in ["first", "second"] {
+            let told = watch.next().await;
+            assert!(matches!(&told, Some(Ok(Watched::Event(event))) if event.payload == payload), "{told:?}");
+        }
+    }
+}
