@@ -8,13 +8,13 @@ use std::{
 };
 
 /// What a thread gets of a core that others want as well. A core that is free it always has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    Usual,
-    /// A quarter, beside one other.
-    Lower,
     /// So little that whoever wakes has the core at once.
     Lowest,
+    /// A quarter, beside one other.
+    Lower,
+    Usual,
 }
 
 impl Priority {

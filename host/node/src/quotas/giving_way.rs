@@ -9,7 +9,7 @@ use std::{
 const FADES_WITHIN: Duration = Duration::from_secs(1);
 /// A tenant counts as one that may be asked again for so long.
 const ASKED_FOR: Duration = Duration::from_secs(1);
-/// A tenant goes on giving way for so long: what a turn has used is known only at its end.
+/// A tenant goes on giving way for so long: others may keep it from the cores for a moment.
 const GIVES_WAY_FOR: Duration = Duration::from_secs(2);
 /// Nobody gives way to begin with unless a tenant has a core for so many nanoseconds of a second.
 const BUSY_NS_PER_SECOND: u64 = 50_000_000;

@@ -12,7 +12,7 @@ mod workers;
 pub(crate) use callers::Caller;
 pub(crate) use observe_worker::{ObserveWork, ObserveWorker};
 pub(crate) use observers::{CloseSignal, Observers};
-pub(crate) use pool::{Mailbox, Pool, Pools, Worker, panic_message};
+pub(crate) use pool::{Mailbox, Pools, Worker, panic_message};
 pub(crate) use workers::Workers;
 
 use crate::{clock, replicas::ReplicaShared};

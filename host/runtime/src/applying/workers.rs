@@ -1,6 +1,6 @@
 //! The threads on which replicas are applied and observed.
 
-use super::{Pool, Pools};
+use super::Pools;
 use crate::{NodeConfig, thread_priority::Priority};
 use std::{collections::BTreeMap, io};
 
@@ -15,16 +15,16 @@ pub(crate) struct Workers {
     /// Runs queries and callbacks.
     pub(crate) observe: Pools,
     /// Writes snapshots.
-    pub(crate) write: Pool,
+    pub(crate) write: Pools,
 }
 
 impl Workers {
     /// Starts their threads.
     pub(crate) fn start(config: &NodeConfig) -> io::Result<Self> {
         Ok(Self {
-            apply: Pools::start("apply", config.apply_threads)?,
-            observe: Pools::start("observe", config.observer_threads)?,
-            write: Pool::start("write", SNAPSHOTS_WRITTEN_MAX, Priority::Lower)?,
+            apply: Pools::start("apply", config.apply_threads, Priority::Usual)?,
+            observe: Pools::start("observe", config.observer_threads, Priority::Usual)?,
+            write: Pools::start("write", SNAPSHOTS_WRITTEN_MAX, Priority::Lower)?,
         })
     }
 

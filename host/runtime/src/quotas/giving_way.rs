@@ -30,6 +30,8 @@ impl TenantQuotas {
             }
         };
         stopping.run_until_cancelled(decide).await;
+        // A node that ends does what is left at once.
+        self.groups_giving_way(Duration::MAX);
     }
 
     fn groups_giving_way(&self, elapsed: Duration) -> GivingWay {

@@ -24,8 +24,14 @@ use quorate_types::{CheckpointMode, GroupId, MachineKind, PluginDigest, ReplicaI
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak, atomic::AtomicBool},
-    time::Duration,
+    thread,
+    time::{Duration, Instant},
 };
+
+/// Behind a snapshot of a tenant that gives way, its next one waits so many times as long as that took, but no longer than
+/// this: the disk knows no priorities.
+const SNAPSHOT_PAUSE_TIMES: u32 = 15;
+const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How far a replica has come.
 #[derive(Clone, Debug)]
@@ -200,10 +206,16 @@ impl ReplicaShared {
     /// Writes a snapshot of a store machine while apply goes on, and tells apply when it is done.
     pub(crate) fn write_snapshot(self: &Arc<Self>, snapshot: StoreSnapshot) {
         let shared = self.clone();
-        self.services.workers.write.spawn(self.info.name.tenant(), move || {
+        self.services.workers.write.spawn(self.info.name.tenant(), self.meter.load(), move || {
+            let begun = Instant::now();
             let written = catch_unwind(AssertUnwindSafe(|| write_durably(snapshot, &shared.state)))
                 .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
             shared.tell_apply(ApplyInput::SnapshotWritten(written.map(Box::new)));
+            let gives_way = shared.meter.load().gives_way();
+            drop(shared);
+            if gives_way {
+                thread::sleep((begun.elapsed() * SNAPSHOT_PAUSE_TIMES).min(SNAPSHOT_PAUSE_MAX));
+            }
         });
     }
 

@@ -5,6 +5,7 @@ use crate::{
     clock::ThreadClock,
     thread_priority::{Priority, lower_priority},
 };
+use quorate_node::quotas::Load;
 use rustix::process::Pid;
 use std::{
     fs,
@@ -37,15 +38,48 @@ pub(super) struct Slots {
 }
 
 struct Thread {
-    /// By this the system knows it, and its clock; none: its priority stays as it is.
+    /// By this the system knows it, and its clock, if it says so.
     id: Option<(Pid, ThreadClock)>,
     turn: Option<CurrentTurn>,
-    /// Whether it has a lower priority.
-    gives_way: bool,
+    priority: Priority,
+    /// Its processor time, as far as it is added to the loads of tenants. The time that has passed would not do: a
+    /// tenant that others keep from the cores is not busy.
+    counted: Duration,
+}
+
+impl Thread {
+    fn count(&mut self, computed: Duration) {
+        // The watch may have read the clock later, and counted sooner.
+        let more = computed.saturating_sub(self.counted);
+        self.counted += more;
+        if let Some(load) = self.turn.as_ref().and_then(|turn| turn.load.as_ref()) {
+            load.note_work(more);
+        }
+    }
+
+    /// Counts what a turn that lasts has computed, and lowers the priority if that is much or its tenant gives way.
+    fn look_at_long_turn(&mut self) {
+        let Some((id, clock)) = self.id else { return };
+        let computed = clock.read();
+        self.count(computed);
+        let Some(turn) = &mut self.turn else { return };
+        let wanted = if turn.load.as_ref().is_some_and(|load| load.gives_way()) {
+            Priority::Lowest
+        } else if computed.saturating_sub(*turn.computed.get_or_insert(computed)) >= COMPUTES_LONG {
+            Priority::Lower
+        } else {
+            return;
+        };
+        if wanted < self.priority {
+            self.priority = wanted;
+            lower_priority(Some(id), wanted);
+        }
+    }
 }
 
 struct CurrentTurn {
     tenant: usize,
+    load: Option<Arc<Load>>,
     begun: Instant,
     /// Until when its tenant has been charged for it.
     charged: Instant,
@@ -63,9 +97,10 @@ impl CurrentTurn {
 }
 
 impl Slots {
-    /// The thread that calls begins to work; its place. Only one with an id is ever told to give way.
-    pub(super) fn enter(&mut self, id: Option<Pid>) -> usize {
-        let thread = Some(Thread { id: id.zip(ThreadClock::own()), turn: None, gives_way: false });
+    /// The thread that calls begins to work; its place.
+    pub(super) fn enter(&mut self, id: Option<Pid>, priority: Priority) -> usize {
+        let thread =
+            Some(Thread { id: id.zip(ThreadClock::own()), turn: None, priority, counted: Duration::ZERO });
         match self.threads.iter().position(Option::is_none) {
             Some(free) => {
                 self.threads[free] = thread;
@@ -92,19 +127,21 @@ impl Slots {
         turns.filter(|turn| turn.tenant == tenant).count()
     }
 
-    pub(super) fn begin(&mut self, place: usize, tenant: usize, begun: Instant) {
+    pub(super) fn begin(&mut self, place: usize, tenant: usize, load: Option<Arc<Load>>, begun: Instant) {
         if let Some(thread) = &mut self.threads[place] {
-            thread.turn = Some(CurrentTurn { tenant, begun, charged: begun, is_long: false, computed: None });
+            thread.turn =
+                Some(CurrentTurn { tenant, load, begun, charged: begun, is_long: false, computed: None });
         }
     }
 
-    /// Ends a turn: what its tenant is still to be charged for it, in nanoseconds, and whether its thread has a lower
-    /// priority now, which it cannot raise again.
-    pub(super) fn end(&mut self, place: usize) -> (u64, bool) {
-        let Some(thread) = &mut self.threads[place] else { return (0, false) };
-        let Some(mut turn) = thread.turn.take() else { return (0, thread.gives_way) };
+    /// Ends the turn of a thread that has computed for so long in all: what its tenant is still to be charged for it,
+    /// in nanoseconds, and the priority of the thread, which it cannot raise again.
+    pub(super) fn end(&mut self, place: usize, computed: Duration) -> (u64, Priority) {
+        let Some(thread) = &mut self.threads[place] else { return (0, Priority::Usual) };
+        thread.count(computed);
+        let Some(mut turn) = thread.turn.take() else { return (0, thread.priority) };
         self.long -= usize::from(turn.is_long);
-        (turn.charge(), thread.gives_way)
+        (turn.charge(), thread.priority)
     }
 
     /// Looks which turns last, and charges their tenants for them. Whether any does.
@@ -116,17 +153,9 @@ impl Slots {
                 turn.is_long = true;
                 self.long += 1;
             }
-            if !turn.is_long {
-                continue;
-            }
-            charge(turn.tenant, turn.charge());
-            if let Some((id, clock)) = thread.id.filter(|_| !thread.gives_way) {
-                let computed = clock.read();
-                thread.gives_way =
-                    computed.saturating_sub(*turn.computed.get_or_insert(computed)) >= COMPUTES_LONG;
-                if thread.gives_way {
-                    lower_priority(Some(id), Priority::Lower);
-                }
+            if turn.is_long {
+                charge(turn.tenant, turn.charge());
+                thread.look_at_long_turn();
             }
         }
         self.long > 0

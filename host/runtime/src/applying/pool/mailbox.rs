@@ -1,10 +1,9 @@
 //! Work that is done in order, by one thread of a pool at a time.
 
 use super::{Queue, Turn, lock};
-use crate::{clock, thread_priority::Priority};
+use crate::thread_priority::Priority;
 use quorate_node::quotas::Load;
 use std::{
-    cell::Cell,
     collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard},
@@ -13,11 +12,6 @@ use std::{
 
 /// A mailbox is worked off for so long before the next one has its turn.
 pub(super) const TURN_MAX: Duration = Duration::from_millis(2);
-
-thread_local! {
-    /// The processor time of this thread that tenants have been told of.
-    static COUNTED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
 
 /// Does the work of one mailbox.
 pub(crate) trait Worker: Send + 'static {
@@ -175,13 +169,12 @@ impl<W: Worker> Mailbox<W> {
 }
 
 impl<W: Worker> Turn for Mailbox<W> {
+    fn load(&self) -> Option<Arc<Load>> {
+        self.giving_way.as_ref().map(|(load, _)| load.clone())
+    }
+
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {
         let has_more = self.work_off(begun);
-        if let Some((load, _)) = &self.giving_way {
-            // Not the time that has passed: a tenant that others keep from the cores is not busy.
-            let used = clock::of_thread();
-            load.note_work(used.saturating_sub(COUNTED.replace(used)));
-        }
         if has_more && self.queue().shared.priority != priority {
             self.schedule();
             return None;

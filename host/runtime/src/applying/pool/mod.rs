@@ -12,9 +12,12 @@ mod pools;
 pub(crate) use mailbox::{Mailbox, Worker, panic_message};
 pub(crate) use pools::Pools;
 
-use crate::thread_priority::{Priority, lower_priority, take_short_turns_at_first};
+use crate::{
+    clock,
+    thread_priority::{Priority, lower_priority, take_short_turns_at_first},
+};
 use long_turns::{LongTurns, Slots, current_thread};
-use mailbox::Jobs;
+use quorate_node::quotas::Load;
 use quorate_types::shares::{FairQueue, WEIGHT_DEFAULT};
 use std::{
     collections::BTreeMap,
@@ -33,6 +36,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 trait Turn: Send + Sync {
+    /// What its processor time is added to.
+    fn load(&self) -> Option<Arc<Load>> {
+        None
+    }
+
     /// Works off some of what waits, on a thread of this priority. Gives itself back if more waits for such a thread.
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>>;
 }
@@ -147,7 +155,7 @@ impl Shared {
             lower_priority(thread, self.priority);
         }
         let mut ready = lock(&self.ready);
-        let slot = ready.slots.enter(thread.filter(|_| self.priority == Priority::Usual));
+        let slot = ready.slots.enter(thread, self.priority);
         loop {
             let Ready { mailboxes, slots, .. } = &mut *ready;
             let next = mailboxes.pop(|tenant| slots.turns_of(tenant) < self.turns_max);
@@ -166,7 +174,7 @@ impl Shared {
                 continue;
             };
             let begun = Instant::now();
-            slots.begin(slot, tenant, begun);
+            slots.begin(slot, tenant, mailbox.load(), begun);
             let wakes_watch = !ready.has_free_thread() && self.long_turns.is_asleep();
             // Nobody was woken for what came while its tenant had as many turns as it may.
             let wakes = ready.wakes_one(self.turns_max);
@@ -179,13 +187,14 @@ impl Shared {
             }
             // Without the lock: the last of a mailbox takes a whole replica along.
             let mailbox = mailbox.turn(begun, self.priority);
+            let computed = clock::of_thread();
             ready = lock(&self.ready);
-            let (cost, gives_way) = ready.slots.end(slot);
+            let (cost, priority) = ready.slots.end(slot, computed);
             ready.mailboxes.charge(tenant, cost);
             if let Some(mailbox) = mailbox {
                 ready.mailboxes.push(tenant, mailbox);
             }
-            if gives_way && ready.threads > self.threads() {
+            if priority != self.priority && ready.threads > self.threads() {
                 break;
             }
         }
@@ -199,14 +208,14 @@ impl Shared {
 }
 
 /// The threads.
-pub(crate) struct Pool {
+struct Pool {
     shared: Arc<Shared>,
     watch: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Pool {
     /// Starts threads of that name, on which a tenant has so many turns at a time.
-    pub(crate) fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
+    fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             name: name.to_owned(),
             turns_max: turns_max.max(1),
@@ -229,18 +238,8 @@ impl Pool {
         Queue { shared: self.shared.clone(), tenant: lock(&self.shared.ready).tenant(tenant) }
     }
 
-    /// A mailbox of this tenant, whose work this pool does.
-    fn mailbox<W: Worker>(&self, tenant: &str, worker: W) -> Arc<Mailbox<W>> {
-        Mailbox::new(self.queue(tenant), None, worker)
-    }
-
-    /// Does something once, when it is the turn of this tenant.
-    pub(crate) fn spawn(&self, tenant: &str, job: impl FnOnce() + Send + 'static) {
-        self.mailbox(tenant, Jobs).push(Box::new(job));
-    }
-
     /// Gives tenants these weights, and all others the default. Those that have no mailbox any more are forgotten.
-    pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
+    fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         let mut ready = lock(&self.shared.ready);
         ready.weights.clone_from(weights);
         let Ready { mailboxes, tenants, .. } = &mut *ready;
@@ -256,12 +255,12 @@ impl Pool {
     }
 
     /// How many mailboxes wait for a thread.
-    pub(crate) fn waiting(&self) -> usize {
+    fn waiting(&self) -> usize {
         lock(&self.shared.ready).mailboxes.len()
     }
 
     /// Works off what waits and ends the threads.
-    pub(crate) fn stop(&self) {
+    fn stop(&self) {
         let mut ready = lock(&self.shared.ready);
         ready.stopped = true;
         self.shared.filled.notify_all();

@@ -1,6 +1,6 @@
 //! Two pools for the same work: a thread cannot raise its priority again, so tenants that give way have their own.
 
-use super::{Mailbox, Pool, Worker};
+use super::{Mailbox, Pool, Worker, mailbox::Jobs};
 use crate::thread_priority::Priority;
 use quorate_node::quotas::Load;
 use std::{collections::BTreeMap, io, sync::Arc};
@@ -12,10 +12,11 @@ pub(crate) struct Pools {
 }
 
 impl Pools {
-    /// Starts threads whose names begin so, on which a tenant has so many turns at a time.
-    pub(crate) fn start(name: &str, turns_max: usize) -> io::Result<Self> {
+    /// Starts threads whose names begin so, on which a tenant has so many turns at a time, with this priority unless it
+    /// gives way.
+    pub(crate) fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
         Ok(Self {
-            usual: Pool::start(name, turns_max, Priority::Usual)?,
+            usual: Pool::start(name, turns_max, priority)?,
             giving_way: Pool::start(&format!("{name}-low"), turns_max, Priority::Lowest)?,
         })
     }
@@ -25,7 +26,12 @@ impl Pools {
         Mailbox::new(self.usual.queue(tenant), Some((load.clone(), self.giving_way.queue(tenant))), worker)
     }
 
-    /// As [`Pool::set_weights`].
+    /// Does something once, when it is the turn of this tenant.
+    pub(crate) fn spawn(&self, tenant: &str, load: &Arc<Load>, job: impl FnOnce() + Send + 'static) {
+        self.mailbox(tenant, load, Jobs).push(Box::new(job));
+    }
+
+    /// Gives tenants these weights, and all others the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
         self.usual.set_weights(weights);
         self.giving_way.set_weights(weights);

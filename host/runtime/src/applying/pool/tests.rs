@@ -1,6 +1,20 @@
-use super::{mailbox::TURN_MAX, *};
+use super::{
+    mailbox::{Jobs, TURN_MAX},
+    *,
+};
 use crate::thread_priority::takes_short_turns;
 use std::{sync::mpsc, time::Duration};
+
+impl Pool {
+    /// A mailbox of a tenant that never gives way.
+    fn mailbox<W: Worker>(&self, tenant: &str, worker: W) -> Arc<Mailbox<W>> {
+        Mailbox::new(self.queue(tenant), None, worker)
+    }
+
+    fn spawn(&self, tenant: &str, job: impl FnOnce() + Send + 'static) {
+        self.mailbox(tenant, Jobs).push(Box::new(job));
+    }
+}
 
 struct Collector {
     seen: mpsc::Sender<Result<u32, String>>,
@@ -261,7 +275,7 @@ fn a_turn_that_lasts_keeps_nobody_back_when_the_pool_ends() {
 
 #[test]
 fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
-    use quorate_node::quotas::{Load, decide_who_gives_way};
+    use quorate_node::quotas::decide_who_gives_way;
     /// Says its thread, and waits until the test lets go.
     struct Named(mpsc::Sender<Option<String>>, mpsc::Receiver<()>);
     impl Worker for Named {
@@ -274,7 +288,7 @@ fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
         fn panicked(&mut self, _: String) {}
     }
     let (pools, busy, modest) =
-        (Pools::start("test", 1).expect("threads"), Arc::<Load>::default(), Load::default());
+        (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
     let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel());
     let mailbox = pools.mailbox("busy", &busy, Named(told, goes_on));
     (0..3).for_each(|_| mailbox.push(()));
@@ -288,4 +302,28 @@ fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
         release.send(()).expect("it waits");
     }
     pools.stop();
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_turn_that_lasts_counts_before_its_end_and_gives_way_with_its_tenant() {
+    use quorate_node::quotas::decide_who_gives_way;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    const PATIENCE: Duration = Duration::from_secs(60);
+    let pools = Pools::start("test", 1, Priority::Usual).expect("threads");
+    let (busy, modest, is_lowest) = (Arc::<Load>::default(), Load::default(), Arc::<AtomicBool>::default());
+    let (seen, begun) = (is_lowest.clone(), Instant::now());
+    pools.spawn("busy", &busy, move || {
+        while !seen.load(Ordering::Relaxed) && begun.elapsed() < PATIENCE {
+            seen.store(rustix::process::getpriority_process(None) == Ok(19), Ordering::Relaxed);
+        }
+    });
+    while !is_lowest.load(Ordering::Relaxed) && begun.elapsed() < PATIENCE {
+        thread::sleep(TURN_MAX);
+        modest.note_request();
+        // Nothing fades, however slowly the turn gets on.
+        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::ZERO);
+    }
+    pools.stop();
+    assert!(is_lowest.load(Ordering::Relaxed));
 }
