@@ -16,10 +16,15 @@ use std::{
 /// The window has room for one in so many of the groups that wait, however late entries are: a group waits for about
 /// so many commits at most.
 const ROUNDS_MAX: usize = 16;
-/// The longest pause, which is as long as a commit that is just in time, has so many steps. An entry in time takes one
+/// The longest pause behind a small entry, which is as long as a commit that is just in time, has so many steps. An entry in time takes one
 /// away, and a late one adds so many: about one in that many is late.
 const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_LATE: u32 = 32;
+/// An entry is small up to so many bytes. Only those show how fast a commit can be, and the pause behind a larger one is
+/// as many times longer as it is larger: its bytes are written again later, into table files and snapshots.
+const SMALL_ENTRY_BYTES: usize = 8 << 10;
+/// No pause is longer.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// The fastest commit is remembered for so long, up to twice as long: networks change.
 const FASTEST_KEPT: Duration = Duration::from_secs(10);
 
@@ -46,9 +51,17 @@ pub(crate) enum Admitted {
 /// How far the log of a group has come.
 pub(crate) struct LogProgress {
     pub(crate) last: u64,
+    /// The size of the last entry that it has on its way.
+    pub(crate) last_bytes: usize,
     pub(crate) committed: u64,
     /// Whether it has something for an entry.
     pub(crate) wants_entry: bool,
+}
+
+#[derive(Clone, Copy)]
+struct AdmittedEntry {
+    at: Duration,
+    bytes: usize,
 }
 
 /// Of one tenant.
@@ -61,8 +74,8 @@ struct Window {
     shrunk: Duration,
     pause_steps: u32,
     pauses_until: Duration,
-    /// When each entry that is on its way was admitted.
-    admitted: BTreeMap<(GroupId, u64), Duration>,
+    /// The entries that are on their way, by group and index.
+    admitted: BTreeMap<(GroupId, u64), AdmittedEntry>,
     /// The groups that wait, in their order and to be looked up.
     queue: VecDeque<GroupId>,
     waiting: BTreeSet<GroupId>,
@@ -85,9 +98,9 @@ impl Default for Window {
 
 impl Window {
     /// An entry is committed, which is late if that has taken longer than `time_max`.
-    fn committed(&mut self, admitted: Duration, now: Duration, time_max: Duration) {
-        if now.saturating_sub(admitted) > time_max {
-            if admitted >= self.shrunk {
+    fn committed(&mut self, entry: AdmittedEntry, now: Duration, time_max: Duration) {
+        if now.saturating_sub(entry.at) > time_max {
+            if entry.at >= self.shrunk {
                 self.shrink(now);
             }
         } else if self.pause_steps > 0 {
@@ -99,7 +112,9 @@ impl Window {
                 (self.size, self.in_time) = (self.size + 1, 0);
             }
         }
-        self.pauses_until = now + time_max * self.pause_steps / PAUSE_STEPS_MAX;
+        let times = u32::try_from(entry.bytes / SMALL_ENTRY_BYTES).unwrap_or(u32::MAX).max(1);
+        let pause = (time_max * self.pause_steps / PAUSE_STEPS_MAX).saturating_mul(times);
+        self.pauses_until = now + pause.min(PAUSE_MAX);
     }
 
     fn shrink(&mut self, now: Duration) {
@@ -132,15 +147,15 @@ struct FastestCommits {
 }
 
 impl FastestCommits {
-    /// Notes that a commit has taken so long, and gives the fastest of its kind.
-    fn note(&mut self, nodes: BTreeSet<NodeId>, took: Duration, now: Duration) -> Duration {
+    /// Notes how long the commit of a small entry has taken, if it was one, and gives the fastest on these nodes.
+    fn note(&mut self, nodes: BTreeSet<NodeId>, took: Option<Duration>, now: Duration) -> Option<Duration> {
         if now.saturating_sub(self.newer_since) >= FASTEST_KEPT {
             (self.older, self.newer_since) = (mem::take(&mut self.newer), now);
         }
-        let older = self.older.get(&nodes).copied().unwrap_or(took);
-        let newer = self.newer.entry(nodes).or_insert(took);
-        *newer = took.min(*newer);
-        older.min(*newer)
+        let older = self.older.get(&nodes).copied();
+        let newer = self.newer.get(&nodes).copied().into_iter().chain(took).min();
+        self.newer.extend(newer.map(|newer| (nodes, newer)));
+        older.into_iter().chain(newer).min()
     }
 }
 
@@ -196,8 +211,8 @@ impl Admission {
         let committed = (group, 0)..=(group, progress.committed);
         while let Some((&entry, &admitted)) = window.admitted.range(committed.clone()).next() {
             window.admitted.remove(&entry);
-            let took = now.saturating_sub(admitted);
-            let fastest = self.fastest.note(nodes(), took, now);
+            let took = (admitted.bytes <= SMALL_ENTRY_BYTES).then(|| now.saturating_sub(admitted.at));
+            let fastest = self.fastest.note(nodes(), took, now).unwrap_or_default();
             window.committed(admitted, now, fastest * 2 + delay_max);
         }
         if progress.wants_entry {
@@ -215,17 +230,19 @@ impl Admission {
         self.windows.values().filter_map(Window::due).min()
     }
 
-    /// It has appended its log up to here.
-    pub(crate) fn appended(&mut self, group: GroupId, index: u64, now: Duration) {
+    /// It has appended one.
+    pub(crate) fn appended(&mut self, group: GroupId, progress: &LogProgress, now: Duration) {
         if let Some(window) = self.window(group) {
-            window.admitted.insert((group, index), now);
+            window
+                .admitted
+                .insert((group, progress.last), AdmittedEntry { at: now, bytes: progress.last_bytes });
         }
     }
 
     /// Gives up on entries that were admitted before then: a group without a majority is to hold up no others.
     pub(crate) fn forget_before(&mut self, time: Duration) {
         for window in self.windows.values_mut() {
-            window.admitted.retain(|_, admitted| *admitted >= time);
+            window.admitted.retain(|_, admitted| admitted.at >= time);
         }
     }
 }

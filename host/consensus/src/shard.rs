@@ -134,7 +134,7 @@ impl Shard {
                 match last {
                     // raft takes none now. The next tick tries again.
                     Some(last) if last == progress.last => return Ok(()),
-                    Some(_) => admission.appended(group, progress.last, now.monotonic),
+                    Some(_) => admission.appended(group, &progress, now.monotonic),
                     None => {}
                 }
                 admission.note(group, &progress, || replica.nodes(), now.monotonic, delay_max);

@@ -249,6 +249,11 @@ impl Proposals {
         self.appended.push_back(appended);
     }
 
+    /// About the size of the last entry that is appended and not yet handed to apply.
+    pub(crate) fn last_appended_bytes(&self) -> usize {
+        self.appended.back().map_or(0, |entry| entry.bytes)
+    }
+
     /// The number of entries that are appended behind `committed`.
     pub(crate) fn in_flight(&self, committed: u64) -> usize {
         self.appended.len() - self.appended.partition_point(|entry| entry.index <= committed)

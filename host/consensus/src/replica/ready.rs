@@ -90,7 +90,12 @@ impl Replica {
     pub(crate) fn log_progress(&self) -> LogProgress {
         let log = &self.raw.raft.raft_log;
         let wants_entry = self.may_append() && self.proposals.want_entry(&self.config, log.committed);
-        LogProgress { last: log.last_index(), committed: log.committed, wants_entry }
+        LogProgress {
+            last: log.last_index(),
+            last_bytes: self.proposals.last_appended_bytes(),
+            committed: log.committed,
+            wants_entry,
+        }
     }
 
     fn ask_reads(&mut self) -> bool {

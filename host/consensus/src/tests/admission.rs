@@ -140,3 +140,15 @@ fn all_that_waits_goes_on_when_its_group_gives_way_no_longer() {
     assert_eq!(leader.step(vec![Input::GiveWay(fewer.into())]), [4]);
     assert_eq!(leader.step(vec![Input::GiveWay(GivingWay::new())]), [2, 3]);
 }
+
+#[test]
+fn large_entries_that_are_all_slow_do_not_pass_for_fast_and_pause_by_their_size() {
+    let pause = |bytes: usize| {
+        let mut leader = Leader::new(1..=2, 1..=2);
+        leader.propose(1..=2, &Command::new(vec![7; bytes]));
+        leader.finish(SLOW);
+        leader.lone.shard.next_admission().map(|due| due - leader.lone.now.monotonic)
+    };
+    assert_eq!(pause(100), None, "nothing is known to be faster");
+    assert_eq!(pause(128 << 10), Some(pause(32 << 10).expect("it is late") * 4));
+}
