@@ -41,8 +41,13 @@ impl Activity {
         self.last_ms.store(now_ms(), Ordering::Relaxed);
     }
 
+    /// When it was last used, by a clock that all connections share.
+    pub(super) fn last_ms(&self) -> u64 {
+        self.last_ms.load(Ordering::Relaxed)
+    }
+
     pub(super) fn silence(&self) -> Duration {
-        Duration::from_millis(now_ms().saturating_sub(self.last_ms.load(Ordering::Relaxed)))
+        Duration::from_millis(now_ms().saturating_sub(self.last_ms()))
     }
 
     /// Whether the client has begun to speak HTTP.

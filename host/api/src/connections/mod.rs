@@ -119,7 +119,9 @@ impl Open {
         let silent = |activity: &Activity| !activity.has_spoken() || activity.silence() >= SILENT_MIN;
         let longest = self.connections.iter().map(|(number, known)| (*number, &known.activity));
         let longest = longest.filter(|(_, activity)| silent(activity));
-        let longest = longest.max_by_key(|(_, activity)| (!activity.has_spoken(), activity.silence()));
+        // Of those of one millisecond the oldest: the newest has had no time to speak.
+        let longest =
+            longest.min_by_key(|(number, activity)| (activity.has_spoken(), activity.last_ms(), *number));
         let Some((number, _)) = longest else { return false };
         if let Some(known) = self.connections.remove(&number) {
             known.activity.close();
