@@ -43,20 +43,7 @@ impl FromStr for PluginDigest {
     type Err = PluginDigestError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.len() != 64 || !text.is_ascii() {
-            return Err(PluginDigestError);
-        }
-        let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| PluginDigestError)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| PluginDigestError)?;
-        }
-        // from_str_radix takes a sign, which no digest has.
-        if text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            Ok(Self(bytes))
-        } else {
-            Err(PluginDigestError)
-        }
+        crate::hexadecimal::bytes(text).map(Self).ok_or(PluginDigestError)
     }
 }
 

@@ -9,6 +9,7 @@ mod byte_order_mark;
 mod cluster;
 mod digest;
 mod greeting;
+mod hexadecimal;
 mod id;
 mod kind;
 mod level;

@@ -3,7 +3,7 @@
 //! The text is shown once, to whoever has the token made. The cluster keeps a digest of its secret, from
 //! which nobody finds the secret.
 
-use crate::TokenId;
+use crate::{TokenId, hexadecimal};
 use sha2::{Digest, Sha256};
 use std::{fmt, str::FromStr};
 use subtle::ConstantTimeEq;
@@ -110,16 +110,6 @@ fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// So many bytes from their hexadecimal digits. Every call of a client has a token read, so nothing is allocated.
-fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
-    let mut bytes = [0; N];
-    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
-    }
-    (text.len() == 2 * N).then_some(bytes)
-}
-
 impl TokenText {
     /// Whether a text is meant to be a token of ours, whole or not.
     #[must_use]
@@ -143,8 +133,10 @@ impl FromStr for TokenText {
             let (body, sum) = text.rsplit_once('_').filter(|_| text.len() <= TEXT_BYTES_MAX)?;
             let mut parts = body.strip_prefix(PREFIX)?.strip_prefix('_')?.split('_');
             let (token, index) = (number(parts.next()?)?, number(parts.next()?)?);
-            let secret = Secret(bytes(parts.next()?)?);
-            let is_whole = parts.next().is_none() && bytes(sum) == Some(check(body));
+            let secret = Secret(hexadecimal::bytes(parts.next()?)?);
+            let is_as_written = !sum.bytes().any(|digit| digit.is_ascii_uppercase());
+            let is_whole =
+                parts.next().is_none() && is_as_written && hexadecimal::bytes(sum) == Some(check(body));
             is_whole.then_some(Self { token: TokenId(token), index, secret })
         };
         read(text).ok_or(TokenError)
@@ -184,6 +176,20 @@ mod tests {
         }
         assert!("quorate_é_é_é_é".parse::<TokenText>().is_err());
         assert!(TokenText::is_meant(&whole[..9]) && !TokenText::is_meant("eyJhbGciOiJIUzI1NiJ9"));
+    }
+
+    #[test]
+    fn a_text_with_any_capital_letter_is_none() {
+        let whole = text().reveal();
+        assert!(
+            whole[whole.len() - 2 * CHECK_BYTES..].contains(char::is_alphabetic),
+            "its check has a letter"
+        );
+        for (place, _) in whole.match_indices(char::is_alphabetic) {
+            let mut changed = whole.clone();
+            changed[place..=place].make_ascii_uppercase();
+            assert!(changed.parse::<TokenText>().is_err(), "{changed}");
+        }
     }
 
     #[test]
