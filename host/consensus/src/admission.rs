@@ -16,8 +16,8 @@ use std::{
 /// The window has room for one in so many of the groups that wait, however late entries are: a group waits for about
 /// so many commits at most.
 const ROUNDS_MAX: usize = 16;
-/// The longest pause behind a small entry, which is as long as a commit that is just in time, has so many steps. An entry in time takes one
-/// away, and a late one adds so many: about one in that many is late.
+/// The longest pause behind a small entry, which is as long as a commit that is just in time, has so many steps. An
+/// entry in time takes one away, and a late one adds so many: about one in that many is late.
 const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_LATE: u32 = 32;
 /// An entry is small up to so many bytes. Only those show how fast a commit can be, and the pause behind a larger one is

@@ -125,8 +125,7 @@ impl Shard {
             run(group, slot, effects, |replica, effects| {
                 let last = (admitted == Admitted::OneEntry).then(|| replica.log_progress().last);
                 replica.set_now(now);
-                replica.admit(admitted);
-                replica.settle(peers, effects)?;
+                replica.settle(admitted, peers, effects)?;
                 if admitted == Admitted::Everything {
                     return Ok(());
                 }

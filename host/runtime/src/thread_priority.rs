@@ -10,7 +10,7 @@ use std::{
 /// What a thread gets of a core that others want as well. A core that is free it always has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// So little that whoever wakes has the core at once.
+    /// A seventieth, beside one other.
     Lowest,
     /// A quarter, beside one other.
     Lower,

@@ -62,7 +62,7 @@ fn speak(connection: Connection, door: Door, tasks: &ConnectionTasks, open: &Gra
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
-        // Calls that were given up add up over the months in which a connection may last.
+        // No limit, as in tonic's server: the count is of the whole life of a connection.
         .max_local_error_reset_streams(None)
         .keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);

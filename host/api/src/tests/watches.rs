@@ -6,7 +6,7 @@ use futures::StreamExt;
 use quorate_proto::v1::{EventsMissed, WatchStarted, watch_response::Message};
 use quorate_runtime::{ConnectionTasks, EventReceiver, GroupEvent, RequestError};
 use quorate_types::{GroupId, Position};
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle,
     sync::{Semaphore, broadcast, oneshot},
@@ -18,21 +18,23 @@ fn channel(events_max: usize) -> (broadcast::Sender<GroupEvent>, EventReceiver) 
     (events, EventReceiver::new(receiver, Arc::default()))
 }
 
+/// A watch of somebody who has missed nothing.
+fn start(
+    events: EventReceiver,
+    topics: Option<HashSet<String>>,
+    gate: Gate,
+    held: impl Send + 'static,
+) -> watch::Responses {
+    let tasks = ConnectionTasks::on(Handle::current());
+    watch::start(&tasks, GroupId(7), Vec::new(), events, topics, gate, held).expect("open")
+}
+
 #[tokio::test]
 async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let (events, receiver) = channel(4);
     let topics = watch::topics(vec!["wanted".to_owned()]).expect("one");
     let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("room");
-    let mut messages = watch::start(
-        &ConnectionTasks::on(Handle::current()),
-        GroupId(7),
-        Vec::new(),
-        receiver,
-        topics,
-        Gate::default(),
-        permit,
-    )
-    .expect("open");
+    let mut messages = start(receiver, topics, Gate::default(), permit);
     let mut next = async || messages.next().await.expect("no end").expect("no error").message;
     assert_eq!(next().await, Some(Message::Started(WatchStarted {})));
     let emit = |topic: &str, index: u64| {
@@ -56,16 +58,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
 async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     const EVENTS: u64 = 200;
     let (events, receiver) = channel(256);
-    let messages = watch::start(
-        &ConnectionTasks::on(Handle::current()),
-        GroupId(7),
-        Vec::new(),
-        receiver,
-        None,
-        Gate::default(),
-        (),
-    )
-    .expect("open");
+    let messages = start(receiver, None, Gate::default(), ());
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
         let event = GroupEvent { position, topic: "x".to_owned(), payload: Bytes::new() };
@@ -99,16 +92,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
         let _ = revoked.await;
         RequestError::ShuttingDown.into()
     });
-    let _unread = watch::start(
-        &ConnectionTasks::on(Handle::current()),
-        GroupId(7),
-        Vec::new(),
-        receiver,
-        None,
-        gate,
-        held,
-    )
-    .expect("open");
+    let _unread = start(receiver, None, gate, held);
     for _ in 0..EVENTS {
         let event =
             GroupEvent { position: Position::default(), topic: "x".to_owned(), payload: Bytes::new() };

@@ -27,7 +27,7 @@ mod witness;
 
 use crate::{
     ClockReport, Command, Configuration, Effect, GroupInput, Now, ReadMode, Refusal, ReplicaStatus, Request,
-    RequestId, Role, ShardConfig, admission::Admitted, log_window::LogWindow, peers::Peers,
+    RequestId, Role, ShardConfig, log_window::LogWindow, peers::Peers,
 };
 pub(crate) use hibernation::{HibernatedGroup, saturated, wakes};
 pub(crate) use proposals::refuse;
@@ -111,7 +111,6 @@ pub(crate) struct Replica {
     wall_ms: u64,
     time: GroupTime,
     proposals: Proposals,
-    admitted: Admitted,
     reads: Reads,
     announced: Announced,
     /// The last entry that was committed when that was checked.

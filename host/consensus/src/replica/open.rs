@@ -6,8 +6,8 @@ use super::{
     preference::Preference, proposals::Proposals, reads::Reads, snapshots::Restoring, witness::Witnesses,
 };
 use crate::{
-    Configuration, LogIndex, LogPoint, Now, RaftState, ShardConfig, admission::Admitted,
-    log_window::LogWindow, logger, random::mix,
+    Configuration, LogIndex, LogPoint, Now, RaftState, ShardConfig, log_window::LogWindow, logger,
+    random::mix,
 };
 use quorate_types::ReplicaId;
 use raft::{Config, NO_LIMIT, RawNode, eraftpb::HardState};
@@ -92,7 +92,6 @@ impl Replica {
             wall_ms: now.wall_ms,
             time: GroupTime::default(),
             proposals: Proposals::default(),
-            admitted: Admitted::Everything,
             reads: Reads::new(nonce),
             announced: Announced::default(),
             checked_commit: commit,

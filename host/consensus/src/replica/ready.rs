@@ -15,14 +15,19 @@ use raft::{
 };
 
 impl Replica {
-    /// Goes on until nothing more can be done without the host.
-    pub(crate) fn settle(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
+    /// Goes on until nothing more can be done without the host, or with what is admitted.
+    pub(crate) fn settle(
+        &mut self,
+        mut admitted: Admitted,
+        peers: &Peers,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), ReplicaFault> {
         if std::mem::take(&mut self.campaigns_now) {
             self.campaign();
         }
         loop {
             self.announce(peers, effects);
-            let mut moved = self.append_waiting(peers);
+            let mut moved = self.append_waiting(&mut admitted, peers);
             moved |= self.leave_joint();
             moved |= self.promote(effects);
             moved |= self.propose_recovered();
@@ -47,19 +52,19 @@ impl Replica {
 
     /// Packs what waits into entries, as long as few enough are on their way, and commands only when
     /// there are enough of them: the fuller the way, the larger the entries.
-    fn append_waiting(&mut self, peers: &Peers) -> bool {
+    fn append_waiting(&mut self, admitted: &mut Admitted, peers: &Peers) -> bool {
         let mut moved = false;
         let committed = self.raw.raft.raft_log.committed;
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
             let time_ms = self.stamp_ms(peers);
             // No session is to end because its tenant gives way.
-            let is_admitted = self.admitted != Admitted::Nothing || self.proposals.has_sign_of_life();
+            let is_admitted = *admitted != Admitted::Nothing || self.proposals.has_sign_of_life();
             let packed =
                 self.proposals.pack(&self.config, time_ms, is_admitted, is_admitted && packs_commands);
             let Some(packed) = packed else { break };
-            if self.admitted == Admitted::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
-                self.admitted = Admitted::Nothing;
+            if *admitted == Admitted::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
+                *admitted = Admitted::Nothing;
             }
             let mut message = Message { from: self.replica.0, ..Message::default() };
             message.set_msg_type(MessageType::MsgPropose);
@@ -80,11 +85,6 @@ impl Replica {
         self.is_leader()
             && raft.lead_transferee.is_none()
             && self.proposals.in_flight(raft.raft_log.committed) < self.config.inflight_entries_max
-    }
-
-    /// Says what is appended of commands and timers when it settles next.
-    pub(crate) fn admit(&mut self, admitted: Admitted) {
-        self.admitted = admitted;
     }
 
     pub(crate) fn log_progress(&self) -> LogProgress {

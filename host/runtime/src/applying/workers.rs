@@ -30,9 +30,9 @@ impl Workers {
 
     /// Gives tenants these weights, and all others the default.
     pub(crate) fn set_weights(&self, weights: &BTreeMap<String, u32>) {
-        self.apply.set_weights(weights);
-        self.observe.set_weights(weights);
-        self.write.set_weights(weights);
+        for pool in [&self.apply, &self.observe, &self.write] {
+            pool.set_weights(weights);
+        }
     }
 
     /// Works off what waits and ends the threads.

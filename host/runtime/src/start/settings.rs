@@ -7,10 +7,10 @@ use quorate_replica::ports::COMMAND_BYTES_MAX;
 use quorate_storage::DataFolder;
 use quorate_tls::Certificates;
 use quorate_transport::{PeerIdentity, PeersConfig};
-use std::time::Duration;
 use std::{
     hash::{BuildHasher, Hasher, RandomState},
     sync::Arc,
+    time::Duration,
 };
 
 /// What stands around the largest command in a message between nodes, with room to spare.

@@ -52,8 +52,8 @@ impl Thread {
         // The watch may have read the clock later, and counted sooner.
         let more = computed.saturating_sub(self.counted);
         self.counted += more;
-        if let Some(load) = self.turn.as_ref().and_then(|turn| turn.load.as_ref()) {
-            load.note_work(more);
+        if let Some(turn) = &self.turn {
+            turn.load.note_work(more);
         }
     }
 
@@ -63,7 +63,7 @@ impl Thread {
         let computed = clock.read();
         self.count(computed);
         let Some(turn) = &mut self.turn else { return };
-        let wanted = if turn.load.as_ref().is_some_and(|load| load.gives_way()) {
+        let wanted = if turn.load.gives_way() {
             Priority::Lowest
         } else if computed.saturating_sub(*turn.computed.get_or_insert(computed)) >= COMPUTES_LONG {
             Priority::Lower
@@ -79,7 +79,7 @@ impl Thread {
 
 struct CurrentTurn {
     tenant: usize,
-    load: Option<Arc<Load>>,
+    load: Arc<Load>,
     begun: Instant,
     /// Until when its tenant has been charged for it.
     charged: Instant,
@@ -127,7 +127,7 @@ impl Slots {
         turns.filter(|turn| turn.tenant == tenant).count()
     }
 
-    pub(super) fn begin(&mut self, place: usize, tenant: usize, load: Option<Arc<Load>>, begun: Instant) {
+    pub(super) fn begin(&mut self, place: usize, tenant: usize, load: Arc<Load>, begun: Instant) {
         if let Some(thread) = &mut self.threads[place] {
             thread.turn =
                 Some(CurrentTurn { tenant, load, begun, charged: begun, is_long: false, computed: None });

@@ -73,17 +73,19 @@ impl<W: Worker> WaitingWork<W> {
 
 /// Work for one worker, done in order.
 pub(crate) struct Mailbox<W: Worker> {
-    queue: Queue,
-    /// The load of its tenant, and where it waits instead while that gives way.
-    giving_way: Option<(Arc<Load>, Queue)>,
+    /// That of its tenant.
+    load: Arc<Load>,
+    usual: Queue,
+    /// Where it waits instead while its tenant gives way.
+    giving_way: Queue,
     waiting: Mutex<WaitingWork<W>>,
     worker: Mutex<W>,
 }
 
 impl<W: Worker> Mailbox<W> {
-    pub(super) fn new(queue: Queue, giving_way: Option<(Arc<Load>, Queue)>, worker: W) -> Arc<Self> {
+    pub(super) fn new(load: Arc<Load>, usual: Queue, giving_way: Queue, worker: W) -> Arc<Self> {
         let waiting = Mutex::new(WaitingWork { queue: VecDeque::new(), count: 0, scheduled: false });
-        Arc::new(Self { queue, giving_way, waiting, worker: Mutex::new(worker) })
+        Arc::new(Self { load, usual, giving_way, waiting, worker: Mutex::new(worker) })
     }
 
     /// Adds work at the end.
@@ -114,15 +116,12 @@ impl<W: Worker> Mailbox<W> {
 
     /// Where it is to wait now.
     fn queue(&self) -> &Queue {
-        match &self.giving_way {
-            Some((load, queue)) if load.gives_way() => queue,
-            _ => &self.queue,
-        }
+        if self.load.gives_way() { &self.giving_way } else { &self.usual }
     }
 
     fn schedule(self: &Arc<Self>) {
         // The threads of those that give way end first. Behind the others nothing is done any more.
-        let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.queue.schedule(mailbox));
+        let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.usual.schedule(mailbox));
     }
 
     /// The next piece of work; none: nobody is to come for more until there is some.
@@ -169,8 +168,8 @@ impl<W: Worker> Mailbox<W> {
 }
 
 impl<W: Worker> Turn for Mailbox<W> {
-    fn load(&self) -> Option<Arc<Load>> {
-        self.giving_way.as_ref().map(|(load, _)| load.clone())
+    fn load(&self) -> Arc<Load> {
+        self.load.clone()
     }
 
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {

@@ -37,9 +37,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 trait Turn: Send + Sync {
     /// What its processor time is added to.
-    fn load(&self) -> Option<Arc<Load>> {
-        None
-    }
+    fn load(&self) -> Arc<Load>;
 
     /// Works off some of what waits, on a thread of this priority. Gives itself back if more waits for such a thread.
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>>;

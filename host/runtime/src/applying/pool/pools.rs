@@ -23,7 +23,7 @@ impl Pools {
 
     /// A mailbox of the tenant with this load, to which its work is added.
     pub(crate) fn mailbox<W: Worker>(&self, tenant: &str, load: &Arc<Load>, worker: W) -> Arc<Mailbox<W>> {
-        Mailbox::new(self.usual.queue(tenant), Some((load.clone(), self.giving_way.queue(tenant))), worker)
+        Mailbox::new(load.clone(), self.usual.queue(tenant), self.giving_way.queue(tenant), worker)
     }
 
     /// Does something once, when it is the turn of this tenant.

@@ -8,7 +8,7 @@ use std::{sync::mpsc, time::Duration};
 impl Pool {
     /// A mailbox of a tenant that never gives way.
     fn mailbox<W: Worker>(&self, tenant: &str, worker: W) -> Arc<Mailbox<W>> {
-        Mailbox::new(self.queue(tenant), None, worker)
+        Mailbox::new(Arc::default(), self.queue(tenant), self.queue(tenant), worker)
     }
 
     fn spawn(&self, tenant: &str, job: impl FnOnce() + Send + 'static) {
@@ -82,6 +82,9 @@ fn tenants_without_mailboxes_are_forgotten() {
 fn a_tenant_has_its_weight_from_its_first_mailbox_on() {
     struct Idle;
     impl Turn for Idle {
+        fn load(&self) -> Arc<Load> {
+            Arc::default()
+        }
         fn turn(self: Arc<Self>, _: Instant, _: Priority) -> Option<Arc<dyn Turn>> {
             None
         }
