@@ -124,6 +124,12 @@ impl<W: Worker> Mailbox<W> {
         let _ = self.queue().schedule(self.clone()).or_else(|mailbox| self.usual.schedule(mailbox));
     }
 
+    /// Has it wait for other threads than those of this priority, if it is to and they are there. Whether it does.
+    fn leaves(self: &Arc<Self>, priority: Priority) -> bool {
+        let queue = self.queue();
+        queue.shared.priority != priority && queue.schedule(self.clone()).is_ok()
+    }
+
     /// The next piece of work; none: nobody is to come for more until there is some.
     fn next(&self, worker: &mut W) -> Option<W::Work> {
         let work = lock(&self.waiting).pop();
@@ -173,12 +179,11 @@ impl<W: Worker> Turn for Mailbox<W> {
     }
 
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {
-        let has_more = self.work_off(begun);
-        if has_more && self.queue().shared.priority != priority {
-            self.schedule();
+        // Its tenant may have begun or ceased to give way since it began to wait: one turn can take minutes.
+        if self.leaves(priority) {
             return None;
         }
-        has_more.then_some(self)
+        (self.work_off(begun) && !self.leaves(priority)).then_some(self)
     }
 }
 

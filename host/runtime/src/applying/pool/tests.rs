@@ -307,6 +307,28 @@ fn the_work_of_a_tenant_is_done_by_other_threads_while_it_gives_way() {
     pools.stop();
 }
 
+#[test]
+fn work_that_waits_when_its_tenant_begins_to_give_way_is_done_by_the_other_threads() {
+    use quorate_node::quotas::decide_who_gives_way;
+    let (pools, busy, modest) =
+        (Pools::start("test", 1, Priority::Usual).expect("threads"), Arc::<Load>::default(), Load::default());
+    let ((told, names), (release, goes_on)) = (mpsc::channel(), mpsc::channel::<()>());
+    let tell = move || told.send(thread::current().name().map(str::to_owned)).expect("the test listens");
+    let first = tell.clone();
+    pools.spawn("busy", &busy, move || {
+        first();
+        goes_on.recv().expect("the test lets go");
+    });
+    assert_eq!(names.recv(), Ok(Some("test".to_owned())));
+    (0..3).for_each(|_| pools.spawn("busy", &busy, tell.clone()));
+    busy.note_work(Duration::from_secs(10));
+    modest.note_request();
+    decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::from_secs(10));
+    release.send(()).expect("it waits");
+    assert_eq!(names.iter().take(3).flatten().collect::<Vec<_>>(), ["test-low"; 3]);
+    pools.stop();
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_turn_that_lasts_counts_before_its_end_and_gives_way_with_its_tenant() {
