@@ -10,6 +10,15 @@ pub(crate) fn cpu_time(process: u32) -> Duration {
     named_time(&format!("/proc/{process}/stat")).expect("the process runs").1
 }
 
+/// For how long the host of this virtual machine has kept cores from it that it wanted.
+pub(crate) fn stolen_time() -> Duration {
+    let stat = fs::read_to_string("/proc/stat").expect("the system says it");
+    // The eighth number of the line for all cores.
+    let ticks: u64 =
+        stat.split_whitespace().nth(8).and_then(|ticks| ticks.parse().ok()).expect("a number of ticks");
+    Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
+}
+
 /// The name of a process or thread, and the time that it has used. None if it has ended.
 fn named_time(stat: &str) -> Option<(String, Duration)> {
     let stat = fs::read_to_string(stat).ok()?;

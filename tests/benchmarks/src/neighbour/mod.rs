@@ -4,32 +4,22 @@
 mod busy;
 mod load;
 pub(crate) mod program;
+mod steady;
 
-use crate::figures::{line, milliseconds, percentile, ratio, say, spread};
-use busy::BusyTenant;
+use crate::figures::{line, milliseconds, ratio, say, spread};
+use busy::{BusyTenant, Work};
 use clap::Args;
 use load::Load;
 use program::{Rate, Used};
-use quorate_client::{Client, ClientConfig};
 use quorate_end_to_end::Cluster;
-use quorate_runtime::drive_in_short_turns;
 use std::time::{Duration, Instant};
-use tokio::{
-    runtime::{Builder, Runtime},
-    task::JoinSet,
-    time::sleep,
-};
+use steady::{Pace, Round, SteadyTenant};
+use tokio::time::sleep;
 
-const GROUP: &str = "test/steady";
-/// How long a client tries one command.
-const DEADLINE: Duration = Duration::from_secs(60);
 /// The time that a load has to become all that it can be.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The time behind which the other tenant gives way no longer.
 const GIVES_WAY_FOR: Duration = Duration::from_millis(3_500);
-/// How often commands are submitted that are due.
-const TICK: Duration = Duration::from_millis(1);
-const KEYS: u32 = 1_000;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -47,7 +37,10 @@ pub(crate) struct Arguments {
     rounds: usize,
     /// How long a round takes, in seconds
     #[arg(long, default_value_t = 5)]
-    seconds: u64,
+    seconds: u16,
+    /// The most seconds that a round goes on in place of those in which the host of a virtual machine took its cores
+    #[arg(long, default_value_t = 20)]
+    spare_seconds: u16,
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
@@ -58,8 +51,9 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.create("steady", "kv").await;
     let steady = SteadyTenant::start(cluster.addresses()).await;
     let busy = BusyTenant::start(cluster.addresses(), arguments.groups.max(2)).await;
-    let (rate, time) = (arguments.rate.max(1), Duration::from_secs(arguments.seconds.max(1)));
-    steady.measure(rate, WARM_UP).await;
+    let (rate, seconds) = (arguments.rate.max(1), arguments.seconds.max(1));
+    let pace = Pace { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
+    steady.measure(Pace { rate, seconds: 1, spare_seconds: 0 }).await;
     line(&format!(
         "p99 of {rate} commands a second, in ms: alone, beside a tenant with {} groups, and beside a program that uses \
          as much processor and disk; medians, least to most (goal: at most twice the first, or the last)",
@@ -70,47 +64,65 @@ pub(crate) async fn run(arguments: &Arguments) {
         let (mut alone, mut beside, mut program) = (Vec::new(), Vec::new(), Vec::new());
         let mut kept = 0.0;
         for round in 0..arguments.rounds.max(1) {
-            let (p99, quiet) = used_meanwhile(&cluster, steady.measure(rate, time)).await;
-            alone.push(p99);
+            let (measured, quiet) = used_meanwhile(&cluster, steady.measure(pace)).await;
+            alone.push(measured);
             let work = busy.begin(*load).await;
             sleep(WARM_UP).await;
-            let before = work.ended();
-            let (p99, used) = used_meanwhile(&cluster, steady.measure(rate, time)).await;
-            beside.push(p99);
+            let ((measured, used), calls_beside) =
+                calls_meanwhile(&work, used_meanwhile(&cluster, steady.measure(pace))).await;
+            beside.push(measured);
             if round == 0 {
-                let ended_beside = work.ended() - before;
                 sleep(GIVES_WAY_FOR).await;
-                let before = work.ended();
-                sleep(time).await;
-                kept = ended_beside as f64 / (work.ended() - before).max(1) as f64;
+                let ((), calls) = calls_meanwhile(&work, sleep(Duration::from_secs(seconds.into()))).await;
+                kept = calls_beside / calls;
             }
             work.end().await;
             busy.settle().await;
             let mut programs = used.beyond(quiet).use_as_much(&cluster);
             sleep(WARM_UP).await;
-            program.push(steady.measure(rate, time).await);
+            program.push(steady.measure(pace).await);
             for program in &mut programs {
                 program.kill().and_then(|()| program.wait()).expect("it runs");
             }
         }
-        let times = |rounds: &[Duration]| {
-            spread(&rounds.iter().map(|round| milliseconds(*round)).collect::<Vec<_>>(), 1)
-        };
-        let over = |others: &[Duration]| {
-            spread(&beside.iter().zip(others).map(|(one, other)| ratio(*one, *other)).collect::<Vec<_>>(), 1)
-        };
-        line(&format!(
-            "  {load}: {}, {} and {}: {} times the first, {} times the last; the other tenant does {kept:.2} of what \
-             it does alone",
-            times(&alone),
-            times(&beside),
-            times(&program),
-            over(&alone),
-            over(&program)
-        ));
+        report(*load, [&alone, &beside, &program], kept);
     }
     busy.end();
-    steady.runtime.shutdown_background();
+    steady.end();
+}
+
+fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) {
+    let times =
+        |rounds: &[Round]| spread(&rounds.iter().map(|round| milliseconds(round.p99)).collect::<Vec<_>>(), 1);
+    let over = |others: &[Round]| {
+        spread(
+            &beside.iter().zip(others).map(|(one, other)| ratio(one.p99, other.p99)).collect::<Vec<_>>(),
+            1,
+        )
+    };
+    line(&format!(
+        "  {load}: {}, {} and {}: {} times the first, {} times the last; the other tenant does {kept:.2} of what it does \
+         alone",
+        times(alone),
+        times(beside),
+        times(program),
+        over(alone),
+        over(program)
+    ));
+    let seconds = |of: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(of).sum::<usize>());
+    let (left_out, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
+    if [left_out, disturbed] != [[0; 3]; 2] {
+        line(&format!(
+            "    seconds in which the host took the cores: {left_out:?} left out, {disturbed:?} counted"
+        ));
+    }
+}
+
+/// What comes of this, and how many calls of the other tenant end in a second meanwhile.
+async fn calls_meanwhile<T>(other: &Work, work: impl Future<Output = T>) -> (T, f64) {
+    let (begun, before) = (Instant::now(), other.ended());
+    let done = work.await;
+    (done, (other.ended() - before).max(1) as f64 / begun.elapsed().as_secs_f64())
 }
 
 /// What comes of this, and what the nodes use meanwhile.
@@ -118,51 +130,4 @@ async fn used_meanwhile<T>(cluster: &Cluster, work: impl Future<Output = T>) -> 
     let before = Used::now(cluster).await;
     let done = work.await;
     (done, Used::now(cluster).await.since(&before))
-}
-
-/// The tenant that is measured. Its client stands for one elsewhere, which has a core as soon as an answer comes,
-/// whatever the nodes do: so its threads take short turns.
-struct SteadyTenant {
-    runtime: Runtime,
-    client: Client,
-}
-
-impl SteadyTenant {
-    async fn start(addresses: Vec<String>) -> Self {
-        let mut builder = Builder::new_multi_thread();
-        drive_in_short_turns(&mut builder);
-        let runtime = builder.enable_all().build().expect("threads");
-        let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-        let connecting = runtime.spawn(Client::connect_with(addresses, config));
-        let client = connecting.await.expect("it does not panic").expect("it answers");
-        Self { runtime, client }
-    }
-
-    /// The p99 of so many commands a second.
-    async fn measure(&self, rate: u32, time: Duration) -> Duration {
-        let measuring = self.runtime.spawn(steady(self.client.clone(), rate, time));
-        measuring.await.expect("it does not panic")
-    }
-}
-
-/// Submits so many commands a second, whether or not others are answered, and says the p99 of their times. One
-/// that is late because others take long counts from when it was due.
-async fn steady(client: Client, rate: u32, time: Duration) -> Duration {
-    let (begun, mut running) = (Instant::now(), JoinSet::new());
-    let mut ticks = tokio::time::interval(TICK);
-    for number in 0_u32.. {
-        let due = begun + Duration::from_secs(1) * number / rate;
-        if due >= begun + time {
-            break;
-        }
-        while Instant::now() < due {
-            ticks.tick().await;
-        }
-        let (client, command) = (client.clone(), format!("put key-{} value", number % KEYS));
-        running.spawn(async move {
-            client.submit(GROUP, command).await.expect("a neighbour is not refused");
-            due.elapsed()
-        });
-    }
-    percentile(&running.join_all().await, 99)
 }

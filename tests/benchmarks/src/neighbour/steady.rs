@@ -1,0 +1,137 @@
+//! The tenant that is measured.
+
+use crate::{figures::percentile, process::stolen_time};
+use quorate_client::{Client, ClientConfig};
+use quorate_runtime::drive_in_short_turns;
+use std::time::{Duration, Instant};
+use tokio::{
+    runtime::{Builder, Runtime},
+    task::JoinSet,
+};
+
+const GROUP: &str = "test/steady";
+/// How long a client tries one command.
+const DEADLINE: Duration = Duration::from_secs(60);
+/// How often commands are submitted that are due.
+const TICK: Duration = Duration::from_millis(1);
+const KEYS: u32 = 1_000;
+/// A second is disturbed if the host of a virtual machine has kept its cores from it for longer, which is the least
+/// that the system counts: a p99 would then be that of the host.
+const STOLEN_MAX: Duration = Duration::from_millis(10);
+
+/// How long and how much it submits.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    /// Commands a second.
+    pub(super) rate: u32,
+    /// The seconds that count.
+    pub(super) seconds: usize,
+    /// The most seconds that are added in place of disturbed ones.
+    pub(super) spare_seconds: usize,
+}
+
+/// What came of one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Round {
+    pub(super) p99: Duration,
+    /// Disturbed seconds that do not count.
+    pub(super) left_out: usize,
+    /// Those that do, since no others were to be had.
+    pub(super) disturbed: usize,
+}
+
+struct Second {
+    stolen: Duration,
+    /// Of the commands that were due in it.
+    times: Vec<Duration>,
+}
+
+/// Its client stands for one elsewhere, which has a core as soon as an answer comes, whatever the nodes do: so its
+/// threads take short turns.
+pub(super) struct SteadyTenant {
+    runtime: Runtime,
+    client: Client,
+}
+
+impl SteadyTenant {
+    pub(super) async fn start(addresses: Vec<String>) -> Self {
+        let mut builder = Builder::new_multi_thread();
+        drive_in_short_turns(&mut builder);
+        let runtime = builder.enable_all().build().expect("threads");
+        let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
+        let connecting = runtime.spawn(Client::connect_with(addresses, config));
+        let client = connecting.await.expect("it does not panic").expect("it answers");
+        Self { runtime, client }
+    }
+
+    pub(super) async fn measure(&self, pace: Pace) -> Round {
+        let measuring = self.runtime.spawn(submit(self.client.clone(), pace));
+        least_disturbed(measuring.await.expect("it does not panic"), pace.seconds)
+    }
+
+    /// Ends the threads.
+    pub(super) fn end(self) {
+        self.runtime.shutdown_background();
+    }
+}
+
+/// Submits commands, whether or not others are answered, until it has enough seconds. One that is late because others
+/// take long counts from when it was due.
+async fn submit(client: Client, pace: Pace) -> Vec<Second> {
+    let (begun, mut stolen_before) = (Instant::now(), stolen_time());
+    let (mut seconds, mut undisturbed, mut number) = (Vec::new(), 0, 0);
+    let mut ticks = tokio::time::interval(TICK);
+    while undisturbed < pace.seconds && seconds.len() < pace.seconds + pace.spare_seconds {
+        let mut running = JoinSet::new();
+        for _ in 0..pace.rate {
+            number += 1;
+            let due = begun + Duration::from_secs(1) * number / pace.rate;
+            while Instant::now() < due {
+                ticks.tick().await;
+            }
+            let (client, command) = (client.clone(), format!("put key-{} value", number % KEYS));
+            running.spawn(async move {
+                client.submit(GROUP, command).await.expect("a neighbour is not refused");
+                due.elapsed()
+            });
+        }
+        let stolen = stolen_time() - stolen_before;
+        stolen_before += stolen;
+        undisturbed += usize::from(stolen <= STOLEN_MAX);
+        seconds.push((stolen, running));
+    }
+    let mut ended = Vec::new();
+    for (stolen, running) in seconds {
+        ended.push(Second { stolen, times: running.join_all().await });
+    }
+    ended
+}
+
+/// What so many seconds come to. They are chosen by what the host has taken alone, never by their times.
+fn least_disturbed(mut seconds: Vec<Second>, count: usize) -> Round {
+    seconds.sort_by_key(|second| second.stolen);
+    let left_out = seconds.len().saturating_sub(count);
+    seconds.truncate(count);
+    let disturbed = seconds.iter().filter(|second| second.stolen > STOLEN_MAX).count();
+    let times: Vec<_> = seconds.into_iter().flat_map(|second| second.times).collect();
+    Round { p99: percentile(&times, 99), left_out, disturbed }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seconds_are_left_out_for_what_the_host_has_taken_and_not_for_being_slow() {
+        let milliseconds = Duration::from_millis;
+        let round = |count| {
+            let seconds = [(300, 90), (0, 40), (20, 2), (10, 3)].map(|(stolen, time)| Second {
+                stolen: milliseconds(stolen),
+                times: vec![milliseconds(time)],
+            });
+            least_disturbed(seconds.into(), count)
+        };
+        assert_eq!(round(2), Round { p99: milliseconds(40), left_out: 2, disturbed: 0 });
+        assert_eq!(round(4), Round { p99: milliseconds(90), left_out: 0, disturbed: 2 });
+    }
+}
