@@ -31,6 +31,8 @@ pub struct Engine {
     inner: Arc<EngineInner>,
     /// Where the memory of instances counts whose plugins this one compiles.
     memory: MemoryByTenant,
+    /// Held while compiling, so that no number of uploads makes the compiler take several times its memory.
+    compiling: Arc<Mutex<()>>,
 }
 
 struct EngineInner {
@@ -40,8 +42,6 @@ struct EngineInner {
     fingerprint: EngineFingerprint,
     instance_pool: Arc<InstancePool>,
     code_cache: Option<CodeCache>,
-    /// Held while compiling, so that no number of uploads makes the compiler take several times its memory.
-    compiling: Mutex<()>,
 }
 
 /// Why an engine cannot be made.
@@ -104,9 +104,9 @@ impl Engine {
                 instance_pool: Arc::new(InstancePool::new(&config)),
                 config: Arc::new(config),
                 code_cache,
-                compiling: Mutex::new(()),
             }),
             memory: MemoryByTenant::default(),
+            compiling: Arc::default(),
         })
     }
 
@@ -114,7 +114,13 @@ impl Engine {
     /// their groups are called.
     #[must_use]
     pub fn for_trials(&self) -> Self {
-        Self { inner: self.inner.clone(), memory: MemoryByTenant::default() }
+        Self { memory: MemoryByTenant::default(), ..self.clone() }
+    }
+
+    /// The same engine, which [compiles](Self::compile) one plugin at a time beside the one that `self` compiles.
+    #[must_use]
+    pub fn compiling_apart(&self) -> Self {
+        Self { compiling: Arc::default(), ..self.clone() }
     }
 
     /// What must be equal on two nodes for a group to run on both.
@@ -183,12 +189,12 @@ impl Engine {
     }
 
     fn component(&self, bytes: &[u8], checked: &CheckedPlugin) -> wasmtime::Result<(Component, CodeOrigin)> {
-        let EngineInner { engine, code_cache, compiling, .. } = self.inner.as_ref();
+        let EngineInner { engine, code_cache, .. } = self.inner.as_ref();
         let cached = || code_cache.as_ref()?.load(engine, checked.digest);
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
-        let _one_at_a_time = compiling.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.compiling.lock().unwrap_or_else(PoisonError::into_inner);
         // Somebody else may have compiled it meanwhile.
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));

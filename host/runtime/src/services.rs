@@ -11,6 +11,7 @@ use crate::{
     traces::Traces,
 };
 use quorate_consensus::ClockReport;
+use quorate_transport::Background;
 use quorate_types::NodeId;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -44,6 +45,8 @@ pub(crate) struct Services {
     pub(crate) workers: Arc<Workers>,
     /// Runs what may take long, such as reading the log back.
     pub(crate) runtime: tokio::runtime::Handle,
+    /// Runs what keeps a core busy while no command waits for it.
+    pub(crate) background: Arc<Background>,
 }
 
 crate::thread_safety::threads_share!(Services {
@@ -59,5 +62,6 @@ crate::thread_safety::threads_share!(Services {
     traces,
     meters,
     workers,
-    runtime
+    runtime,
+    background
 });

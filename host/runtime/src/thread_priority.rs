@@ -1,5 +1,6 @@
 //! What a node asks of the system that gives its threads the cores.
 
+use rayon::ThreadPoolBuilder;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::{
     cell::Cell,
@@ -42,7 +43,21 @@ pub(crate) fn lower_priority(thread: Option<Pid>, to: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
         let _ = setpriority_process(thread, niceness.saturating_add(to.niceness()));
     }
-    turns::set(thread, turns::USUAL_NS);
+    turns::set(thread, if to == Priority::Lowest { turns::LONG_NS } else { turns::USUAL_NS });
+}
+
+/// Lowers the priority of the thread that calls, where threads have one of their own.
+pub(crate) fn lower_own_priority(to: Priority) {
+    if cfg!(target_os = "linux") {
+        lower_priority(None, to);
+    }
+}
+
+/// Threads on which plugins are compiled, one for each core.
+pub(crate) fn compilers(priority: Priority) -> ThreadPoolBuilder {
+    ThreadPoolBuilder::new()
+        .thread_name(|_| "compile".to_owned())
+        .start_handler(move |_| lower_own_priority(priority))
 }
 
 /// Has the thread that calls take short turns on its core. It gets one as soon as it wakes, also from a thread that
@@ -84,6 +99,9 @@ mod turns {
     pub(super) const SHORT_NS: u64 = 500_000;
     /// As the system is set up: some milliseconds.
     pub(super) const USUAL_NS: u64 = 0;
+    /// Longer than those of any other thread, so that also those of the system which write to the disk get the core as
+    /// soon as they wake. A low priority alone lets a thread keep the core to the next tick, up to 4 ms.
+    pub(super) const LONG_NS: u64 = 20_000_000;
 
     /// Sets how long the turns of a thread are. What cannot be set stays as it is.
     #[allow(unsafe_code)]
@@ -118,6 +136,7 @@ mod turns {
 
     pub(super) const SHORT_NS: u64 = 0;
     pub(super) const USUAL_NS: u64 = 0;
+    pub(super) const LONG_NS: u64 = 0;
 
     pub(super) fn set(_: Option<Pid>, _: u64) {}
 }
@@ -144,14 +163,17 @@ mod tests {
     #[test]
     fn a_thread_takes_short_turns_until_it_gives_way_and_those_that_it_starts_do_not() {
         let Some(usual) = turn().filter(|_| may_choose()) else { return };
-        let (short, started, lowered) = thread::spawn(|| {
+        let (short, started, lowered, lowest) = thread::spawn(|| {
             take_short_turns();
             let (short, started) = (turn(), thread::spawn(turn).join().expect("it does not panic"));
             lower_priority(None, Priority::Lower);
-            (short, started, turn())
+            let lowered = turn();
+            lower_priority(None, Priority::Lowest);
+            (short, started, lowered, turn())
         })
         .join()
         .expect("it does not panic");
         assert_eq!([short, started, lowered], [Some(turns::SHORT_NS), Some(usual), Some(usual)]);
+        assert!(lowest > Some(usual), "whoever wakes takes the core from it: {lowest:?}");
     }
 }

@@ -4,8 +4,6 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// The lower priority of the threads: where a core is free they have it, and beside one that wants the same
 /// core a quarter, which is enough for no transfer to pass for dead.
 const NICENESS: i32 = 5;
-/// The lowest priority that there is.
-const NICENESS_MAX: i32 = 19;
 /// Threads that may block at a time.
 const BLOCKING_THREADS_MAX: usize = 64;
 
@@ -16,14 +14,15 @@ const BLOCKING_THREADS_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub struct Background {
     runtime: OnceLock<Option<Runtime>>,
-    is_lowest: bool,
+    /// What each thread does first, in place of lowering its priority by [`NICENESS`].
+    prepare: Option<fn()>,
 }
 
 impl Background {
-    /// One that gets next to nothing of a core that others want.
+    /// One whose threads get their priority by calling this.
     #[must_use]
-    pub fn lowest() -> Self {
-        Self { runtime: OnceLock::new(), is_lowest: true }
+    pub fn with_priority(prepare: fn()) -> Self {
+        Self { runtime: OnceLock::new(), prepare: Some(prepare) }
     }
 
     /// The runtime to spawn on. Without a thread to be had that is the current one.
@@ -36,7 +35,11 @@ impl Background {
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(1).max_blocking_threads(BLOCKING_THREADS_MAX).enable_all();
             builder.thread_name("background");
-            give_way(&mut builder, if self.is_lowest { NICENESS_MAX } else { NICENESS });
+            if let Some(prepare) = self.prepare {
+                builder.on_thread_start(prepare);
+            } else {
+                give_way(&mut builder);
+            }
             builder
                 .build()
                 .map_err(|error| tracing::warn!(%error, "what is to give way goes on among everything else"))
@@ -57,12 +60,12 @@ impl Drop for Background {
 
 /// Lowers the priority of its threads, and of those that they start. What cannot be lowered stays as it is.
 #[cfg(target_os = "linux")]
-fn give_way(builder: &mut Builder, by: i32) {
+fn give_way(builder: &mut Builder) {
     use rustix::process::{getpriority_process, setpriority_process};
     // On Linux none stands for the thread that calls. Threads begin with the priority of whoever starts them,
     // which may be one of these: so it is not lowered by so much, but to so much.
     if let Ok(niceness) = getpriority_process(None) {
-        let lowered = niceness.saturating_add(by).min(NICENESS_MAX);
+        let lowered = niceness.saturating_add(NICENESS);
         builder.on_thread_start(move || {
             let _ = setpriority_process(None, lowered);
         });
@@ -70,7 +73,7 @@ fn give_way(builder: &mut Builder, by: i32) {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn give_way(_: &mut Builder, _: i32) {}
+fn give_way(_: &mut Builder) {}
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
@@ -89,7 +92,7 @@ mod tests {
             (niceness(), blocking.await.expect("it does not panic"))
         });
         let (worker, (blocking, started)) = seen.await.expect("it does not panic");
-        let lowered = (own + NICENESS).min(NICENESS_MAX);
+        let lowered = (own + NICENESS).min(19);
         assert_eq!([worker, blocking, started], [lowered; 3]);
         assert_eq!(getpriority_process(None).expect("it is known"), own, "and nobody else");
     }

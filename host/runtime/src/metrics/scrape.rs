@@ -11,7 +11,6 @@ use crate::{
 use quorate_machine::Engine;
 use quorate_proto::errors;
 use quorate_tls::Certificates;
-use quorate_transport::Background;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -27,8 +26,6 @@ pub struct NodeMetrics {
     pub(crate) services: Services,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) views: Arc<ReplicaViews>,
-    /// Reads them and writes them down.
-    pub(crate) background: Background,
 }
 
 crate::thread_safety::threads_share!(NodeMetrics {
@@ -38,8 +35,7 @@ crate::thread_safety::threads_share!(NodeMetrics {
     registry,
     services,
     certificates,
-    views,
-    background
+    views
 });
 
 impl Node {
@@ -51,7 +47,7 @@ impl Node {
     ) -> Option<T> {
         let survey = timeout(SURVEY_TIMEOUT, self.metrics.services.inbox.survey()).await;
         let (node, survey) = (self.clone(), survey.ok().and_then(Result::ok));
-        let written = self.metrics.background.handle().spawn_blocking(move || {
+        let written = self.metrics.services.background.handle().spawn_blocking(move || {
             let mut families = node.metrics.families(survey.as_ref());
             families.extend(node.metrics.tenants(&node.quotas));
             families.push(node.metrics.giving_way());

@@ -210,7 +210,8 @@ impl PeerInbound for Inbound {
         let starting = || UploadRefusal::Storage("the node is starting or shutting down".to_owned());
         let receiver = self.receiver().ok_or_else(starting)?;
         let (engine, bytes) = (receiver.engine.clone(), plugin.bytes.clone());
-        let checked = tokio::task::spawn_blocking(move || engine.check(&bytes)).await;
+        let checked =
+            receiver.services.background.handle().spawn_blocking(move || engine.check(&bytes)).await;
         match checked {
             Ok(Ok(_)) => {}
             Ok(Err(refusal)) => return Err(UploadRefusal::Invalid(refusal.to_string())),

@@ -3,12 +3,14 @@
 
 mod cache;
 mod examine;
+mod examiner;
 mod exchange;
 mod stored;
 
 pub use cache::PluginLoader;
 pub(crate) use cache::{PluginCache, PluginFailure};
 pub use examine::{Examined, examine, examine_and_log};
+pub(crate) use examiner::Examiner;
 pub(crate) use exchange::PluginBytes;
 pub(crate) use stored::StoredPlugins;
 
@@ -16,7 +18,7 @@ use crate::{Deadline, RequestError, catalog::Catalog, nodes::Cluster, shard::Sto
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_catalog::{CatalogReply, Change, PluginToPublish, PublishedPlugin};
-use quorate_machine::{CONTRACT_VERSION, CheckedPlugin, Engine};
+use quorate_machine::CONTRACT_VERSION;
 use quorate_types::{NodeId, PluginDigest, PluginReference};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
@@ -26,12 +28,12 @@ pub struct PublishedPlugins {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) bytes: Arc<PluginBytes>,
-    pub(crate) engine: Engine,
+    pub(crate) examiner: Examiner,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) tasks: TaskTracker,
 }
 
-crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, bytes, engine, health, tasks });
+crate::thread_safety::threads_share!(PublishedPlugins { cluster, catalog, bytes, examiner, health, tasks });
 
 impl PublishedPlugins {
     /// Checks a plugin, has a majority of the nodes hold it, and publishes it. The same bytes again are no
@@ -59,7 +61,8 @@ impl PublishedPlugins {
         if let Some(published) = published(digest) {
             return Ok(published);
         }
-        let checked = self.check_plugin(bytes.clone(), deadline).await?;
+        // Compiled and tried as well: what fails in that must not be published.
+        let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), deadline).await?;
         let digest = checked.digest;
         if let Some(published) = published(digest) {
             return Ok(published);
@@ -93,22 +96,6 @@ impl PublishedPlugins {
     /// Every published plugin, as this node's catalog has them.
     pub fn list(&self) -> Vec<PublishedPlugin> {
         self.cluster.catalog_state().plugins().cloned().collect()
-    }
-
-    async fn check_plugin(&self, bytes: Bytes, deadline: Deadline) -> Result<CheckedPlugin, RequestError> {
-        let engine = self.engine.clone();
-        // Compiled and tried as well: what fails in that must not be published.
-        let checking = tokio::task::spawn_blocking(move || {
-            examine(&engine, &bytes, &[]).map(|examined| examined.checked)
-        });
-        match tokio::time::timeout(deadline.remaining(), checking).await {
-            Ok(Ok(checked)) => checked,
-            Ok(Err(error)) => Err(RequestError::Internal { why: format!("the compiler broke: {error}") }),
-            Err(_) => {
-                let what = "the plugin to be checked".to_owned();
-                Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() })
-            }
-        }
     }
 
     /// Brings the bytes to the other nodes until a majority holds them; the others get them in the

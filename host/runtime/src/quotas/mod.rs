@@ -48,9 +48,7 @@ pub struct TenantQuotas {
     watches: Arc<Holdings>,
     uploads: Arc<Holdings>,
     connections: Arc<Holdings>,
-    /// Serves further watches.
-    background: Background,
-    /// Serves their connections while their tenant gives way.
+    /// Serves the connections of further watches while their tenant gives way.
     lowest: Arc<Background>,
 }
 
@@ -66,20 +64,8 @@ impl TenantQuotas {
         let uploads = Holdings::new("uploads", "the number of uploads at a time", config.uploads_max);
         // How many there may be of all tenants is decided where they are accepted.
         let connections = Holdings::new("connections", "the number of connections", usize::MAX);
-        let (division, background) = (Mutex::default(), Background::default());
-        let lowest = Arc::new(Background::lowest());
-        Self {
-            cluster,
-            catalog,
-            registry,
-            services,
-            division,
-            watches,
-            uploads,
-            connections,
-            background,
-            lowest,
-        }
+        let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
+        Self { cluster, catalog, registry, services, division, watches, uploads, connections, lowest }
     }
 
     /// What a tenant may hold on each node.
@@ -104,7 +90,7 @@ impl TenantQuotas {
         let (mut runtime, mut pause) = (Handle::current(), Duration::ZERO);
         if held.place > WATCHES_SERVED_AT_ONCE {
             let steps = u32::try_from(held.place % GATHERING_STEPS).unwrap_or_default();
-            (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
+            (runtime, pause) = (self.services.background.handle(), GATHERING + GATHERING_STEP * steps);
             let meter = self.services.meters.of(tenant);
             connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
         }

@@ -1,11 +1,17 @@
 //! The tasks that serve one connection, which change their thread while it gives way.
 
+use crate::thread_priority::{Priority, lower_own_priority};
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 use tokio::runtime::Handle;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// The thread of connections that give way.
+pub(super) fn lowest() -> Background {
+    Background::with_priority(|| lower_own_priority(Priority::Lowest))
+}
 
 /// Starts tasks for a connection. While that [gives way](ConnectionInfo::gives_way) they run on a thread of the lowest
 /// priority, where nobody else waits for them.
@@ -67,8 +73,7 @@ mod tests {
         let (connection, gives_way) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
         let asked = gives_way.clone();
         connection.give_way_while(move || asked.load(Ordering::Relaxed));
-        let tasks =
-            ConnectionTasks::on(Handle::current()).giving_way(connection, Arc::new(Background::lowest()));
+        let tasks = ConnectionTasks::on(Handle::current()).giving_way(connection, Arc::new(lowest()));
         let (ask, mut questions) = mpsc::channel::<oneshot::Sender<_>>(1);
         tasks.spawn(async move {
             while let Some(reply) = questions.recv().await {

@@ -174,6 +174,7 @@ mod tests {
             clocks: Arc::default(),
             control: Arc::new(crate::control::Control::for_tests()),
             runtime: runtime.handle().clone(),
+            background: Arc::default(),
             health: Arc::default(),
             metrics: Arc::new(Metrics::new(true)),
             traces: Arc::new(Traces::new(None, 0)),

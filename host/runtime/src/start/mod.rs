@@ -1,6 +1,5 @@
 //! Starts a node and ends it.
 
-mod compilers;
 mod disk;
 mod open_files;
 mod parts;
@@ -14,6 +13,7 @@ use crate::{
     plugins::PluginLoader,
     replicas::{OpenError, run_schedule},
     shard::{ShardThread, log_writer},
+    thread_priority::{Priority, compilers},
     traces::{Exporter, Traces},
 };
 use disk::open_folder;
@@ -153,7 +153,8 @@ impl RunningNode {
             return Err(StartError::Config { why });
         }
         config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
-        compilers::give_way();
+        // The threads are there already when another node has started in this process.
+        let _ = compilers(Priority::Lower).build_global();
         let files = OpenFiles::raise();
         let folder = Arc::new(open_folder(&config, files.table_files_max)?);
         let security = folder.security()?;

@@ -13,14 +13,13 @@ use crate::{
     node::Node,
     nodes::{Joining, Nodes},
     peers::PeerReceiver,
-    plugins::{PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
+    plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
     replicas::{ReplicaOpener, ReplicaViews},
     requests::{Requests, Router},
     rights::{RefusalTrail, Rights, Tenants},
     versions::{Trials, Versions},
 };
-use quorate_transport::Background;
 use std::sync::{Arc, atomic::AtomicBool};
 
 /// The parts that others call, or that run by themselves.
@@ -163,6 +162,7 @@ impl Shared {
                 plugins: plugins.clone(),
                 checkpoints: config.checkpoints(),
                 trials: Arc::new(Trials::new()),
+                background: services.background.clone(),
                 stopping: stopping.clone(),
                 tasks: tasks.clone(),
             },
@@ -170,7 +170,7 @@ impl Shared {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
                 bytes: bytes.clone(),
-                engine: engine.clone(),
+                examiner: Examiner::new(engine, services.meters.clone()),
                 health: health.clone(),
                 tasks: tasks.clone(),
             },
@@ -194,7 +194,6 @@ impl Shared {
                 services: services.clone(),
                 certificates: self.certificates.clone(),
                 views,
-                background: Background::default(),
             },
         }
     }

@@ -60,6 +60,7 @@ pub(super) fn services(
         clocks: Arc::default(),
         control: Arc::new(Control::new(controller(config, folder, engine)?)),
         runtime: Handle::current(),
+        background: Arc::default(),
         health: Arc::default(),
         metrics: Arc::new(Metrics::new(config.metrics_of_requests)),
         traces: Arc::new(traces),

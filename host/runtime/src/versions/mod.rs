@@ -15,6 +15,7 @@ use crate::{
 };
 use quorate_catalog::Change;
 use quorate_replica::CheckpointPolicy;
+use quorate_transport::Background;
 use quorate_types::{GroupName, PluginReference};
 use std::sync::Arc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -29,6 +30,8 @@ pub struct Versions {
     pub(crate) checkpoints: CheckpointPolicy,
     /// Versions that are tried in copies of groups.
     pub(crate) trials: Arc<Trials>,
+    /// Runs those trials.
+    pub(crate) background: Arc<Background>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
 }

@@ -81,7 +81,7 @@ impl Versions {
             self.shadow_run(&group, &replica, (running, plugin), (next_digest, next)).map_err(refused)?;
         let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
-        let ran = tokio::task::spawn_blocking(move || {
+        let ran = self.background.handle().spawn_blocking(move || {
             // Held for as long as it runs, whoever still waits for it.
             let _turn = turn;
             let mut began: Option<Instant> = None;
