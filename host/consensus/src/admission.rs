@@ -22,9 +22,9 @@ const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_LATE: u32 = 32;
 /// An entry is small up to so many bytes. Only those show how fast a commit can be, and the pause behind a larger one is
 /// as many times longer as it is larger: its bytes are written again later, into table files and snapshots.
-const SMALL_ENTRY_BYTES: usize = 8 << 10;
+const SMALL_ENTRY_BYTES: usize = 4 << 10;
 /// No pause is longer.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// The fastest commit is remembered for so long, up to twice as long: networks change.
 const FASTEST_KEPT: Duration = Duration::from_secs(10);
 

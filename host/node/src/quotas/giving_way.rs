@@ -18,7 +18,7 @@ const MUCH_LESS: u64 = 4;
 /// Who gives way uses less by that. So it goes on until both limits above are missed by this factor.
 const HYSTERESIS: u64 = 2;
 
-/// What the plugins of one tenant have done on a node lately, and what follows of it.
+/// What one tenant has used of a node lately, and what follows of it.
 #[derive(Debug, Default)]
 pub struct Load {
     /// Processor time since the last look.
@@ -31,7 +31,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Its plugins have had so much processor time.
+    /// Its work has taken so much processor time.
     pub fn note_work(&self, time: Duration) {
         self.worked_ns.fetch_add(nanoseconds(time), Relaxed);
     }

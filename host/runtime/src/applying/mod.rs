@@ -3,6 +3,7 @@
 mod callers;
 mod effects;
 mod gathering;
+mod load;
 mod notices;
 mod observe_worker;
 mod observers;
@@ -17,7 +18,7 @@ pub(crate) use workers::Workers;
 
 use crate::{clock, replicas::ReplicaShared};
 use gathering::{GATHERED_FOR, Gathering};
-use quorate_consensus::{Command, EntryBody};
+use load::note_load;
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
 use quorate_types::{MachineKind, PluginDigest};
@@ -98,9 +99,7 @@ impl ApplyWorker {
             && let Some((last, _)) = entries.last()
         {
             self.shared.history.committed(last.index);
-            if entries.iter().any(|(entry, _)| has_request(&entry.body)) {
-                self.shared.meter.load().note_request();
-            }
+            note_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
             self.begun = self.shared.services.metrics.begin();
             if self.shared.services.traces.is_following() {
                 self.began = SystemTime::now();
@@ -134,11 +133,6 @@ impl ApplyWorker {
         }
         self.effects = effects;
     }
-}
-
-/// Whether a client waits for what comes of an entry, beyond the life of its session.
-fn has_request(body: &EntryBody) -> bool {
-    matches!(body, EntryBody::Commands { commands, .. } if !commands.iter().all(Command::is_sign_of_life))
 }
 
 impl Worker for ApplyWorker {
