@@ -53,6 +53,12 @@ pub(crate) fn lower_own_priority(to: Priority) {
     }
 }
 
+/// How many cores work of the lowest priority may keep busy: all but one. It shares the locks of the allocator and the
+/// database with all other work, which waits for whoever holds one and has no core.
+pub(crate) fn cores_of_lowest_priority() -> usize {
+    available_parallelism().map_or(1, usize::from).saturating_sub(1).max(1)
+}
+
 /// Threads on which plugins are compiled, one for each core.
 pub(crate) fn compilers(priority: Priority) -> ThreadPoolBuilder {
     ThreadPoolBuilder::new()

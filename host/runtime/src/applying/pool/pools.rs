@@ -1,7 +1,7 @@
 //! Two pools for the same work: a thread cannot raise its priority again, so tenants that give way have their own.
 
 use super::{Mailbox, Pool, Worker, mailbox::Jobs};
-use crate::thread_priority::Priority;
+use crate::thread_priority::{Priority, cores_of_lowest_priority};
 use quorate_node::quotas::Load;
 use std::{collections::BTreeMap, io, sync::Arc};
 
@@ -17,7 +17,11 @@ impl Pools {
     pub(crate) fn start(name: &str, turns_max: usize, priority: Priority) -> io::Result<Self> {
         Ok(Self {
             usual: Pool::start(name, turns_max, priority)?,
-            giving_way: Pool::start(&format!("{name}-low"), turns_max, Priority::Lowest)?,
+            giving_way: Pool::start(
+                &format!("{name}-low"),
+                turns_max.min(cores_of_lowest_priority()),
+                Priority::Lowest,
+            )?,
         })
     }
 
