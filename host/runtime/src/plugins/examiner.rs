@@ -1,4 +1,4 @@
-//! Uploads are [examined](examine) as work of their tenant: a tenant that uploads one plugin after the other gives way
+//! Uploads are [examined](examine()) as work of their tenant: a tenant that uploads one plugin after the other gives way
 //! as one does that keeps its groups busy.
 
 use super::examine;
