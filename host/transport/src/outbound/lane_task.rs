@@ -77,7 +77,7 @@ impl LaneTask {
             let lost = tokio::select! {
                 () = end.cancelled() => break,
                 () = turned(self.places.clone(), places.first(), &address) => None,
-                error = self.connect_and_send(target) => Some(error),
+                error = self.connect_and_send(target, places.first()) => Some(error),
             };
             let Some(error) = lost else {
                 self.attempts = 0;
@@ -148,7 +148,7 @@ impl LaneTask {
     }
 
     /// Connects and sends until the connection is lost; says why.
-    async fn connect_and_send(&mut self, target: Target) -> CallError {
+    async fn connect_and_send(&mut self, target: Target, first: &str) -> CallError {
         let outgoing = self.queue.outgoing();
         let connecting = self.connect(&target, outgoing);
         let connected = match tokio::time::timeout(self.config.connect_timeout, connecting).await {
@@ -165,7 +165,7 @@ impl LaneTask {
         self.attempts = 0;
         self.queue.connected(reads);
         if let Some(inner) = self.inner.upgrade() {
-            inner.met(&target);
+            inner.met(&target, first);
         }
         let since = Instant::now();
         let (node, lane, number) = (self.node, self.lane, self.number);

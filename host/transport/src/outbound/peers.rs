@@ -204,10 +204,10 @@ impl Inner {
         Ok(())
     }
 
-    /// A node was met where it was looked for.
-    pub(crate) fn met(&self, target: &Target) {
+    /// A node was met where it was looked for, when `first` was its first place.
+    pub(crate) fn met(&self, target: &Target, first: &str) {
         if let Some(peer) = self.peer(target.node) {
-            peer.note(|places| places.meet(&target.address));
+            peer.note(|places| places.meet(&target.address, first));
         }
     }
 

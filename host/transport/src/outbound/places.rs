@@ -48,13 +48,19 @@ impl Places {
         let is_new = self.said.as_deref() != Some(address);
         if is_new {
             self.said = Some(address.to_owned());
-            self.meet(address);
+            self.put_first(address);
         }
         is_new
     }
 
-    /// The node was met there. Whether it was looked for elsewhere first.
-    pub(crate) fn meet(&mut self, address: &str) -> bool {
+    /// The node was met there, by an attempt that began when `first` was the first place. Whether that is news: it is
+    /// not if the node has said since that it is elsewhere.
+    pub(crate) fn meet(&mut self, address: &str, first: &str) -> bool {
+        self.first == first && self.put_first(address)
+    }
+
+    /// Whether the node was looked for elsewhere first.
+    fn put_first(&mut self, address: &str) -> bool {
         let is_other = self.first != address;
         if is_other {
             self.others.retain(|other| other != address);
@@ -87,7 +93,7 @@ mod tests {
     fn where_a_node_was_met_it_is_looked_for_first() {
         let mut places = Places::new("a".to_owned());
         places.add("b");
-        assert!(places.meet("b") && !places.meet("b"));
+        assert!(places.meet("b", "a") && !places.meet("b", "b"));
         assert_eq!(tried(&places), ["b", "a"]);
     }
 
@@ -96,10 +102,18 @@ mod tests {
         let mut places = Places::new("a".to_owned());
         assert!(places.say("wrong"));
         assert_eq!(places.first(), "wrong");
-        places.meet("a");
+        places.meet("a", "wrong");
         assert!(!places.say("wrong"));
         assert_eq!(places.first(), "a");
         assert!(places.say("b") && places.say("wrong"), "it has moved since");
+    }
+
+    #[test]
+    fn a_connection_that_was_begun_before_a_node_moved_does_not_turn_lanes_back() {
+        let mut places = Places::new("old".to_owned());
+        places.say("new");
+        assert!(!places.meet("old", "old"));
+        assert_eq!(tried(&places), ["new", "old"]);
     }
 
     #[test]

@@ -194,10 +194,13 @@ async fn lanes_follow_a_node_to_its_new_address() {
 
     peers.turn_to(TWO, &new_server.address).expect("an address");
     assert_eq!(peers.address(TWO), Some(new_server.address.clone()));
-    while new.drain().is_empty() {
-        peers.send(TWO, Lane::Control, message(1, 2));
-        tokio::task::yield_now().await;
-    }
+    let arrives = async {
+        while new.drain().is_empty() {
+            peers.send(TWO, Lane::Control, message(1, 2));
+            tokio::task::yield_now().await;
+        }
+    };
+    soon("a message arrives at the new address", arrives).await;
     // Nothing is left of the old connection that would keep its server from ending.
     soon("the old server ends", old_server.stop()).await;
 }
