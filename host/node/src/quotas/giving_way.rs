@@ -12,7 +12,7 @@ const ASKED_FOR: Duration = Duration::from_secs(1);
 /// A tenant goes on giving way for so long: others may keep it from the cores for a moment.
 const GIVES_WAY_FOR: Duration = Duration::from_secs(2);
 /// Nobody gives way to begin with unless a tenant has a core for so many nanoseconds of a second.
-const BUSY_NS_PER_SECOND: u64 = 50_000_000;
+const BUSY_NS_PER_SECOND: u64 = 100_000_000;
 /// A tenant uses much less than another, for its weight, by this factor.
 const MUCH_LESS: u64 = 4;
 /// Who gives way uses less by that. So it goes on until both limits above are missed by this factor.
@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(gives_way([(100, ASKED, 100)]), [false]);
         assert_eq!(gives_way([(100, ASKED, 100), (1, !ASKED, 100)]), [false; 2]);
         assert_eq!(gives_way([(100, ASKED, 100), (30, ASKED, 100)]), [false; 2]);
-        assert_eq!(gives_way([(4, ASKED, 100), (0, ASKED, 100)]), [false; 2]);
+        assert_eq!(gives_way([(8, ASKED, 100), (0, ASKED, 100)]), [false; 2]);
     }
 
     #[test]
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_tiny_tenant_does_not_put_a_small_one_beside_the_busy_ones() {
-        let uses = [(100, ASKED, 100), (60, ASKED, 100), (10, ASKED, 100), (0, ASKED, 100)];
+        let uses = [(100, ASKED, 100), (60, ASKED, 100), (15, ASKED, 100), (0, ASKED, 100)];
         assert_eq!(gives_way(uses), [true, true, false, false]);
     }
 

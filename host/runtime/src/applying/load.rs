@@ -4,21 +4,25 @@ use quorate_consensus::{Command, EntryBody};
 use quorate_node::quotas::Load;
 use std::time::Duration;
 
-/// About the processor time in which a byte of a command is sent, logged, flushed and compacted, by threads that work
-/// for all tenants.
-const NANOSECONDS_PER_BYTE: u64 = 20;
+/// About the processor time in which an entry is sent, answered and synced, by threads that work for all tenants.
+const ENTRY_COST: Duration = Duration::from_micros(100);
+/// The same for a byte of a command, which is also flushed and compacted.
+const BYTE_COST: Duration = Duration::from_nanos(20);
 
-/// Notes whether a client waits for one of these entries, and what their bytes have cost.
+/// Notes whether a client waits for one of these entries, and what they have cost.
 pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) {
-    let commands = entries.filter_map(|body| match body {
-        EntryBody::Commands { commands, .. } => Some(commands),
-        _ => None,
-    });
-    let asked = commands.flatten().filter(|command| !command.is_sign_of_life());
-    if let Some(bytes) = asked.map(Command::size).reduce(usize::saturating_add) {
-        load.note_request();
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        load.note_work(Duration::from_nanos(bytes.saturating_mul(NANOSECONDS_PER_BYTE)));
+    for body in entries {
+        let commands = match body {
+            EntryBody::Commands { commands, .. } => commands.as_slice(),
+            _ => &[],
+        };
+        let asked = commands.iter().filter(|command| !command.is_sign_of_life());
+        let bytes = asked.map(Command::size).reduce(usize::saturating_add);
+        if bytes.is_some() {
+            load.note_request();
+        }
+        let bytes = u32::try_from(bytes.unwrap_or_default()).unwrap_or(u32::MAX);
+        load.note_work(ENTRY_COST + BYTE_COST * bytes);
     }
 }
 
@@ -27,18 +31,27 @@ mod tests {
     use super::*;
     use quorate_node::quotas::decide_who_gives_way;
 
+    /// Whether a tenant gives way after these entries within a second, beside one with that entry.
+    fn gives_way(entries: &[EntryBody], other: &EntryBody) -> bool {
+        let (busy, modest) = (Load::default(), Load::default());
+        note_load(&busy, entries.iter());
+        note_load(&modest, [other].into_iter());
+        decide_who_gives_way(&[(&busy, 1), (&modest, 1)], Duration::ZERO);
+        busy.gives_way()
+    }
+
     #[test]
     fn a_tenant_that_writes_much_gives_way_however_little_its_plugins_compute() {
-        let gives_way = |bytes: usize, other: EntryBody| {
-            let (writer, modest) = (Load::default(), Load::default());
-            note_load(&writer, [EntryBody::Empty, commands(bytes)].iter());
-            note_load(&modest, [other].iter());
-            decide_who_gives_way(&[(&writer, 1), (&modest, 1)], Duration::ZERO);
-            writer.gives_way()
-        };
-        assert!(gives_way(10 << 20, commands(10)));
-        assert!(!gives_way(10 << 10, commands(10)), "that is not much");
-        assert!(!gives_way(10 << 20, EntryBody::Empty), "nobody waits for the other");
+        assert!(gives_way(&[commands(10 << 20)], &commands(10)));
+        assert!(!gives_way(&[commands(10 << 10)], &commands(10)), "that is not much");
+        assert!(!gives_way(&[commands(10 << 20)], &EntryBody::Empty), "nobody waits for the other");
+    }
+
+    #[test]
+    fn a_tenant_with_many_entries_gives_way_however_small_they_are() {
+        let timers = |entries| vec![EntryBody::Timers { time_ms: 0 }; entries];
+        assert!(gives_way(&timers(2_000), &commands(10)));
+        assert!(!gives_way(&timers(200), &commands(10)), "that is not much");
     }
 
     fn commands(bytes: usize) -> EntryBody {

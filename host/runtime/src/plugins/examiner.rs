@@ -93,7 +93,7 @@ mod tests {
         let (busy, modest) = (examiner.meters.of("busy"), Load::default());
         let niceness = || getpriority_process(None).expect("it is known");
         let mut seen = Vec::new();
-        for computes in [0, 100, 0].map(Duration::from_millis) {
+        for computes in [0, 200, 0].map(Duration::from_millis) {
             let compile = move |_: &Engine| {
                 rayon::broadcast(|_| {
                     while clock::of_thread() < computes {}
