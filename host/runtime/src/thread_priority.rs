@@ -2,11 +2,7 @@
 
 use rayon::ThreadPoolBuilder;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
-use std::{
-    cell::Cell,
-    sync::atomic::{AtomicUsize, Ordering},
-    thread::available_parallelism,
-};
+use std::{cell::Cell, thread::available_parallelism};
 
 /// What a thread gets of a core that others want as well. A core that is free it always has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,10 +83,9 @@ pub(crate) fn take_short_turns_at_first() {
 /// nothing. Threads on which tasks may block take the usual turns.
 pub fn drive_in_short_turns(runtime: &mut tokio::runtime::Builder) {
     let cores = available_parallelism().map_or(1, usize::from);
-    let (drivers, started) = (cores.div_ceil(2).max(2).min(cores), AtomicUsize::new(0));
-    // It starts them before any other.
-    runtime.worker_threads(drivers).on_thread_start(move || {
-        if started.fetch_add(1, Ordering::Relaxed) < drivers {
+    // Drivers alone park. Which threads start first says nothing: one that may block can overtake them.
+    runtime.worker_threads(cores.div_ceil(2).max(2).min(cores)).on_thread_park(|| {
+        if !takes_short_turns() {
             take_short_turns();
         }
     });
@@ -164,6 +159,20 @@ mod tests {
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the system says its version");
         let mut numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
         (numbers.next(), numbers.next()) >= (Some(6), Some(12))
+    }
+
+    #[test]
+    fn drivers_take_short_turns_and_threads_that_may_block_do_not_however_early_they_start() {
+        for _ in 0..50 {
+            let mut builder = tokio::runtime::Builder::new_multi_thread();
+            drive_in_short_turns(&mut builder);
+            let runtime = builder.build().expect("threads");
+            let blocking = [(); 4].map(|()| runtime.spawn_blocking(takes_short_turns));
+            assert!(blocking.into_iter().all(|takes| !runtime.block_on(takes).expect("no panic")));
+            let is_taken =
+                |_| runtime.block_on(runtime.spawn(async { takes_short_turns() })).expect("no panic");
+            assert!((0..1_000_000).any(is_taken));
+        }
     }
 
     #[test]
