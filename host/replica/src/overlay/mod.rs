@@ -13,7 +13,7 @@ use crate::ports::{
 use bytes::{BufMut, Bytes, BytesMut};
 pub(crate) use empty_ranges::EmptyRangeCache;
 use ranges::RangeSet;
-use std::{cell::RefCell, collections::BTreeMap, fmt, mem, ops::Bound, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync::Arc};
 
 /// Why a store call of a plugin did not go through.
 #[derive(Debug, thiserror::Error)]
@@ -83,11 +83,12 @@ impl Layer {
     }
 
     /// Takes the changes of a layer that was on top of this one.
-    fn take(&mut self, top: Self) {
-        for range in top.removed.into_ranges() {
+    fn take(&mut self, top: &mut Self) {
+        for range in mem::take(&mut top.removed).into_ranges() {
             self.remove_range(range);
         }
-        self.keys.extend(top.keys);
+        // One by one: the map keeps its memory for the next command.
+        self.keys.extend(iter::from_fn(|| top.keys.pop_first()));
     }
 }
 
@@ -191,7 +192,7 @@ impl Overlay {
     /// Keeps what the command changed: it replied. Gives the bytes of that.
     pub fn keep_command(&mut self) -> u64 {
         let bytes = mem::take(&mut self.0.command_bytes);
-        self.0.entry.take(mem::take(&mut self.0.command));
+        self.0.entry.take(&mut self.0.command);
         self.0.empty_ranges.get_mut().keep_command();
         bytes
     }

@@ -9,6 +9,10 @@ pub(super) struct RangeSet(BTreeMap<Bytes, Option<Bytes>>);
 impl RangeSet {
     /// The range that holds the key.
     pub(super) fn find(&self, key: &[u8]) -> Option<(&Bytes, Option<&Bytes>)> {
+        // Most are, and every get and put asks several.
+        if self.is_empty() {
+            return None;
+        }
         let (start, end) = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
         let holds = end.as_ref().is_none_or(|end| key < end.as_ref());
         holds.then_some((start, end.as_ref()))

@@ -5,7 +5,7 @@ use quorate_replica::ports::{HostFault, ScanRange, StoreView};
 use quorate_types::GroupId;
 use rocksdb::{ReadOptions, Snapshot};
 use self_cell::self_cell;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 self_cell!(
     /// A snapshot of the database, with the database that it is of.
@@ -20,6 +20,8 @@ self_cell!(
 /// The keys and values of one group in the database.
 pub(crate) struct View {
     database: Arc<OpenDatabase>,
+    /// Those of all gets. They point to the snapshot, so they are dropped first.
+    get_options: OnceLock<ReadOptions>,
     /// None: each read shows its own moment.
     snapshot: Option<OwnedSnapshot>,
     group: GroupId,
@@ -30,12 +32,12 @@ impl View {
     /// Shows this moment, for as long as it lives.
     pub(crate) fn of_now(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         let snapshot = OwnedSnapshot::new(database.clone(), |database| database.db.snapshot());
-        Self { database, snapshot: Some(snapshot), group, data }
+        Self { database, get_options: OnceLock::new(), snapshot: Some(snapshot), group, data }
     }
 
     /// Shows what was written last.
     pub(super) fn of_latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
-        Self { database, snapshot: None, group, data }
+        Self { database, get_options: OnceLock::new(), snapshot: None, group, data }
     }
 
     fn options(&self) -> ReadOptions {
@@ -96,7 +98,8 @@ impl View {
 
 impl StoreView for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        let value = self.database.db.get_opt(self.data.key(key), &self.options());
+        let options = self.get_options.get_or_init(|| self.options());
+        let value = self.database.db.get_opt(self.data.key(key), options);
         Ok(value.map_err(|error| self.failed(error))?.map(Bytes::from))
     }
 
