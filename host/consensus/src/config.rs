@@ -54,8 +54,8 @@ pub struct ShardConfig {
     /// Bytes of committed entries handed to apply and not yet applied, of one group. Beyond, entries stay in
     /// the log.
     pub applying_bytes_max: usize,
-    /// Bytes of entries that one replica keeps in memory; older ones are fetched from disk when they are
-    /// needed.
+    /// Bytes of entries that one replica keeps in memory though apply and the followers have got them; older ones are
+    /// fetched from disk when they are needed. Every busy group holds that much.
     pub log_cache_bytes_max: usize,
     /// Entries kept in the log behind a snapshot, so that a slow follower needs no snapshot.
     pub log_margin_entries: u64,
@@ -91,7 +91,7 @@ impl ShardConfig {
             waiting_bytes_max: 32 * MIB,
             waiting_reads_max: 16 * 1_024,
             applying_bytes_max: 8 * MIB,
-            log_cache_bytes_max: 256 * KIB,
+            log_cache_bytes_max: 32 * KIB,
             log_margin_entries: 1_024,
             log_margin_bytes_max: 64 * MIB,
             seed,
