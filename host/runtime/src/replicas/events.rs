@@ -149,6 +149,11 @@ impl Events {
         self.watched.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether anybody watches them now.
+    pub(crate) fn are_watched(&self) -> bool {
+        self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
+    }
+
     /// All events from now on.
     pub(crate) fn subscribe(&self) -> EventReceiver {
         self.watched().get_or_insert_with(Watched::new).subscribe()

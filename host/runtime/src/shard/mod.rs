@@ -2,6 +2,7 @@
 
 mod awaited;
 mod commit_time;
+mod deferred_apply;
 mod inbox;
 mod log_turns;
 pub(crate) mod log_writer;

@@ -1,6 +1,6 @@
 //! The thread that drives consensus, and those that do while it sleeps. They compute and hand on, and wait for nothing.
 
-use super::{commit_time::CommitTime, inbox::ShardItem, log_writer::LogWork};
+use super::{commit_time::CommitTime, deferred_apply::DeferredApply, inbox::ShardItem, log_writer::LogWork};
 use crate::{
     applying::Caller, clock, nodes::log_clocks, peers::Outbound, replicas::Registry, services::Services,
     thread_priority::take_short_turns,
@@ -51,6 +51,7 @@ struct Stepped {
     inputs: Vec<Input>,
     effects: Vec<Effect>,
     commits: CommitTime,
+    deferred: DeferredApply,
     next_tick: Duration,
     /// Until when the shard's own thread sleeps at most.
     wakes_at: Duration,
@@ -69,6 +70,7 @@ impl ShardThread {
             inputs: Vec::new(),
             effects: Vec::new(),
             commits: CommitTime::default(),
+            deferred: DeferredApply::default(),
             next_tick: clock::now().monotonic + tick,
             wakes_at: Duration::ZERO,
             suspended: clock::suspended(),
@@ -99,14 +101,17 @@ impl ShardThread {
         })
     }
 
-    fn carry_out(&self, effect: Effect) {
+    fn carry_out(&self, effect: Effect, deferred: &mut DeferredApply, now: Duration) {
         match effect {
             Effect::Persist(persist) => self.write(LogWork::Persist(persist)),
             Effect::Send(message) => self.outbound.send([message]),
             Effect::SendSnapshot { group, to, node, message } => {
                 self.outbound.send_snapshot(self.registry.get(group), group, to, node, message);
             }
-            Effect::Apply { group, entries } => self.apply(group, ApplyInput::Entries(entries)),
+            Effect::Apply { group, entries } => match self.registry.get(group) {
+                Some(replica) => deferred.apply(&replica, ApplyInput::Entries(entries), now),
+                None => self.refuse(ApplyInput::Entries(entries)),
+            },
             Effect::Restore { group, point, .. } => self.apply(group, ApplyInput::Restore(point)),
             Effect::SnapshotUnused { group, point } => {
                 self.apply(group, ApplyInput::SnapshotUnused { index: point.index });
@@ -187,9 +192,14 @@ impl ShardThread {
     }
 
     fn apply(&self, group: GroupId, work: ApplyInput<Caller>) {
-        if let Some(replica) = self.registry.get(group) {
-            return replica.apply(work);
+        match self.registry.get(group) {
+            Some(replica) => replica.apply(work),
+            None => self.refuse(work),
         }
+    }
+
+    /// Tells those who wait for work of a replica that is gone.
+    fn refuse(&self, work: ApplyInput<Caller>) {
         for request in requests_of(work) {
             self.services.waiters.refuse(request, Refusal::Lost);
         }
@@ -270,8 +280,9 @@ impl Stepped {
             _ => None,
         }));
         for effect in effects.drain(..) {
-            thread.carry_out(effect);
+            thread.carry_out(effect, &mut self.deferred, now.monotonic);
         }
+        self.deferred.wake_due(now.monotonic);
         // Memory is not held for what thousands of groups had to say at once.
         effects.shrink_to(EFFECTS_KEPT);
         items.shrink_to(EFFECTS_KEPT);

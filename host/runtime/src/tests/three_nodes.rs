@@ -38,6 +38,20 @@ async fn a_command_is_taken_by_the_leader_and_others_name_it() {
     cluster.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_applies_what_nobody_asks_it_for() {
+    // A group that falls asleep would have it applied by that.
+    let mut cluster = Cluster::start_with(3, |config| config.hibernate_after = None).await;
+    let group = cluster.group("acme/counter", counter()).await.id;
+    cluster.converge(group).await;
+    let index = cluster.submit(group, "a").await.position.index;
+    for number in cluster.running() {
+        let replica = cluster.registry(number).get(group).expect("it has one");
+        until("it is applied", || async { (replica.shared.applied.newest() >= index).then_some(()) }).await;
+    }
+    cluster.stop_all().await;
+}
+
 /// Who leads a group, as a node says that is given a command: itself, if it takes that. None while there is nobody.
 async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<NodeId> {
     let node = cluster.node(number);

@@ -92,7 +92,7 @@ impl<W: Worker> Mailbox<W> {
     pub(crate) fn push(self: &Arc<Self>, work: W::Work) {
         let mut waiting = lock(&self.waiting);
         waiting.push(work);
-        self.wake(waiting);
+        self.wake_locked(waiting);
     }
 
     /// Adds work at the end unless so much waits already; gives it back then.
@@ -102,12 +102,25 @@ impl<W: Worker> Mailbox<W> {
             return Err(work);
         }
         waiting.push(work);
-        self.wake(waiting);
+        self.wake_locked(waiting);
         Ok(())
     }
 
-    fn wake(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingWork<W>>) {
-        if !waiting.scheduled {
+    /// Adds work at the end, which lies there until more is pushed or the mailbox is [woken](Self::wake). Whether it is
+    /// the first that lies there.
+    pub(crate) fn push_without_waking(&self, work: W::Work) -> bool {
+        let mut waiting = lock(&self.waiting);
+        waiting.push(work);
+        !waiting.scheduled && waiting.queue.len() == 1
+    }
+
+    /// Has what lies there done.
+    pub(crate) fn wake(self: &Arc<Self>) {
+        self.wake_locked(lock(&self.waiting));
+    }
+
+    fn wake_locked(self: &Arc<Self>, mut waiting: MutexGuard<'_, WaitingWork<W>>) {
+        if !waiting.scheduled && !waiting.queue.is_empty() {
             waiting.scheduled = true;
             drop(waiting);
             self.schedule();

@@ -48,6 +48,21 @@ fn work_of_one_mailbox_is_done_in_order_whatever_the_number_of_threads() {
 }
 
 #[test]
+fn work_that_wakes_nobody_lies_until_more_comes_or_the_mailbox_is_woken() {
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let (seen, order) = mpsc::channel();
+    let [left, followed, woken] = [(); 3].map(|()| pool.mailbox("acme", Collector { seen: seen.clone() }));
+    assert_eq!([1, 2].map(|work| left.push_without_waking(work)), [true, false]);
+    assert!(followed.push_without_waking(3) && woken.push_without_waking(5));
+    followed.push(4);
+    woken.wake();
+    pool.stop();
+    let mut seen: Vec<_> = order.try_iter().map(|number| number.expect("no panic")).collect();
+    seen.sort_unstable();
+    assert_eq!(seen, [3, 4, 5]);
+}
+
+#[test]
 fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
     struct Counted;
     impl Worker for Counted {

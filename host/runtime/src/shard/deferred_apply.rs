@@ -1,0 +1,48 @@
+//! Committed entries that nobody waits for are applied several at a time.
+//!
+//! To wake a thread and to fill the caches of its core costs more than a small entry does. So the entries of a follower
+//! that nobody watches lie in its mailbox for a moment. Whatever else comes for the replica, such as a query, has them
+//! applied first.
+
+use crate::{applying::Caller, replicas::LocalReplica};
+use quorate_node::applying::ApplyInput;
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+/// The first step of the shard after so long has them applied: the next tick, at the latest.
+const DEFERRED_FOR: Duration = Duration::from_millis(10);
+
+/// The replicas in whose mailboxes entries lie.
+#[derive(Default)]
+pub(super) struct DeferredApply {
+    replicas: Vec<Weak<LocalReplica>>,
+    /// By the monotonic clock.
+    due: Duration,
+}
+
+impl DeferredApply {
+    /// Hands committed entries to a replica.
+    pub(super) fn apply(&mut self, replica: &Arc<LocalReplica>, entries: ApplyInput<Caller>, now: Duration) {
+        let shared = &replica.shared;
+        // Every node acts on what the catalog says.
+        if shared.leads() || shared.group.is_catalog() || shared.events.are_watched() {
+            return replica.apply(entries);
+        }
+        if replica.apply.push_without_waking(entries.into()) {
+            if self.replicas.is_empty() {
+                self.due = now + DEFERRED_FOR;
+            }
+            self.replicas.push(Arc::downgrade(replica));
+        }
+    }
+
+    /// Has all that lies applied, if it is time.
+    pub(super) fn wake_due(&mut self, now: Duration) {
+        if now >= self.due {
+            let replicas = std::mem::take(&mut self.replicas);
+            replicas.iter().filter_map(Weak::upgrade).for_each(|replica| replica.apply.wake());
+        }
+    }
+}
