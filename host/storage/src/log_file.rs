@@ -3,10 +3,13 @@
 use std::{
     fs::File,
     io::{self, Read},
+    os::unix::fs::FileExt,
     path::Path,
 };
 
 const BLOCK_BYTES: usize = 32 << 10;
+/// The least that a disk writes, or does not write, as a whole.
+pub(crate) const SECTOR_BYTES: u64 = 512;
 /// The header of a piece: four bytes of checksum, two of length, one of kind.
 pub(crate) const HEADER_BYTES: usize = 7;
 /// The kinds of pieces: a whole record, or one of the parts of a long one.
@@ -31,16 +34,20 @@ pub(crate) struct LogFile {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BrokenRecord {
     pub(crate) offset: u64,
+    /// How many bytes follow from there on, but for zeros at the end of the file.
+    pub(crate) bytes: u64,
     /// Whether a whole record stands behind it.
     pub(crate) is_followed: bool,
-    /// Whether the file ends before it does.
+    /// Whether the file ends before it does, or has nothing but sectors of zeros from within it on.
     pub(crate) is_cut_short: bool,
 }
 
 impl LogFile {
     pub(crate) fn read(path: &Path) -> io::Result<Self> {
         let mut file = File::open(path)?;
-        let mut reader = Reader::default();
+        let filled = bytes_before_zeros(&file)?;
+        let written = filled.next_multiple_of(SECTOR_BYTES).min(file.metadata()?.len());
+        let mut reader = Reader { filled, written, ..Reader::default() };
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         loop {
             block.clear();
@@ -51,6 +58,20 @@ impl LogFile {
             }
         }
     }
+}
+
+/// The length of a file without the zeros at its end.
+fn bytes_before_zeros(file: &File) -> io::Result<u64> {
+    let (mut end, mut block) = (file.metadata()?.len(), vec![0; BLOCK_BYTES]);
+    while end > 0 {
+        block.truncate(usize::try_from(end).unwrap_or(usize::MAX));
+        end -= block.len() as u64;
+        file.read_exact_at(&mut block, end)?;
+        if let Some(last) = block.iter().rposition(|byte| *byte != 0) {
+            return Ok(end + last as u64 + 1);
+        }
+    }
+    Ok(0)
 }
 
 /// A piece that is what was written.
@@ -96,6 +117,9 @@ impl OpenRecord {
 struct Reader {
     /// The offset of the block in the file.
     offset: u64,
+    /// The length of the file without the zeros at its end, and without the sectors that have nothing else.
+    filled: u64,
+    written: u64,
     open: Option<OpenRecord>,
     file: LogFile,
 }
@@ -112,7 +136,9 @@ impl Reader {
                 self.take_piece(offset, &piece);
                 at += piece.bytes();
             } else {
-                self.meet_broken(offset, is_last && ends_early(rest));
+                let written = usize::try_from(self.written.saturating_sub(offset)).unwrap_or(usize::MAX);
+                let ends_here = is_last || written < rest.len();
+                self.meet_broken(offset, ends_here && ends_early(&rest[..written.min(rest.len())]));
                 at = next_record(block, at);
             }
         }
@@ -164,7 +190,8 @@ impl Reader {
     /// Notes a record that is not whole. Pieces of it that come later are no records of their own.
     fn meet_broken(&mut self, offset: u64, is_cut_short: bool) {
         let offset = self.open.take().map_or(offset, |open| open.offset);
-        self.file.broken.get_or_insert(BrokenRecord { offset, is_followed: false, is_cut_short });
+        let bytes = self.filled.saturating_sub(offset);
+        self.file.broken.get_or_insert(BrokenRecord { offset, bytes, is_followed: false, is_cut_short });
     }
 
     fn finish(mut self) -> LogFile {
@@ -176,13 +203,15 @@ impl Reader {
 }
 
 /// Whether a piece that is not whole has fewer bytes than it should. If what is there has the right checksum,
-/// only the length is wrong.
+/// with however many of the zeros at its end, only the length is wrong.
 fn ends_early(bytes: &[u8]) -> bool {
     let Some((&[a, b, c, d, low, high, kind], content)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return true;
     };
-    content.len() < usize::from(u16::from_le_bytes([low, high]))
-        && checksum(kind, content) != u32::from_le_bytes([a, b, c, d])
+    let zeros = content.iter().rev().take_while(|byte| **byte == 0).count();
+    let has_checksum =
+        |zeros| checksum(kind, &content[..content.len() - zeros]) == u32::from_le_bytes([a, b, c, d]);
+    content.len() < usize::from(u16::from_le_bytes([low, high])) && !(0..=zeros).any(has_checksum)
 }
 
 /// Finds where the next record begins behind a piece that is not whole.

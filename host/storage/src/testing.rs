@@ -137,6 +137,12 @@ pub(crate) fn flip(path: &Path, offset: usize) {
     fs::write(path, bytes).unwrap();
 }
 
+/// The length of the whole records with which a write-ahead file begins.
+pub(crate) fn records_bytes(path: &Path) -> u64 {
+    let broken = crate::log_file::LogFile::read(path).unwrap().broken;
+    broken.map_or_else(|| fs::metadata(path).unwrap().len(), |broken| broken.offset)
+}
+
 pub(crate) fn members(replicas: &[u64]) -> Vec<Member> {
     let member = |replica: &u64| Member {
         replica: ReplicaId(*replica),

@@ -2,12 +2,13 @@
 //!
 //! A file can have its full length though some of its pages were never written: they are zeros then. RocksDB
 //! takes a last record for unfinished only if the file ends inside it. The rest it takes for damage, or,
-//! where the zeros begin at a record, does not even notice.
+//! where the zeros begin at a record, does not even notice. Zeros behind the last record say nothing about it: the file of
+//! the raft log has them on purpose.
 
 use crate::{
     StorageError,
     disk::{names, sync},
-    log_file::{BrokenRecord, FULL, HEADER_BYTES, LogFile},
+    log_file::{BrokenRecord, FULL, HEADER_BYTES, LogFile, SECTOR_BYTES},
 };
 use std::{
     fs::{self, File},
@@ -16,8 +17,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The least that a disk writes, or does not write, as a whole.
-const SECTOR_BYTES: u64 = 512;
 /// The file that names the manifest.
 const CURRENT: &str = "CURRENT";
 
@@ -35,8 +34,11 @@ pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
         if let Some(broken) = log.broken {
             let is_harmless = match behind {
                 _ if broken.is_followed => false,
-                // An earlier start left the record out, and went on in a new file.
-                Some(first) => log.next.is_none_or(|next| next == first),
+                // They are zeros ahead; or an earlier start left the record out, and went on in a new file.
+                Some(first) if log.next.is_none_or(|next| next == first) => true,
+                // Records were lost, or the files between were removed before this one. RocksDB knows which.
+                Some(_) if broken.bytes == 0 => mark(&path, broken.offset).map(|()| true)?,
+                Some(_) => false,
                 None => cut(&path, &broken)?,
             };
             if !is_harmless {
@@ -49,7 +51,7 @@ pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
 }
 
 /// The write-ahead files of a database, the oldest first.
-fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
+pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
     let mut logs: Vec<_> =
         names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
@@ -66,21 +68,27 @@ fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
 pub(crate) fn mark_missing(database: &Path) -> Result<(), StorageError> {
     for path in log_files(database)? {
         let log = LogFile::read(&path).map_err(StorageError::io("read", &path))?;
-        let Some(BrokenRecord { offset, .. }) = log.broken else { continue };
-        let mark = || {
-            let file = File::options().read(true).write(true).open(&path)?;
-            let mut header = [0; HEADER_BYTES];
-            // What is too short for a header ends the file for RocksDB, too.
-            if file.read_at(&mut header, offset)? == HEADER_BYTES && header == [0; HEADER_BYTES] {
-                // No checksum is zero.
-                file.write_all_at(&[0, 0, 0, 0, 0, 0, FULL], offset)?;
-                sync(&file)?;
-            }
-            Ok(())
-        };
-        mark().map_err(StorageError::io("mark what is missing in", &path))?;
+        if let Some(broken) = log.broken {
+            mark(&path, broken.offset)?;
+        }
     }
     Ok(())
+}
+
+/// Turns zeros where a record should begin into a damaged record.
+fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
+    let mark = || {
+        let file = File::options().read(true).write(true).open(path)?;
+        let mut header = [0; HEADER_BYTES];
+        // What is too short for a header ends the file for RocksDB, too.
+        if file.read_at(&mut header, offset)? == HEADER_BYTES && header == [0; HEADER_BYTES] {
+            // No checksum is zero.
+            file.write_all_at(&[0, 0, 0, 0, 0, 0, FULL], offset)?;
+            sync(&file)?;
+        }
+        Ok(())
+    };
+    mark().map_err(StorageError::io("mark what is missing in", path))
 }
 
 /// Cuts an unfinished last change off the manifest of a database. Nothing was built on it: files are removed
@@ -107,14 +115,15 @@ pub(crate) fn cut_from_manifest(database: &Path) -> Result<(), StorageError> {
 
 /// Cuts a record off the end of a file if it was never written as a whole. False when it was, and is damaged.
 fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
-    let offset = broken.offset;
+    let BrokenRecord { offset, bytes, .. } = *broken;
     let cut = || {
         let mut file = File::options().read(true).write(true).open(path)?;
-        if !broken.is_cut_short && !lacks_sector(&mut file, offset)? {
+        if !broken.is_cut_short && !lacks_sector(&mut file, broken)? {
             return Ok(false);
         }
-        let bytes = file.metadata()?.len() - offset;
-        tracing::warn!(path = %path.display(), offset, bytes, "cut off an unfinished write");
+        if bytes > 0 {
+            tracing::warn!(path = %path.display(), offset, bytes, "cut off an unfinished write");
+        }
         file.set_len(offset)?;
         sync(&file)?;
         Ok(true)
@@ -122,11 +131,15 @@ fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
     cut().map_err(StorageError::io("cut an unfinished write off", path))
 }
 
-/// Whether a sector of the file behind this offset was never written. A record that was written, has a sector
-/// of zeros in it and is damaged elsewhere passes for one that was not.
-fn lacks_sector(file: &mut File, offset: u64) -> io::Result<bool> {
+/// Whether a sector of the record was never written. One that was written, has a sector of zeros in it and is damaged
+/// elsewhere passes for one that was not.
+fn lacks_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
+    let offset = broken.offset;
+    if broken.bytes == 0 {
+        return Ok(true);
+    }
     file.seek(SeekFrom::Start(offset))?;
-    let mut file = BufReader::new(file);
+    let mut file = BufReader::new(file).take(broken.bytes);
     let mut sector = Vec::new();
     let mut bytes = SECTOR_BYTES - offset % SECTOR_BYTES;
     loop {

@@ -63,12 +63,13 @@ pub fn flip_middle(path: &Path) {
     fs::write(path, content).expect("a file of the node");
 }
 
-/// Cuts so many bytes off the end.
+/// Cuts the zeros at the end off, and so many bytes before them.
 ///
 /// # Panics
 /// When the file has fewer.
 pub fn cut(path: &Path, bytes: u64) {
     let file = OpenOptions::new().write(true).open(path).expect("a file of the node");
-    let length = file.metadata().expect("a file of the node").len();
+    let content = fs::read(path).expect("a file of the node");
+    let length = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
     file.set_len(length.checked_sub(bytes).expect("the file is longer")).expect("a file of the node");
 }

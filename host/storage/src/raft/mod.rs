@@ -12,6 +12,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod writer;
+mod zeros_ahead;
 
 pub use batch::{NewReplica, RaftBatch};
 pub use history::GroupHistory;

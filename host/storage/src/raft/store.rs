@@ -4,6 +4,7 @@ use super::{
     keys,
     records::{ReplicaFacts, unseal_hard_state, unseal_plugin},
     writer::Staging,
+    zeros_ahead::ZerosAhead,
 };
 use crate::{
     StorageError,
@@ -33,6 +34,7 @@ pub struct RaftStore {
     pub(super) load_entries_bytes_max: usize,
     /// Batches are checked against what is held: only one at a time.
     writing: Mutex<()>,
+    zeros_ahead: Mutex<ZerosAhead>,
     _lock: Arc<FolderLock>,
 }
 
@@ -82,6 +84,7 @@ impl RaftStore {
             plugins: RwLock::default(),
             load_entries_bytes_max,
             writing: Mutex::default(),
+            zeros_ahead: Mutex::default(),
             _lock: lock,
         };
         let replicas = store.read_replicas()?;
@@ -203,6 +206,8 @@ impl RaftStore {
     }
 
     pub(super) fn write_synced(&self, writes: WriteBatch) -> Result<(), StorageError> {
+        let bytes = writes.size_in_bytes();
+        self.zeros_ahead.lock().unwrap_or_else(PoisonError::into_inner).prepare(&self.path, bytes);
         let mut options = WriteOptions::default();
         options.set_sync(true);
         self.db.write_opt(writes, &options).map_err(StorageError::database("be written", &self.path))

@@ -1,4 +1,4 @@
-//! What no replicated log can do without: a message to the leader, one to each follower, a synced append on
+//! What no replicated log can do without: a message to the leader, one to each follower, a synced write on
 //! each of the three, and the messages back. Three processes do that and nothing else, in turns with a
 //! cluster that has as many callers.
 

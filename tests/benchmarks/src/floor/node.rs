@@ -1,4 +1,4 @@
-//! The three processes. Each appends what it gets to a file and syncs it. The leader sends it to the others
+//! The three processes. Each writes what it gets over zeros in a file, as a node does, and syncs it. The leader sends it to the others
 //! first, and answers when one of them has done so, too: then it is on two disks of three.
 //!
 //! Followers answer by datagrams: the leader waits for whichever comes first, with one call.
@@ -8,7 +8,7 @@ use clap::Args;
 use std::{
     env,
     fs::File,
-    io::{BufRead, BufReader, Read, Write},
+    io::{BufRead, BufReader, Read, Seek, Write},
     net::{SocketAddr, TcpListener, TcpStream, UdpSocket},
     path::PathBuf,
     process::{Child, Command, Stdio},
@@ -18,10 +18,13 @@ use tempfile::TempDir;
 
 /// How long a message may be on its way on this machine.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The zeros of a file, which is written from its beginning again when they are used up, and the pieces in which they are.
+const FILE_BYTES: usize = 8 << 20;
+const PIECE_BYTES: usize = 16 << 10;
 
 #[derive(Args)]
 pub(crate) struct NodeArguments {
-    /// The file that it appends to
+    /// The file that it writes
     #[arg(long)]
     file: PathBuf,
     /// The followers of a leader
@@ -32,6 +35,9 @@ pub(crate) struct NodeArguments {
 /// Takes messages of one connection until that ends.
 pub(crate) fn node(arguments: &NodeArguments) {
     let mut file = File::create(&arguments.file).expect("a file of the bench's own");
+    (0..FILE_BYTES / PIECE_BYTES).try_for_each(|_| file.write_all(&[0; PIECE_BYTES])).expect("room");
+    file.sync_all().expect("room");
+    let mut written = FILE_BYTES;
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     line(&listener.local_addr().expect("an address").to_string());
     let mut followers: Vec<TcpStream> = arguments.follower.iter().map(connect).collect();
@@ -44,6 +50,11 @@ pub(crate) fn node(arguments: &NodeArguments) {
     while let Some(header) = read(&mut from, &mut message) {
         for follower in &mut followers {
             write(follower, Header { answer_to: port, ..header }, &message);
+        }
+        written += message.len();
+        if written > FILE_BYTES {
+            file.rewind().expect("a file of the bench's own");
+            written = message.len();
         }
         file.write_all(&message).and_then(|()| file.sync_data()).expect("room");
         if followers.is_empty() {

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{files, flip},
+    testing::{files, flip, records_bytes},
 };
 use quorate_consensus::HardState;
 use std::fs;
@@ -172,7 +172,7 @@ fn only_an_unfinished_last_write_may_be_missing_after_a_crash() {
     let hard_state = HardState { term: 3, vote: None, commit: 5 };
     let wal_bytes = |disk: &Disk| {
         let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
-        (wal.clone(), fs::metadata(wal).unwrap().len())
+        (wal.clone(), records_bytes(&wal))
     };
     let (_, before) = wal_bytes(&disk);
     let mut batch = RaftBatch::new();
@@ -198,7 +198,7 @@ fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
     let disk = Disk::new();
     let _raft = two_groups(&disk);
     let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
-    let length = usize::try_from(fs::metadata(wal).unwrap().len()).unwrap();
+    let length = usize::try_from(records_bytes(&wal)).unwrap();
     let mut refused = 0;
     for offset in (0..length).step_by(length / 20) {
         let damaged = disk.crash();

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{Numbers, files, flip},
+    testing::{Numbers, files, flip, records_bytes},
 };
 use std::{
     fs::{self, File},
@@ -46,9 +46,9 @@ fn clear(path: &Path, from: u64, to: u64) {
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
     let raft = created(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
-    let before = length(&log(disk));
+    let before = records_bytes(&log(disk));
     append(&raft, G, vec![entry(10, bytes)]).unwrap();
-    let after = length(&log(disk));
+    let after = records_bytes(&log(disk));
     (raft, before, after)
 }
 
@@ -72,15 +72,89 @@ fn a_last_write_that_lacks_pages_is_left_out() {
 }
 
 #[test]
-fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
-    let disk = Disk::new();
-    let (_raft, before, after) = last_write(&disk, 40_000);
-    for offset in (before..after).step_by(5_003).chain(before..before + 7) {
-        let damaged = disk.crash();
-        flip(&log(&damaged), usize::try_from(offset).unwrap());
-        let error = damaged.try_open().unwrap_err();
-        assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{offset}: {error}");
+fn a_last_write_that_lacks_a_sector_is_left_out_wherever_it_begins() {
+    // So that the end of a sector falls into every byte of its header.
+    for shift in (0..8).chain([200]) {
+        let disk = Disk::new();
+        let (raft, before, after) = last_write(&disk, 1_000);
+        let bytes = (after + 2 * SECTOR).next_multiple_of(SECTOR) - after - (after - before - 1_000) - shift;
+        append(&raft, G, vec![entry(11, usize::try_from(bytes).unwrap())]).unwrap();
+        let (kept, before) = (all(&raft, G), records_bytes(&log(&disk)));
+        append(&raft, G, vec![entry(12, 600)]).unwrap();
+        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&log(&disk)));
+        for (from, to) in [(before, boundary), (boundary, after)] {
+            let torn = disk.crash();
+            clear(&log(&torn), from, to);
+            let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
+            assert_eq!(all(&opened.raft(), G), kept, "zeros from {from} to {to}");
+        }
     }
+}
+
+#[test]
+fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
+    for bytes in [100, 3_000, 40_000] {
+        let disk = Disk::new();
+        let (_raft, before, after) = last_write(&disk, bytes);
+        assert!(length(&log(&disk)) > after + BLOCK, "zeros behind it are no sign that it is unfinished");
+        for offset in (before..after).step_by(bytes / 8).chain(before..before + 7) {
+            let damaged = disk.crash();
+            flip(&log(&damaged), usize::try_from(offset).unwrap());
+            let error = damaged.try_open().unwrap_err();
+            assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{bytes}, {offset}: {error}");
+        }
+    }
+}
+
+#[test]
+fn small_writes_do_not_make_the_file_longer() {
+    let disk = Disk::new();
+    let raft = created(&disk, &[G]);
+    let mut lengths = std::collections::BTreeSet::new();
+    for index in 2..200 {
+        append(&raft, G, vec![entry(index, 8_000)]).unwrap();
+        lengths.insert(length(&log(&disk)));
+    }
+    assert!((2..=5).contains(&lengths.len()), "{lengths:?}");
+    assert_eq!(all(&disk.crash().open().raft(), G), all(&raft, G));
+}
+
+/// Has the database go on in a new write-ahead file, and need the one before no more for these families.
+fn flush(raft: &RaftStore, families: &[&str]) {
+    families.iter().for_each(|family| raft.db.flush_cf(raft.family(family)).unwrap());
+}
+
+#[test]
+fn zeros_at_the_end_of_an_older_file_are_refused_only_in_the_place_of_a_write() {
+    let disk = Disk::new();
+    let (raft, before, after) = last_write(&disk, 100);
+    let older = log(&disk);
+    flush(&raft, &[keys::RECORDS]);
+    append(&raft, G, vec![entry(11, 9)]).unwrap();
+    assert_ne!(log(&disk), older);
+    let zeros_from = |offset| {
+        let crashed = disk.crash();
+        clear(&crashed.path().join("raft").join(older.file_name().unwrap()), offset, after + BLOCK);
+        crashed
+    };
+    assert_eq!(all(&zeros_from(after).open().raft(), G), all(&raft, G));
+    let error = zeros_from(before).try_open().unwrap_err();
+    assert!(matches!(error, StorageError::DamagedDatabase { .. }), "{error}");
+}
+
+#[test]
+fn a_file_with_zeros_that_outlasts_the_next_one_is_of_no_harm() {
+    let disk = Disk::new();
+    let (raft, ..) = last_write(&disk, 100);
+    let (oldest, content) = (log(&disk), fs::read(log(&disk)).unwrap());
+    for index in [11, 12] {
+        flush(&raft, &[keys::RECORDS, keys::LOG]);
+        append(&raft, G, vec![entry(index, 9)]).unwrap();
+    }
+    assert_eq!(files(&disk.path().join("raft"), ".log").len(), 1);
+    let crashed = disk.crash();
+    fs::write(crashed.path().join("raft").join(oldest.file_name().unwrap()), content).unwrap();
+    assert_eq!(all(&crashed.open().raft(), G), all(&raft, G));
 }
 
 #[test]
@@ -91,7 +165,7 @@ fn a_page_that_went_missing_before_the_last_write_is_refused() {
     // A write that ends where a block does: nothing in the next one is a part of it.
     let bytes = BLOCK - after - overhead;
     append(&raft, G, vec![entry(11, usize::try_from(bytes).unwrap())]).unwrap();
-    assert_eq!(length(&log(&disk)), BLOCK);
+    assert_eq!(records_bytes(&log(&disk)), BLOCK);
     append(&raft, G, vec![entry(12, 9)]).unwrap();
     for from in [before, after] {
         let damaged = disk.crash();
