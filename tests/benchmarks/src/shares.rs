@@ -17,8 +17,6 @@ use tokio::{task::JoinSet, time::sleep};
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The time until both have as much on their way as they can.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Callers of each group, each of which waits for its answer.
-const CALLERS: usize = 4;
 /// What each command burns: about a millisecond. Turns that last have threads of their own, and weights hold in
 /// general, not for each of them.
 const FUEL: u64 = 1_000_000;
@@ -33,6 +31,9 @@ pub(crate) struct Arguments {
     /// Groups of the second tenant
     #[arg(long, default_value_t = 16)]
     fewer_groups: usize,
+    /// Callers of each tenant, each of which waits for its answer. With too few of them a tenant does not want all
+    #[arg(long, default_value_t = 256)]
+    callers: usize,
     /// Weights of the second tenant, one after the other; the first has 100
     #[arg(long, value_delimiter = ',', default_values_t = [100, 300])]
     weights: Vec<u32>,
@@ -66,7 +67,7 @@ pub(crate) async fn run(arguments: &Arguments) {
                 ..CreateGroupRequest::default()
             };
             client.create_group(request).await.expect("there is room");
-            for _ in 0..CALLERS {
+            for _ in 0..arguments.callers.div_ceil(*groups) {
                 callers.spawn(burn(client.clone(), group.clone(), done.clone()));
             }
         }
