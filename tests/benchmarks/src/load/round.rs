@@ -55,6 +55,23 @@ pub(crate) struct Round {
     pub(crate) per_entry: f64,
 }
 
+impl Round {
+    /// The round that these parts of the same length make up. Its reply times are the means of theirs.
+    pub(crate) fn of_parts(parts: &[Self]) -> Self {
+        let count = parts.len() as f64;
+        let sum = |of: &dyn Fn(&Self) -> f64| parts.iter().map(of).sum::<f64>();
+        let commands = sum(&|part| part.per_second);
+        Self {
+            per_second: commands / count,
+            p50: Duration::from_secs_f64(sum(&|part| part.p50.as_secs_f64()) / count),
+            p99: Duration::from_secs_f64(sum(&|part| part.p99.as_secs_f64()) / count),
+            client_us: sum(&|part| part.client_us * part.per_second) / commands,
+            nodes_us: sum(&|part| part.nodes_us * part.per_second) / commands,
+            per_entry: commands / sum(&|part| part.per_second / part.per_entry),
+        }
+    }
+}
+
 /// What callers were told.
 struct Told {
     microseconds: Histogram<u64>,

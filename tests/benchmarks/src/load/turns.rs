@@ -22,7 +22,7 @@ pub(crate) async fn take_turns(
     rounds: usize,
     time: Duration,
 ) -> [Vec<Round>; 2] {
-    say(&format!("{kind}, {rounds} rounds of each kind"));
+    say(&format!("{kind}, {rounds} turns of each kind"));
     for side in sides {
         side.subject.round(kind, side.together, WARM_UP).await;
     }

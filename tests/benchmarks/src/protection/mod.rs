@@ -19,6 +19,9 @@ const TLS_PERCENT_MAX: u32 = 10;
 const RIGHTS_PERCENT_MAX: u32 = 2;
 /// The same for fair queues.
 const QUEUES_PERCENT_MAX: u32 = 2;
+/// The clusters change places so often in a second of a round: a machine's speed changes by more than is to be measured
+/// from one second to the next.
+const TURNS_PER_SECOND: u16 = 5;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -30,10 +33,10 @@ pub(crate) struct Arguments {
     alone: bool,
     #[command(flatten)]
     shape: Shape,
-    /// How often each cluster has its turn
+    /// How many rounds there are
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..=1_000))]
     rounds: u16,
-    /// How long a turn is, in seconds
+    /// How long each cluster bears the load in a round, in seconds
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..=600))]
     seconds: u16,
 }
@@ -78,8 +81,10 @@ impl Arguments {
 
     async fn take_turns(&self, sides: &[Side<'_>; 2]) -> [Vec<Round>; 2] {
         let kind = Loop::Closed { callers: self.callers.into() };
-        let time = Duration::from_secs(self.seconds.into());
-        let rounds = load::take_turns(sides, kind, self.rounds.into(), time).await;
+        let time = Duration::from_secs(1) / u32::from(TURNS_PER_SECOND);
+        let of_round = usize::from(self.seconds * TURNS_PER_SECOND);
+        let turns = load::take_turns(sides, kind, usize::from(self.rounds) * of_round, time).await;
+        let rounds = turns.map(|turns| turns.chunks(of_round).map(Round::of_parts).collect());
         let travel = if self.alone { "each command a call of its own" } else { "commands together" };
         line(&format!("{kind}, {}, {travel}; medians, least to most:", self.shape));
         load::print_rounds(sides, &rounds);
