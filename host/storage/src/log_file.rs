@@ -1,10 +1,11 @@
 //! RocksDB's format of write-ahead files and manifests: blocks of 32 KiB, in which records lie in pieces.
 
+use crate::{StorageError, disk::names};
 use std::{
     fs::File,
     io::{self, Read},
     os::unix::fs::FileExt,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 const BLOCK_BYTES: usize = 32 << 10;
@@ -19,6 +20,15 @@ const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 /// A record of a write-ahead file begins with the number of its first change, and how many changes it has.
 const BATCH_HEADER_BYTES: usize = 12;
+
+/// The write-ahead files of a database, the oldest first.
+pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
+    let mut logs: Vec<_> =
+        names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
+    logs.sort();
+    Ok(logs.into_iter().map(|(_, path)| path).collect())
+}
 
 /// The records of a file, as far as they are whole.
 #[derive(Debug, Default, PartialEq, Eq)]

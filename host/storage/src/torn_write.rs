@@ -7,14 +7,14 @@
 
 use crate::{
     StorageError,
-    disk::{names, sync},
-    log_file::{BrokenRecord, FULL, HEADER_BYTES, LogFile, SECTOR_BYTES},
+    disk::sync,
+    log_file::{BrokenRecord, FULL, HEADER_BYTES, LogFile, SECTOR_BYTES, log_files},
 };
 use std::{
     fs::{self, File},
     io::{self, BufReader, Read, Seek, SeekFrom},
     os::unix::fs::FileExt,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// The file that names the manifest.
@@ -48,15 +48,6 @@ pub(crate) fn cut_from_log(database: &Path) -> Result<(), StorageError> {
         behind = log.first.or(behind);
     }
     Ok(())
-}
-
-/// The write-ahead files of a database, the oldest first.
-pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
-    let mut logs: Vec<_> =
-        names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
-    logs.sort();
-    Ok(logs.into_iter().map(|(_, path)| path).collect())
 }
 
 /// Has RocksDB end where writes begin to be missing from the write-ahead files of a database whose writes are

@@ -4,7 +4,7 @@
 //! time or more. RocksDB writes at its own position, whatever the length of the file, and takes zeros for no records. They
 //! are only ever appended, so they cannot replace anything.
 
-use crate::torn_write::log_files;
+use crate::log_file::log_files;
 use std::{
     fs::File,
     io::{self, Write},

@@ -1,5 +1,5 @@
-//! The three processes. Each writes what it gets over zeros in a file, as a node does, and syncs it. The leader sends it to the others
-//! first, and answers when one of them has done so, too: then it is on two disks of three.
+//! The three processes. Each writes what it gets over zeros in a file, as a node does, and syncs it. The leader sends
+//! it to the others first, and answers when one of them has done so, too: then it is on two disks of three.
 //!
 //! Followers answer by datagrams: the leader waits for whichever comes first, with one call.
 
