@@ -191,6 +191,12 @@ impl ReplicaShared {
         self.lead().role == Role::Leader
     }
 
+    /// Whether somebody waits for each entry to be applied here: callers for the leader, watchers for any replica, and
+    /// every node for what the catalog says.
+    pub(crate) fn is_waited_for(&self) -> bool {
+        self.leads() || self.group.is_catalog() || self.events.are_watched()
+    }
+
     /// Which replica it is, and where.
     pub(crate) fn place(&self) -> ReplicaPlace {
         ReplicaPlace { group: self.group, replica: self.replica, node: self.services.node }

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-/// The first step of the shard after so long has them applied: the next tick, at the latest.
+/// Entries lie until the first step of the shard after so long. A shard without input steps once a tick.
 const DEFERRED_FOR: Duration = Duration::from_millis(10);
 
 /// The replicas in whose mailboxes entries lie.
@@ -25,9 +25,7 @@ pub(super) struct DeferredApply {
 impl DeferredApply {
     /// Hands committed entries to a replica.
     pub(super) fn apply(&mut self, replica: &Arc<LocalReplica>, entries: ApplyInput<Caller>, now: Duration) {
-        let shared = &replica.shared;
-        // Every node acts on what the catalog says.
-        if shared.leads() || shared.group.is_catalog() || shared.events.are_watched() {
+        if replica.shared.is_waited_for() {
             return replica.apply(entries);
         }
         if replica.apply.push_without_waking(entries.into()) {
