@@ -9,6 +9,7 @@
 mod check;
 mod code_cache;
 mod config;
+mod copies;
 mod engine;
 mod fingerprint;
 mod fuel;

@@ -1,6 +1,6 @@
 //! What the host keeps beside an instance.
 
-use crate::{memory::MemoryLimiter, printed::Printed, random::RandomStream};
+use crate::{copies::Copies, memory::MemoryLimiter, printed::Printed, random::RandomStream};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -68,6 +68,9 @@ pub(crate) struct State {
     pub(crate) logs: Vec<LogLine>,
     printed: Printed,
     pub(crate) events: Vec<Event>,
+    /// The topic of the last event, which the next one has most often as well.
+    pub(crate) topic: Option<Arc<str>>,
+    pub(crate) copies: Copies,
     pub(crate) timers: TimerChanges,
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) store: Option<Overlay>,
@@ -101,6 +104,8 @@ impl State {
             logs: Vec::new(),
             printed: Printed::default(),
             events: Vec::new(),
+            topic: None,
+            copies: Copies::default(),
             timers: TimerChanges::new(),
             proposals: Vec::new(),
             store: None,

@@ -112,8 +112,11 @@ impl Observer {
     /// Answers one of several queries that wait together: to make and drop an instance of a store machine costs more
     /// than most queries do, so it stays for the next one, until [`Observer::end_sharing`]. Each sees its own moment.
     pub fn query_sharing(&mut self, at: &ReadPoint, request: &Bytes) -> Result<Call, ReplicaFault> {
-        self.start = at.start.clone();
-        let start = self.start.clone();
+        let start = &at.start;
+        // Observers on other cores count the references to the same.
+        if !Arc::ptr_eq(&self.start, start) {
+            self.start = start.clone();
+        }
         let budget = start.limits.fuel_per_query;
         if let Some(trapped) = bounds::oversized(request, &start.limits, budget) {
             return Ok(trapped);

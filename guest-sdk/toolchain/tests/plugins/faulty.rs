@@ -58,7 +58,7 @@ fn it_tells_what_the_host_tells_it() {
     assert_eq!(reply(&calls[2]), "3 2");
     assert_ne!(reply(&calls[3]), reply(&calls[4]));
     let call = faulty.apply("emit topic a payload");
-    assert_eq!((call.events[0].topic.as_str(), &call.events[0].payload[..]), ("topic", &b"a payload"[..]));
+    assert_eq!((&*call.events[0].topic, &call.events[0].payload[..]), ("topic", &b"a payload"[..]));
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn the_counter_counts_and_its_events_and_rejections_come_through() {
     assert_eq!(reply(&calls[0]), "5");
     assert!(rejection(&calls[1]).starts_with("cannot subtract 9"));
     assert_eq!(reply(&calls[2]), "7");
-    assert_eq!(calls[2].events[0].topic, "changed");
+    assert_eq!(&*calls[2].events[0].topic, "changed");
     assert_eq!(calls[2].events[0].payload, "7");
     assert!(calls.iter().all(|call| call.fuel > 0));
     assert_eq!(reply(&counter.query("get")), "7");

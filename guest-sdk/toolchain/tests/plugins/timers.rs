@@ -18,7 +18,7 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_the_next() {
     assert_eq!(timers(&lock), [(0, 2001)]);
     assert!(lock.pass(999).is_empty());
     let calls = lock.pass(1);
-    let events: Vec<_> = calls[0].events.iter().map(|event| event.topic.as_str()).collect();
+    let events: Vec<_> = calls[0].events.iter().map(|event| &*event.topic).collect();
     assert_eq!(events, ["expired", "granted"]);
     assert!(calls[0].fuel > 0);
     let mut lock = lock.restart();

@@ -1,6 +1,6 @@
 //! `quorate:machine/host`.
 
-use super::{copied, length};
+use super::{copied, copied_for_entry, length};
 use crate::{
     check::HOST,
     fuel,
@@ -8,6 +8,7 @@ use crate::{
     text,
 };
 use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine, TrapKind};
+use std::sync::Arc;
 use wasmtime::{
     Result, StoreContextMut,
     component::{ComponentType, Lift, Linker, Lower, WasmList, WasmStr},
@@ -95,7 +96,9 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
     if context.data().phase != Phase::Apply {
         return Err(context.data_mut().not_allowed("host.emit", "only in apply"));
     }
-    let topic = topic.to_str(&context)?.into_owned();
+    let topic = topic.to_str(&context)?;
+    let same = context.data().topic.as_ref().filter(|last| ***last == *topic);
+    let topic = same.map_or_else(|| Arc::from(topic.as_ref()), Arc::clone);
     let bytes = topic.len().saturating_add(payload.len());
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
     let GroupLimits { event_bytes_max, events_per_command_max, .. } = *context.data().limits;
@@ -105,8 +108,16 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
             format!("the command emits more than the {events_per_command_max} events the group allows");
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
     }
-    let payload = copied(&context, payload);
-    context.data_mut().events.push(Event { topic, payload });
+    let payload = copied_for_entry(&context, payload);
+    let state = context.data_mut();
+    if state.topic.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &topic)) {
+        state.topic = Some(topic.clone());
+    }
+    if state.events.is_empty() {
+        // Most commands have one, and all of an entry are held at once.
+        state.events.reserve_exact(1);
+    }
+    state.events.push(Event { topic, payload });
     Ok(())
 }
 

@@ -27,6 +27,11 @@ fn copied(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
     Bytes::copy_from_slice(list.as_le_slice(context))
 }
 
+/// The same for what is held no longer than its entry is applied.
+fn copied_for_entry(context: &StoreContextMut<'_, State>, list: &WasmList<u8>) -> Bytes {
+    context.data().copies.of(list.as_le_slice(context))
+}
+
 /// A length as the limits count it.
 fn length(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)

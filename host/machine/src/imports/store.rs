@@ -1,6 +1,6 @@
 //! `quorate:machine/store`.
 
-use super::copied;
+use super::{copied, copied_for_entry};
 use crate::{
     check::STORE,
     fuel,
@@ -56,13 +56,13 @@ fn get(mut context: Context<'_>, key: &Bytes) -> Result<(Option<Vec<u8>>,)> {
 fn put(mut context: Context<'_>, key: &Bytes, value: &Bytes) -> Result<()> {
     let bytes = key.len().saturating_add(value.len());
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(bytes))?;
-    let (key, value) = (copied(&context, key), copied(&context, value));
+    let (key, value) = (copied_for_entry(&context, key), copied_for_entry(&context, value));
     write(context, "store.put", |store| store.put(key, value))
 }
 
 fn delete(mut context: Context<'_>, key: &Bytes) -> Result<()> {
     fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(key.len()))?;
-    let key = copied(&context, key);
+    let key = copied_for_entry(&context, key);
     write(context, "store.delete", |store| store.delete(key))
 }
 

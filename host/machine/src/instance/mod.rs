@@ -311,18 +311,18 @@ impl Instance for WasmInstance {
     }
 
     fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        let plugin = self.plugin.clone();
         let terms = Terms {
             phase: Phase::Query,
             position: at,
             fuel: self.store.data().limits.fuel_per_query,
-            ticks: plugin.config.query_ticks_max,
+            ticks: self.plugin.config.query_ticks_max,
             watchdog: Watchdog::IsTrap,
         };
         let function: TypedFunc<Query<'_>, Answer> = match self.query {
             Some(function) => function,
             None => {
-                let function = self.find(&plugin.exports.query)?;
+                let index = self.plugin.exports.query;
+                let function = self.find(&index)?;
                 *self.query.insert(function)
             }
         };

@@ -76,10 +76,11 @@ impl StateStore for MemoryStore {
         for range in &changes.removed {
             pairs.retain(|key, _| !range.contains(key));
         }
-        for (key, value) in changes.keys {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        for (key, value) in &changes.keys {
             match value {
-                Some(value) => drop(pairs.insert(key, value)),
-                None => drop(pairs.remove(&key)),
+                Some(value) => drop(pairs.insert(copy(key), copy(value))),
+                None => drop(pairs.remove(key)),
             }
         }
         let sessions = Arc::make_mut(&mut now.sessions);

@@ -31,16 +31,18 @@ impl EmptyRangeCache {
         if changed {
             self.command.insert(range);
         } else {
-            self.add_to_entry(range);
+            self.add_to_entry(&range);
         }
     }
 
-    fn add_to_entry(&mut self, range: KeyRange) {
+    fn add_to_entry(&mut self, range: &KeyRange) {
         if range.is_empty() {
             return;
         }
         self.entry_bytes += length(&range.start) + range.end.as_deref().map_or(0, length);
-        self.entry.insert(range);
+        // Its ends may be keys of the entry, which share their memory with others.
+        let copy = |key: &Bytes| Bytes::copy_from_slice(key);
+        self.entry.insert(KeyRange { start: copy(&range.start), end: range.end.as_ref().map(copy) });
         if self.entry_bytes > RECENT_BYTES_MAX {
             self.entry_bytes = 0;
             self.old = mem::take(&mut self.entry);
@@ -56,7 +58,7 @@ impl EmptyRangeCache {
 
     pub(super) fn keep_command(&mut self) {
         for range in mem::take(&mut self.command).into_ranges() {
-            self.add_to_entry(range);
+            self.add_to_entry(&range);
         }
     }
 
@@ -72,7 +74,7 @@ impl EmptyRangeCache {
             let met = self.entry.at(rest, reverse).or_else(|| self.command.at(rest, reverse));
             let Some(empty) = met.or_else(|| {
                 let old = self.old.at(rest, reverse)?;
-                self.add_to_entry(old.clone());
+                self.add_to_entry(&old);
                 Some(old)
             }) else {
                 break;

@@ -9,7 +9,7 @@ pub(super) struct RangeSet(BTreeMap<Bytes, Option<Bytes>>);
 impl RangeSet {
     /// The range that holds the key.
     pub(super) fn find(&self, key: &[u8]) -> Option<(&Bytes, Option<&Bytes>)> {
-        // Most are, and every get and put asks several.
+        // Most sets are empty, and every get and put asks several.
         if self.is_empty() {
             return None;
         }
@@ -74,9 +74,8 @@ impl RangeSet {
         let Some((start, end)) = self.find(key) else { return };
         let (start, end) = (start.clone(), end.cloned());
         self.0.remove(&start);
-        for part in
-            [KeyRange { start, end: Some(key.clone()) }, KeyRange { start: super::successor(key), end }]
-        {
+        let before = KeyRange { start, end: Some(Bytes::copy_from_slice(key)) };
+        for part in [before, KeyRange { start: super::successor(key), end }] {
             if !part.is_empty() {
                 self.0.insert(part.start, part.end);
             }

@@ -1,7 +1,7 @@
 use super::{SessionAnswer, TimerChanges};
 use bytes::Bytes;
 use quorate_types::{Member, Position, ReplicaId};
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 /// What one call into a plugin gave.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,7 +141,8 @@ impl fmt::Display for TrapKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// What it is about.
-    pub topic: String,
+    pub topic: Arc<str>,
+    /// May share its memory with much else of its entry: whoever keeps it copies it.
     pub payload: Bytes,
 }
 

@@ -90,7 +90,8 @@ impl StoreView for EmptyView {
 pub struct StoreChanges {
     /// Ranges of keys to remove: sorted, not empty, neither overlapping nor touching.
     pub removed: Vec<KeyRange>,
-    /// Keys to set (or, with none, to remove), whether in a removed range or not.
+    /// Keys to set (or, with none, to remove), whether in a removed range or not. They may share their memory with much
+    /// else of their entry: whoever keeps them copies them.
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
     /// Rows of sessions, which are not the machine's and no view shows.
     pub sessions: SessionRows,

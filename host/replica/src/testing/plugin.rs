@@ -283,7 +283,7 @@ fn command(
         }
         ["emit", topic, bytes] => {
             numbers.set("emitted", 1)?;
-            running.events.push(Event { topic: (*topic).to_owned(), payload: bytes_of(bytes)? });
+            running.events.push(Event { topic: (*topic).into(), payload: bytes_of(bytes)? });
             Ok(Bytes::new())
         }
         ["log", text] => {

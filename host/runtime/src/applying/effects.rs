@@ -10,6 +10,7 @@ use crate::{
     traces::Span,
     view::{GroupEvent, ReplicaState},
 };
+use bytes::Bytes;
 use quorate_consensus::{EntryBody, Input};
 use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
@@ -141,18 +142,18 @@ impl ApplyWorker {
             span.note("quorate.group", &self.shared.info.name);
             span.note("quorate.index", applied.result.index);
         }
+        let mut deliveries = 0;
         let answers = applied.into_answers(|PluginOutput { position, events, logs }| {
             let span = usize::try_from(position.ordinal).ok().and_then(|place| spans.get(place)?.as_ref());
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
             for event in events {
-                let (topic, payload) = (event.topic, event.payload);
-                let watchers = self.shared.events.publish(GroupEvent { position, topic, payload });
-                self.shared
-                    .meter
-                    .load()
-                    .note_work(EVENT_DELIVERY * u32::try_from(watchers).unwrap_or(u32::MAX));
+                deliveries += self.shared.events.publish(|| {
+                    let (topic, payload) = (event.topic.to_string(), Bytes::copy_from_slice(&event.payload));
+                    GroupEvent { position, topic, payload }
+                });
             }
         });
+        self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
         self.shared.services.waiters.answer(answers);
     }

@@ -174,14 +174,15 @@ impl Events {
         *self.watched() = None;
     }
 
-    /// Gives an event to those who watch, and tells how many they are.
-    pub(crate) fn publish(&self, event: GroupEvent) -> usize {
+    /// Gives an event to those who watch, and tells how many they are. It is not made for nobody.
+    pub(crate) fn publish(&self, event: impl FnOnce() -> GroupEvent) -> usize {
         self.publish_at(Instant::now, event)
     }
 
-    fn publish_at(&self, now: impl FnOnce() -> Instant, event: GroupEvent) -> usize {
+    fn publish_at(&self, now: impl FnOnce() -> Instant, event: impl FnOnce() -> GroupEvent) -> usize {
         let mut watched = self.watched();
         let Some(here) = &mut *watched else { return 0 };
+        let event = event();
         here.keep(event.clone());
         let watchers = here.send(event);
         if watchers > 0 {
@@ -217,18 +218,18 @@ mod tests {
     #[test]
     fn the_channel_is_there_while_somebody_watches_and_a_little_longer() {
         let events = Events::default();
-        events.publish(event(1, "unseen"));
+        events.publish(|| event(1, "unseen"));
         assert!(events.watched().is_none());
         let (mut one, mut other) = (events.subscribe(), events.subscribe());
-        events.publish(event(2, "seen"));
+        events.publish(|| event(2, "seen"));
         for watcher in [&mut one, &mut other] {
             assert_eq!(watcher.try_recv().expect("an event").topic, "seen");
         }
         drop((one, other));
         let left = Instant::now();
-        events.publish_at(|| left, event(3, "late"));
+        events.publish_at(|| left, || event(3, "late"));
         assert!(events.watched().is_some());
-        events.publish_at(|| left + ABSENCE_MAX, event(4, "later"));
+        events.publish_at(|| left + ABSENCE_MAX, || event(4, "later"));
         assert!(events.watched().is_none());
     }
 
@@ -236,19 +237,19 @@ mod tests {
     async fn who_lets_events_gather_is_woken_for_many_or_after_the_pause() {
         let events = Events::default();
         let mut watcher = events.subscribe().gathering(Duration::from_secs(3_600));
-        events.publish(event(1, "there already"));
+        events.publish(|| event(1, "there already"));
         assert_eq!(watcher.recv().await.expect("an event").position.index, 1);
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(event(2, "one"));
+        events.publish(|| event(2, "one"));
         assert!(poll!(&mut next).is_pending(), "it gathers");
-        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(event(index, "many")));
+        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(|| event(index, "many")));
         assert_eq!(next.await.expect("none is lost").position.index, 2);
 
         let mut watcher = events.subscribe().gathering(Duration::from_millis(1));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(event(1_000, "alone"));
+        events.publish(|| event(1_000, "alone"));
         assert_eq!(next.await.expect("an event").position.index, 1_000);
     }
 
@@ -257,12 +258,12 @@ mod tests {
         let events = Events::default();
         drop(events.subscribe());
         let left = Instant::now();
-        events.publish_at(|| left, event(1, "late"));
+        events.publish_at(|| left, || event(1, "late"));
         drop(events.since(Position { index: 1, ..Position::default() }));
-        events.publish_at(|| left + ABSENCE_MAX, event(2, "late"));
+        events.publish_at(|| left + ABSENCE_MAX, || event(2, "late"));
         assert!(events.watched().is_some());
         drop(events.subscribe());
-        events.publish_at(|| left + 2 * ABSENCE_MAX, event(3, "late"));
+        events.publish_at(|| left + 2 * ABSENCE_MAX, || event(3, "late"));
         assert!(events.watched().is_some());
     }
 
@@ -270,14 +271,14 @@ mod tests {
     fn who_comes_back_gets_what_came_meanwhile_or_is_told_that_something_is_missing() {
         let events = Events::default();
         drop(events.subscribe());
-        (1..=3).for_each(|index| _ = events.publish(event(index, "meanwhile")));
+        (1..=3).for_each(|index| _ = events.publish(|| event(index, "meanwhile")));
         let place = |index| Position { index, ..Position::default() };
         let since = events.since(place(2));
         let indexes =
             since.recent.expect("all are there").iter().map(|event| event.position.index).collect::<Vec<_>>();
         assert_eq!(indexes, [2, 3]);
         assert!(events.since(place(7)).recent.is_none(), "it was never here");
-        (4..=3 + RECENT_MAX as u64).for_each(|index| _ = events.publish(event(index, "many")));
+        (4..=3 + RECENT_MAX as u64).for_each(|index| _ = events.publish(|| event(index, "many")));
         assert!(events.since(place(3)).recent.is_none(), "it is gone");
         assert!(events.since(place(4)).recent.is_some());
     }

@@ -1,4 +1,4 @@
-use super::{group::GroupState, handle::Handle, incarnation::Incarnation, keys};
+use super::{group::GroupState, handle::Handle, incarnation::Incarnation, keys, value_cache::ValueCache};
 use crate::{
     StorageError,
     damage::read_failed,
@@ -49,13 +49,14 @@ pub(crate) struct OpenDatabase {
     pub(super) path: PathBuf,
     /// How table files are written that the database is to take in.
     pub(super) table_options: Options,
+    pub(super) values: ValueCache,
     _lock: Arc<FolderLock>,
 }
 
 impl OpenDatabase {
     fn new(db: DB, path: &Path, cache: &Cache, lock: Arc<FolderLock>) -> Self {
         let table_options = database::family_options(Content::Store, cache);
-        Self { db, path: path.to_owned(), table_options, _lock: lock }
+        Self { db, path: path.to_owned(), table_options, values: ValueCache::default(), _lock: lock }
     }
 
     /// A new database, to look into tables that are taken into it. It is of no use to anybody else.

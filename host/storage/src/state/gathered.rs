@@ -3,78 +3,65 @@
 //! A key that many entries set is written once, and so is the applied point. All of it goes into one write, so the
 //! database never has a part of an entry.
 
+use super::pair_buffer::{Pair, PairBuffer};
 use bytes::Bytes;
 use quorate_replica::ports::StoreChanges;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 /// No more is gathered of one group: the entry behind it waits until that is written.
 pub(super) const GATHERED_BYTES_MAX: usize = 1 << 20;
-/// What a batch holds of a key and its value at most besides them: what stands before the key, the lengths, and
-/// the checksum of a session's row.
-const PAIR_FRAME_BYTES: usize = 40;
-
-/// A key with what it is set to; none: it is removed.
-pub(super) type Pair<'a> = (&'a Bytes, Option<&'a Bytes>);
 
 #[derive(Default)]
 pub(super) struct Gathered {
     /// Whether further commits are taken.
     pub(super) is_open: bool,
-    keys: HashMap<Bytes, Option<Bytes>>,
+    keys: PairBuffer,
     sessions: BTreeMap<Bytes, Option<Bytes>>,
+    sessions_bytes: usize,
     /// The point of the last commit, encoded; none while nothing is gathered.
     point: Option<Vec<u8>>,
-    bytes: usize,
 }
 
-fn pair_bytes((key, value): Pair<'_>) -> usize {
-    PAIR_FRAME_BYTES + key.len() + value.map_or(0, Bytes::len)
+/// A key or a row with what it is set to, as changes have them.
+pub(super) fn pair<'a>((key, value): (&'a Bytes, Option<&'a Bytes>)) -> Pair<'a> {
+    (key, value.map(Bytes::as_ref))
+}
+
+/// The keys of the machine that a commit sets or removes.
+pub(super) fn keys_of(changes: &StoreChanges) -> impl Iterator<Item = Pair<'_>> {
+    changes.keys.iter().map(|(key, value)| pair((key, value.as_ref())))
 }
 
 /// About how many bytes a batch takes with these changes.
 pub(super) fn bytes_of(changes: &StoreChanges) -> usize {
-    let keys = changes.keys.iter().map(|(key, value)| (key, value.as_ref()));
-    keys.chain(changes.sessions.iter()).map(pair_bytes).sum()
+    keys_of(changes).chain(changes.sessions.iter().map(pair)).map(PairBuffer::bytes_of).sum()
 }
 
 impl Gathered {
     /// Whether a commit with these changes may wait here. One that removes ranges may not: they would have to be
     /// held against every key.
     pub(super) fn takes(&self, changes: &StoreChanges) -> bool {
-        self.is_open && changes.removed.is_empty() && self.bytes + bytes_of(changes) <= GATHERED_BYTES_MAX
+        self.is_open && changes.removed.is_empty() && self.bytes() + bytes_of(changes) <= GATHERED_BYTES_MAX
     }
 
     /// Adds a commit that it [takes](Self::takes).
-    pub(super) fn add(&mut self, changes: StoreChanges, point: Vec<u8>) {
-        self.bytes += bytes_of(&changes);
-        for (key, value) in changes.keys {
-            let key_bytes = pair_bytes((&key, None));
-            if let Some(replaced) = self.keys.insert(key, value) {
-                self.bytes -= key_bytes + replaced.map_or(0, |value| value.len());
-            }
-        }
+    pub(super) fn add(&mut self, changes: &StoreChanges, point: Vec<u8>) {
+        keys_of(changes).for_each(|pair| self.keys.set(pair));
         for (row, value) in changes.sessions.iter() {
+            self.sessions_bytes += PairBuffer::bytes_of(pair((row, value)));
             if let Some(replaced) = self.sessions.insert(row.clone(), value.cloned()) {
-                self.bytes -= pair_bytes((row, replaced.as_ref()));
+                self.sessions_bytes -= PairBuffer::bytes_of((row, replaced.as_deref()));
             }
         }
         self.point = Some(point);
     }
 
-    /// What is gathered of a key: nothing, that it is removed, or its value.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
-        self.keys.get(key).cloned()
-    }
-
-    /// The keys in order, in which the database finds their places sooner.
-    pub(super) fn keys(&self) -> Vec<Pair<'_>> {
-        let mut keys: Vec<_> = self.keys.iter().map(|(key, value)| (key, value.as_ref())).collect();
-        keys.sort_unstable_by_key(|(key, _)| *key);
-        keys
+    pub(super) fn keys(&self) -> &PairBuffer {
+        &self.keys
     }
 
     pub(super) fn sessions(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.sessions.iter().map(|(row, value)| (row, value.as_ref()))
+        self.sessions.iter().map(|(row, value)| pair((row, value.as_ref())))
     }
 
     /// The point of the last commit, if there is any.
@@ -84,7 +71,7 @@ impl Gathered {
 
     /// About how many bytes a batch takes with all of it.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        self.keys.bytes() + self.sessions_bytes
     }
 
     /// Forgets it all, which is written or of no use any more.

@@ -161,7 +161,7 @@ impl GroupState {
         let mut writes = WriteBatch::default();
         complete.put(&mut writes, *group, *replica);
         let sessions = point.sessions.rows();
-        let sessions = sessions.iter().map(|(key, value)| (key, Some(value)));
+        let sessions = sessions.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         self.handle.put_sessions(&mut writes, complete, sessions);
         self.handle.put_point(&mut writes, complete, &point.encode());
         database.write(writes)?;
@@ -170,23 +170,27 @@ impl GroupState {
         Ok(true)
     }
 
-    fn view_by(&self, make: fn(Arc<OpenDatabase>, GroupId, DataKeys) -> View) -> Result<View, StorageError> {
+    fn view_by(&self, make: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
         // Under the lock, so that the keys of this incarnation are there.
         let incarnation = self.handle.lock();
         let current = self.handle.alive(*incarnation)?;
-        let data = DataKeys::new(self.handle.group, current.number);
-        Ok(make(self.handle.database.clone(), self.handle.group, data))
+        Ok(make(current, DataKeys::new(self.handle.group, current.number)))
     }
 }
 
 impl StateStore for GroupState {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.handle.write_gathered()?;
-        Ok(Arc::new(self.view_by(View::of_now)?))
+        let view = self.view_by(|incarnation, data| {
+            let view = View::of_now(self.database().clone(), self.group(), data);
+            view.keeping_values(self.handle.stretch_of_view(incarnation))
+        });
+        Ok(Arc::new(view?))
     }
 
     fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
-        Ok(Arc::new(WriterView { handle: self.handle.clone(), written: self.view_by(View::of_latest)? }))
+        let written = self.view_by(|_, data| View::of_latest(self.database().clone(), self.group(), data))?;
+        Ok(Arc::new(WriterView { handle: self.handle.clone(), written }))
     }
 
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault> {
@@ -194,7 +198,7 @@ impl StateStore for GroupState {
     }
 
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
-        Ok(self.handle.commit(changes, point)?)
+        Ok(self.handle.commit(&changes, point)?)
     }
 
     fn take_in(&self, point: &AppliedPoint) -> Result<bool, HostFault> {

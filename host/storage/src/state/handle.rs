@@ -2,9 +2,11 @@
 
 use super::{
     database::OpenDatabase,
-    gathered::{self, Gathered, Pair},
+    gathered::{self, Gathered},
     incarnation::Incarnation,
     keys::{self, DataKeys},
+    pair_buffer::Pair,
+    value_cache::{SinceWrite, Stretch},
 };
 use crate::{StorageError, record::seal};
 use quorate_replica::ports::{AppliedPoint, StoreChanges};
@@ -27,6 +29,8 @@ pub(super) struct Handle {
     incarnation: Mutex<Option<Incarnation>>,
     /// Of that incarnation. Whoever locks both locks this one last.
     gathered: Mutex<Gathered>,
+    /// Changed only while the incarnation is locked.
+    since_write: Mutex<SinceWrite>,
     prepared: Mutex<Option<Prepared>>,
 }
 
@@ -50,6 +54,7 @@ impl Handle {
             replica,
             incarnation: Mutex::new(Some(incarnation)),
             gathered: Mutex::default(),
+            since_write: Mutex::default(),
             prepared: Mutex::default(),
         }
     }
@@ -79,28 +84,26 @@ impl Handle {
     }
 
     /// Writes the changes and the point behind what is gathered, or gathers them as well.
-    pub(super) fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), StorageError> {
+    pub(super) fn commit(&self, changes: &StoreChanges, point: &AppliedPoint) -> Result<(), StorageError> {
         let incarnation = self.lock();
         let current = self.alive(*incarnation)?;
         if current.loading {
             return Err(StorageError::Loading { group: self.group });
         }
         let mut gathered = self.gathered();
-        if gathered.takes(&changes) {
+        if gathered.takes(changes) {
             gathered.add(changes, point.encode());
             return Ok(());
         }
-        let mut writes = self.batch_of(&gathered, current, gathered::bytes_of(&changes));
+        let mut writes = self.batch_of(&gathered, current, gathered::bytes_of(changes));
         let data = DataKeys::new(self.group, current.number);
         for range in changes.removed.iter().filter(|range| !range.is_empty()) {
             writes.delete_range(data.key(&range.start), data.end(range.end.as_deref()));
         }
-        self.put_keys(&mut writes, current, changes.keys.iter().map(|(key, value)| (key, value.as_ref())));
-        self.put_sessions(&mut writes, current, changes.sessions.iter());
+        self.put_keys(&mut writes, current, gathered::keys_of(changes));
+        self.put_sessions(&mut writes, current, changes.sessions.iter().map(gathered::pair));
         self.put_point(&mut writes, current, &point.encode());
-        self.database.write(writes)?;
-        gathered.clear();
-        Ok(())
+        self.write(writes, &mut gathered)
     }
 
     /// Has the database hold all that was committed. What it does not take stays gathered.
@@ -111,9 +114,25 @@ impl Handle {
         let Some(point) = gathered.point() else { return Ok(()) };
         let mut writes = self.batch_of(&gathered, current, 0);
         self.put_point(&mut writes, current, point);
+        self.write(writes, &mut gathered)
+    }
+
+    /// Writes a batch that has all that is gathered.
+    fn write(&self, writes: WriteBatch, gathered: &mut Gathered) -> Result<(), StorageError> {
+        *self.since_write() = SinceWrite::Nothing;
         self.database.write(writes)?;
         gathered.clear();
         Ok(())
+    }
+
+    fn since_write(&self) -> MutexGuard<'_, SinceWrite> {
+        self.since_write.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number under which a view that is taken now, of the incarnation that is locked, keeps what it reads.
+    pub(super) fn stretch_of_view(&self, incarnation: Incarnation) -> Option<Stretch> {
+        // A load writes by itself, into an incarnation that nobody has read.
+        if incarnation.loading { None } else { self.since_write().view(&self.database.values) }
     }
 
     /// A batch with what is gathered but its point, and room for so many bytes more: one that begins empty is copied
@@ -121,7 +140,7 @@ impl Handle {
     fn batch_of(&self, gathered: &Gathered, incarnation: Incarnation, more_bytes: usize) -> WriteBatch {
         let mut writes = WriteBatch::with_capacity_bytes(gathered.bytes() + more_bytes + POINT_BYTES);
         if gathered.point().is_some() {
-            self.put_keys(&mut writes, incarnation, gathered.keys().into_iter());
+            self.put_keys(&mut writes, incarnation, gathered.keys().sorted().into_iter());
             self.put_sessions(&mut writes, incarnation, gathered.sessions());
         }
         writes

@@ -59,8 +59,13 @@ impl DataKeys {
         Self { prefix: state(group, incarnation, &[DATA]), end: state(group, incarnation, &[DATA_END]) }
     }
 
+    /// The parts of a key in the database.
+    pub(super) fn parts<'a>(&'a self, key: &'a [u8]) -> [&'a [u8]; 2] {
+        [&self.prefix, key]
+    }
+
     pub(super) fn key(&self, key: &[u8]) -> Vec<u8> {
-        [self.prefix.as_slice(), key].concat()
+        self.parts(key).concat()
     }
 
     /// The same, written over what was in `buffer`.

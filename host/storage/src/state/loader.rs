@@ -90,7 +90,7 @@ impl Loader {
         complete.put(&mut writes, *group, *replica);
         let sessions = point.sessions.rows();
         lasts |= !sessions.is_empty();
-        let sessions = sessions.iter().map(|(key, value)| (key, Some(value)));
+        let sessions = sessions.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         self.handle.put_sessions(&mut writes, complete, sessions);
         self.handle.put_point(&mut writes, complete, &point.encode());
         database.write(writes)?;

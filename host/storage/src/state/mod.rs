@@ -8,10 +8,12 @@ mod handle;
 mod incarnation;
 mod keys;
 mod loader;
+mod pair_buffer;
 mod table_writer;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod value_cache;
 mod view;
 
 pub(crate) use database::{OpenDatabase, StateDatabase, ingest};

@@ -1,4 +1,5 @@
 mod gathering;
+mod kept_values;
 mod keys_and_views;
 mod loads;
 mod missing_writes;

@@ -1,0 +1,136 @@
+//! Keys with their last values, in one buffer.
+//!
+//! A key that is set again is overwritten where it is. To allocate each value and free the one before it would cost a
+//! busy group more than its plugin does: what was allocated a moment ago is in no cache of the processor any more.
+
+use hashbrown::HashTable;
+use std::{
+    hash::{BuildHasher, RandomState},
+    ops::Range,
+};
+
+/// What a pair takes besides its bytes, in the table here or in a batch of the database: what stands before the key, the
+/// lengths, and the checksum of a session's row.
+const PAIR_FRAME_BYTES: usize = 40;
+
+/// A key with what it is set to; none: it is removed.
+pub(super) type Pair<'a> = (&'a [u8], Option<&'a [u8]>);
+
+#[derive(Default)]
+pub(super) struct PairBuffer {
+    buffer: Vec<u8>,
+    places: HashTable<Place>,
+    /// Keyed, since plugins choose the keys.
+    hasher: RandomState,
+}
+
+/// Where a key stands in the buffer, and the room for its value right behind it.
+struct Place {
+    start: u32,
+    key_end: u32,
+    /// None: the key is removed.
+    value_end: Option<u32>,
+    room_end: u32,
+}
+
+fn offset(bytes: usize) -> u32 {
+    u32::try_from(bytes).expect("nobody holds more than a mebibyte so")
+}
+
+fn range(start: u32, end: u32) -> Range<usize> {
+    start as usize..end as usize
+}
+
+impl Place {
+    fn append(buffer: &mut Vec<u8>, (key, value): Pair<'_>) -> Self {
+        let start = offset(buffer.len());
+        buffer.extend_from_slice(key);
+        let key_end = offset(buffer.len());
+        buffer.extend_from_slice(value.unwrap_or_default());
+        let room_end = offset(buffer.len());
+        Self { start, key_end, value_end: value.map(|_| room_end), room_end }
+    }
+
+    /// Sets the value if there is room for it. Whether there was.
+    fn overwrite(&mut self, buffer: &mut [u8], value: Option<&[u8]>) -> bool {
+        let bytes = value.unwrap_or_default();
+        let Some(room) = buffer[range(self.key_end, self.room_end)].get_mut(..bytes.len()) else {
+            return false;
+        };
+        room.copy_from_slice(bytes);
+        self.value_end = value.map(|value| self.key_end + offset(value.len()));
+        true
+    }
+
+    fn key<'a>(&self, buffer: &'a [u8]) -> &'a [u8] {
+        &buffer[range(self.start, self.key_end)]
+    }
+
+    fn value<'a>(&self, buffer: &'a [u8]) -> Option<&'a [u8]> {
+        self.value_end.map(|end| &buffer[range(self.key_end, end)])
+    }
+}
+
+impl PairBuffer {
+    /// The most that a pair adds to [`bytes`](Self::bytes).
+    pub(super) fn bytes_of((key, value): Pair<'_>) -> usize {
+        PAIR_FRAME_BYTES + key.len() + value.map_or(0, <[u8]>::len)
+    }
+
+    pub(super) fn set(&mut self, (key, value): Pair<'_>) {
+        let Self { buffer, places, hasher } = self;
+        let hash = hasher.hash_one(key);
+        match places.find_mut(hash, |place| place.key(buffer) == key) {
+            Some(place) => {
+                if !place.overwrite(buffer, value) {
+                    *place = Place::append(buffer, (key, value));
+                }
+            }
+            None => {
+                let place = Place::append(buffer, (key, value));
+                places.insert_unique(hash, place, |place| hasher.hash_one(place.key(buffer)));
+            }
+        }
+    }
+
+    /// What is known of a key: nothing, that it is removed, or its value.
+    pub(super) fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        let place = self.places.find(self.hasher.hash_one(key), |place| place.key(&self.buffer) == key)?;
+        Some(place.value(&self.buffer))
+    }
+
+    /// All of them in order, in which the database finds their places sooner.
+    pub(super) fn sorted(&self) -> Vec<Pair<'_>> {
+        let pairs = self.places.iter().map(|place| (place.key(&self.buffer), place.value(&self.buffer)));
+        let mut pairs: Vec<_> = pairs.collect();
+        pairs.sort_unstable_by_key(|(key, _)| *key);
+        pairs
+    }
+
+    /// About how many bytes all pairs take, with the room that longer values have left behind.
+    pub(super) fn bytes(&self) -> usize {
+        self.buffer.len() + self.places.len() * PAIR_FRAME_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Numbers;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn each_key_has_its_last_value_whether_that_is_shorter_longer_empty_or_none() {
+        let (mut numbers, mut keys, mut expected) = (Numbers(7), PairBuffer::default(), BTreeMap::new());
+        for byte in (0..=u8::MAX).cycle().take(5_000) {
+            let key = vec![b'k'; usize::try_from(numbers.below(40)).expect("small")];
+            let length = numbers.below(12).checked_sub(1);
+            let value = length.map(|length| vec![byte; usize::try_from(length).expect("small")]);
+            assert_eq!(keys.get(&key), expected.get(&key).map(Option::<Vec<u8>>::as_deref));
+            keys.set((&key, value.as_deref()));
+            expected.insert(key, value);
+        }
+        let expected: Vec<_> = expected.iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
+        assert_eq!(keys.sorted(), expected);
+    }
+}
