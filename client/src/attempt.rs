@@ -1,6 +1,6 @@
 use crate::{
     Client, ClientConfig, ClientError,
-    batch::{Asked, REQUEST_BYTES_MAX},
+    batch::{Asked, Sent},
     connections::Connection,
     credentials::Authorized,
     failed::{Failed, Failure},
@@ -9,9 +9,8 @@ use crate::{
 };
 use futures::future::select_all;
 use quorate_proto::v1::{
-    Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, access_client::AccessClient,
-    batched_answer::Result as Answer, commands_client::CommandsClient, groups_client::GroupsClient,
-    nodes_client::NodesClient, outcome, plugins_client::PluginsClient,
+    access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
+    groups_client::GroupsClient, nodes_client::NodesClient, plugins_client::PluginsClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -19,7 +18,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use tonic::{Request, Response, Status, metadata::MetadataValue};
+use tonic::{Request, metadata::MetadataValue};
 
 /// While nodes say nothing, a call that may be repeated is made so often at least within its deadline.
 const ATTEMPTS_MIN: u32 = 4;
@@ -35,83 +34,39 @@ pub(crate) struct Call<'a> {
     pub(crate) deadline: Duration,
 }
 
+/// The first attempt of a call, which is on its way already.
+pub(crate) struct Begun {
+    pub(crate) connection: Arc<Connection>,
+    /// The place of its node in the list of addresses; none: the node was known to lead.
+    pub(crate) turn: Option<usize>,
+    pub(crate) sent: Sent,
+}
+
 /// One try at one node.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Attempt {
     connection: Arc<Connection>,
     time_left: Duration,
     config: ClientConfig,
     trace: Option<TraceContext>,
+    /// Its request, if that has left before.
+    sent: Option<Sent>,
 }
 
 impl Attempt {
     pub(crate) fn new(connection: Arc<Connection>, time_left: Duration, client: &Client) -> Self {
-        Self { connection, time_left, config: *client.config(), trace: client.trace().cloned() }
+        Self { connection, time_left, config: *client.config(), trace: client.trace().cloned(), sent: None }
     }
 
-    /// Submits a command, together with what other callers ask at the moment.
-    pub(crate) async fn submit(self, request: &SubmitRequest) -> Result<SubmitResponse, Failed> {
-        match self.together(request.command.len(), || Asked::Submit(request.clone())).await {
-            Some(Ok(Answer::Applied(applied))) => {
-                self.fits(applied.outcome.as_ref())?;
-                Ok(applied)
-            }
-            Some(answer) => Err(answer.err().unwrap_or_else(other_answer)),
-            None => {
-                let answered =
-                    seldom(|| async { self.commands().submit(self.request(request.clone())).await }).await;
-                answered.map(Response::into_inner).map_err(|status| self.failed(&status))
-            }
-        }
-    }
-
-    /// Asks a query, together with what other callers ask at the moment.
-    pub(crate) async fn query(self, request: &QueryRequest) -> Result<QueryResponse, Failed> {
-        match self.together(request.request.len(), || Asked::Query(request.clone())).await {
-            Some(Ok(Answer::Queried(queried))) => {
-                self.fits(queried.outcome.as_ref())?;
-                Ok(queried)
-            }
-            Some(answer) => Err(answer.err().unwrap_or_else(other_answer)),
-            None => {
-                let answered =
-                    seldom(|| async { self.commands().query(self.request(request.clone())).await }).await;
-                answered.map(Response::into_inner).map_err(|status| self.failed(&status))
-            }
-        }
-    }
-
-    /// None when it is to be a call of its own.
-    async fn together(&self, bytes: usize, asked: impl Fn() -> Asked) -> Option<Result<Answer, Failed>> {
-        if !self.config.batches || bytes > REQUEST_BYTES_MAX {
-            return None;
-        }
-        let trace = self.trace.as_ref();
-        self.connection.batches.ask(asked, trace, self.time_left, self.config.attempt_time_min).await
-    }
-
-    /// Refuses an answer that is larger than this client takes.
-    fn fits(&self, outcome: Option<&Outcome>) -> Result<(), Failed> {
-        let Some(outcome::Result::Reply(said) | outcome::Result::Rejection(said)) =
-            outcome.and_then(|outcome| outcome.result.as_ref())
-        else {
-            return Ok(());
-        };
-        let (bytes, bytes_max) = (said.len(), self.config.answer_bytes_max);
-        if bytes <= bytes_max {
-            return Ok(());
-        }
-        let what = format!("the answer holds {bytes} bytes, and this client takes at most {bytes_max}");
-        Err(Failed::Lost(ClientError::unexpected(&what)))
+    /// Asks together with other callers. None when the node has not seen the request, and needs a call of its own.
+    pub(crate) async fn together(&mut self, asked: impl Fn() -> Asked) -> Option<Result<Answer, Failed>> {
+        let Self { connection, time_left, config, trace, sent } = self;
+        connection.batches.ask(sent.take(), asked, trace.as_ref(), *time_left, config.attempt_time_min).await
     }
 
     /// The node's address.
     pub(crate) fn address(&self) -> &str {
         self.connection.batches.address()
-    }
-
-    fn failed(&self, status: &Status) -> Failed {
-        Failed::of(self.address(), status)
     }
 
     /// A request that tells the node how much time is left.
@@ -161,11 +116,6 @@ impl Attempt {
     }
 }
 
-/// A node that answers something else than it was asked.
-fn other_answer() -> Failed {
-    Failed::Lost(ClientError::unexpected("the node has answered something else"))
-}
-
 /// The node that a call asks, and since when.
 struct Asking(Mutex<(String, Instant)>);
 
@@ -203,11 +153,24 @@ impl Client {
         call: Call<'_>,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
-        let started = Instant::now();
-        let route = Route::new(self, call.group, call.repeat);
+        self.go_on(call, Instant::now(), None, run).await
+    }
+
+    /// The same for a call that has started then, and may have begun its first attempt.
+    pub(crate) async fn go_on<T, E: Failure, F: Future<Output = Result<T, E>>>(
+        &self,
+        call: Call<'_>,
+        started: Instant,
+        begun: Option<Begun>,
+        run: impl Fn(Attempt) -> F,
+    ) -> Result<T, ClientError> {
+        let mut route = Route::new(self, call.group, call.repeat);
+        if let Some(Begun { connection, turn, .. }) = &begun {
+            route.begins_at(connection.batches.address(), *turn);
+        }
         let asked = Asking::new(started);
         let silence = async {
-            let patience = self.config().connect_timeout.min(call.deadline / ATTEMPTS_MIN);
+            let patience = self.patience(call);
             let silent = asked.silent_for(patience).await;
             // Whoever calls next does not wait for a node that may be frozen.
             self.connections().forget_silent(&silent, patience);
@@ -221,7 +184,7 @@ impl Client {
                 let (asked, run) = (&asked, &run);
                 Box::pin(async move {
                     tokio::time::sleep(patience * turn).await;
-                    self.follow(route, call, started, asked, run).await
+                    self.follow(route, call, started, None, asked, run).await
                 })
             };
             let others = Route::beside(self, call.group, call.repeat, &silent);
@@ -229,8 +192,25 @@ impl Client {
         };
         tokio::select! {
             biased;
-            answer = self.follow(route, call, started, &asked, &run) => answer,
+            answer = self.follow(route, call, started, begun, &asked, &run) => answer,
             answer = silence => answer,
+        }
+    }
+
+    /// How long a node may say nothing before it counts as silent.
+    pub(crate) fn patience(&self, call: Call<'_>) -> Duration {
+        self.config().connect_timeout.min(call.deadline / ATTEMPTS_MIN)
+    }
+
+    /// How much of the time that is left one attempt may take.
+    pub(crate) fn attempt_time(&self, call: Call<'_>, time_left: Duration) -> Duration {
+        match call.repeat {
+            // What is done once anyhow is asked of another node when one says nothing for long.
+            Repeat::InSession { .. } => {
+                let fair = call.deadline / ATTEMPTS_MIN;
+                time_left.min(fair.max(self.config().attempt_time_min))
+            }
+            Repeat::Once | Repeat::Read | Repeat::Harmless => time_left,
         }
     }
 
@@ -240,6 +220,7 @@ impl Client {
         mut route: Route<'_>,
         call: Call<'_>,
         started: Instant,
+        mut begun: Option<Begun>,
         asked: &Asking,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
@@ -247,7 +228,7 @@ impl Client {
         let mut last = None;
         let mut attempts = 0;
         loop {
-            let now = Instant::now();
+            let now = if begun.is_some() { started } else { Instant::now() };
             let given = call.deadline.saturating_sub(now - started);
             // The last error says more than that the time is over.
             if given < self.config().attempt_time_min {
@@ -258,7 +239,15 @@ impl Client {
             attempts += 1;
             let address = route.address();
             asked.turn_to(&address, now);
-            let failed = match self.attempt(&address, call, given, &run).await {
+            let answered = match begun.take() {
+                Some(Begun { connection, sent, .. }) => {
+                    let time_left = self.attempt_time(call, given).saturating_sub(started.elapsed());
+                    let attempt = Attempt { sent: Some(sent), ..Attempt::new(connection, time_left, self) };
+                    self.carry_out(attempt, call, &run).await
+                }
+                None => self.attempt(&address, call, given, &run).await,
+            };
+            let failed = match answered {
                 Ok(answer) => {
                     route.succeeded(&address, call.leader_only);
                     return Ok(answer);
@@ -289,22 +278,25 @@ impl Client {
         time_left: Duration,
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, Failed> {
-        let started = Instant::now();
-        // What is done once anyhow is asked of another node when one says nothing for long.
-        let time_left = match call.repeat {
-            Repeat::InSession { .. } => {
-                let fair = call.deadline / ATTEMPTS_MIN;
-                time_left.min(fair.max(self.config().attempt_time_min))
-            }
-            Repeat::Once | Repeat::Read | Repeat::Harmless => time_left,
-        };
+        let (started, time_left) = (Instant::now(), self.attempt_time(call, time_left));
         let connection = self.connect_to(address, time_left).await.map_err(Failed::Unsent)?;
         let time_left = time_left.saturating_sub(started.elapsed());
         if time_left < self.config().attempt_time_min {
             return Err(Failed::Unsent(ClientError::too_late(call.deadline)));
         }
-        let attempt = Attempt::new(connection.clone(), time_left, self);
-        let answer = tokio::time::timeout(time_left, run(attempt));
+        self.carry_out(Attempt::new(connection, time_left, self), call, run).await
+    }
+
+    /// Waits for what comes of an attempt, as long as it has time.
+    async fn carry_out<T, E: Failure, F: Future<Output = Result<T, E>>>(
+        &self,
+        attempt: Attempt,
+        call: Call<'_>,
+        run: impl Fn(Attempt) -> F,
+    ) -> Result<T, Failed> {
+        let connection = attempt.connection.clone();
+        let address = connection.batches.address();
+        let answer = tokio::time::timeout(attempt.time_left, run(attempt));
         let answered = tokio::select! {
             biased;
             answered = answer => match answered {

@@ -214,6 +214,11 @@ impl Client {
         &self.leaders
     }
 
+    /// The address whose turn this is.
+    pub(crate) fn address_of(&self, turn: usize) -> &str {
+        &self.addresses[turn % self.addresses.len()]
+    }
+
     /// Where the next call that may go anywhere begins.
     pub(crate) fn first_turn(&self) -> usize {
         self.turn.load(Ordering::Relaxed)

@@ -1,8 +1,4 @@
-use crate::{
-    Client, ClientError, Consistency, Queried, Submitted,
-    attempt::{Attempt, Call},
-    retry::Repeat,
-};
+use crate::{Client, ClientError, Consistency, Queried, Submitted, attempt::Call, retry::Repeat};
 use bytes::Bytes;
 use quorate_proto::v1::{QueryRequest, SubmitRequest};
 
@@ -12,10 +8,9 @@ impl Client {
     /// # Errors
     /// When it was not applied; or when its answer is lost, which [`ClientError::outcome_unknown`] tells.
     pub async fn submit(&self, group: &str, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
-        let request = SubmitRequest { group: group.to_owned(), command: command.into(), ticket: None };
-        let request = &request;
-        let run = move |attempt: Attempt| attempt.submit(request);
-        self.call(self.at_leader(group, Repeat::Once), run).await?.try_into()
+        let command = command.into();
+        let request = || SubmitRequest { group: group.to_owned(), command: command.clone(), ticket: None };
+        self.ask(self.at_leader(group, Repeat::Once), request).await?.try_into()
     }
 
     /// Asks a group's machine, without changing it.
@@ -29,16 +24,15 @@ impl Client {
         consistency: Consistency,
     ) -> Result<Queried, ClientError> {
         let (consistency, max_staleness_ms) = consistency.to_wire();
-        let request = QueryRequest {
+        let request = request.into();
+        let request = || QueryRequest {
             group: group.to_owned(),
-            request: request.into(),
+            request: request.clone(),
             consistency: consistency.into(),
             max_staleness_ms,
         };
-        let request = &request;
-        let run = move |attempt: Attempt| attempt.query(request);
         let call = Call { leader_only: false, ..self.at_leader(group, Repeat::Read) };
-        self.call(call, run).await?.try_into()
+        self.ask(call, request).await?.try_into()
     }
 
     pub(crate) fn at_leader<'a>(&self, group: &'a str, repeat: Repeat) -> Call<'a> {

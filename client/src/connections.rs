@@ -6,8 +6,8 @@ use crate::{
     seldom::seldom,
 };
 use quorate_tls::{Authorities, Connector, is_certificate_refused};
+use rustc_hash::FxHashMap;
 use std::{
-    collections::HashMap,
     error::Error,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -22,8 +22,8 @@ type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 /// One connection to each node, opened when first needed.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
-    known: Mutex<HashMap<String, Connected>>,
-    turns: Mutex<HashMap<String, Turn>>,
+    known: Mutex<FxHashMap<String, Connected>>,
+    turns: Mutex<FxHashMap<String, Turn>>,
     /// What is shown with every call.
     credentials: Credentials,
 }
@@ -44,8 +44,25 @@ struct Connected {
 }
 
 impl Connections {
-    fn known(&self) -> MutexGuard<'_, HashMap<String, Connected>> {
+    fn known(&self) -> MutexGuard<'_, FxHashMap<String, Connected>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn connection(&self, address: &str) -> Option<Arc<Connection>> {
+        self.known().get(address).map(|known| known.connection.clone())
+    }
+
+    /// The connection to a node if that has said something lately.
+    pub(crate) fn speaking(
+        &self,
+        address: &str,
+        config: &ClientConfig,
+        now: Instant,
+    ) -> Option<Arc<Connection>> {
+        let known = self.known();
+        let speaks =
+            |known: &&Connected| now.saturating_duration_since(known.heard) < config.keep_alive_interval;
+        known.get(address).filter(speaks).map(|known| known.connection.clone())
     }
 
     /// A connection to a node that has said something lately. One that was silent for longer, or is new, is
@@ -57,10 +74,11 @@ impl Connections {
         config: &ClientConfig,
         first_word: Duration,
     ) -> Result<Arc<Connection>, ClientError> {
-        let known = self.known().get(address).map(|known| (known.connection.clone(), known.heard.elapsed()));
-        let connection = match known {
-            Some((connection, silent)) if silent < config.keep_alive_interval => return Ok(connection),
-            Some((connection, _)) => {
+        if let Some(connection) = self.speaking(address, config, Instant::now()) {
+            return Ok(connection);
+        }
+        let connection = match self.connection(address) {
+            Some(connection) => {
                 // It may be the connection that is broken, and not the node: there is time left for a new
                 // one.
                 let patience = config.connect_timeout.min(first_word);
@@ -89,8 +107,7 @@ impl Connections {
         };
         // Whoever connects may have met a connection that is dying: there is time left for another one.
         let mut turn = tokio::time::timeout(first_word / 2, turn.lock_owned()).await.ok();
-        let known = self.known().get(address).map(|known| known.connection.clone());
-        if let Some(connection) = known {
+        if let Some(connection) = self.connection(address) {
             return Ok(connection);
         }
         if let Some(Some((since, error))) = turn.as_deref()

@@ -1,7 +1,5 @@
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use rustc_hash::FxHashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// More groups than this are not remembered at once.
 const GROUPS_MAX: usize = 10_000;
@@ -9,16 +7,21 @@ const GROUPS_MAX: usize = 10_000;
 /// Where the leaders of groups were last seen.
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
-    addresses: Mutex<HashMap<String, String>>,
+    addresses: Mutex<FxHashMap<String, String>>,
 }
 
 impl Leaders {
-    fn addresses(&self) -> MutexGuard<'_, HashMap<String, String>> {
+    fn addresses(&self) -> MutexGuard<'_, FxHashMap<String, String>> {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn of(&self, group: &str) -> Option<String> {
-        self.addresses().get(group).cloned()
+        self.with(group, str::to_owned)
+    }
+
+    /// Looks at the address of a group's leader, if one is known.
+    pub(crate) fn with<T>(&self, group: &str, look: impl FnOnce(&str) -> T) -> Option<T> {
+        self.addresses().get(group).map(|address| look(address))
     }
 
     pub(crate) fn remember(&self, group: &str, address: &str) {

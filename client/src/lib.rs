@@ -53,6 +53,7 @@ mod recovery;
 mod retry;
 mod seldom;
 mod session;
+mod together;
 mod watch;
 
 pub use answer::{Consistency, Outcome, Queried, Submitted};

@@ -104,14 +104,14 @@ impl<'a> Route<'a> {
             .collect()
     }
 
+    /// The first attempt has gone to the address of this turn, or without one to the leader, whatever is known by now.
+    pub(crate) fn begins_at(&mut self, address: &str, turn: Option<usize>) {
+        self.leader = turn.is_none().then(|| address.to_owned());
+        self.turn = turn.unwrap_or(self.turn);
+    }
+
     pub(crate) fn address(&self) -> String {
-        match &self.leader {
-            Some(leader) => leader.clone(),
-            None => {
-                let addresses = self.client.addresses();
-                addresses[self.turn % addresses.len()].clone()
-            }
-        }
+        self.leader.as_deref().unwrap_or_else(|| self.client.address_of(self.turn)).to_owned()
     }
 
     /// The node at the address answered.
@@ -269,8 +269,7 @@ impl<'a> Route<'a> {
             self.client.leaders().forget(group, address);
         }
         // A leader that failed says nothing against the address whose turn it is, unless it is the same.
-        let addresses = self.client.addresses();
-        if self.leader.take().is_none() || addresses[self.turn % addresses.len()] == address {
+        if self.leader.take().is_none() || self.client.address_of(self.turn) == address {
             self.turn = self.turn.wrapping_add(1);
         }
         self.redirections = 0;

@@ -188,19 +188,15 @@ impl OnceCommand {
     pub async fn submit(&mut self) -> Result<Submitted, ClientError> {
         let Shared { client, group, id, .. } = &*self.shared;
         let (sequence, command) = (self.sequence, self.command.clone());
-        let run = |attempt: Attempt| {
+        let request = || {
             let answered_below = self.shared.sequences().answered_below().min(sequence);
-            let request = SubmitRequest {
-                group: group.clone(),
-                command: command.clone(),
-                ticket: Some(Ticket { session: Some(*id), sequence, answered_below }),
-            };
-            async move { attempt.submit(&request).await }
+            let ticket = Some(Ticket { session: Some(*id), sequence, answered_below });
+            SubmitRequest { group: group.clone(), command: command.clone(), ticket }
         };
         let repeat = Repeat::InSession { may_be_done: self.may_be_done };
         // Whoever drops this on its way does not learn what became of it.
         self.may_be_done = true;
-        let answered = client.call(client.at_leader(group, repeat), run).await;
+        let answered = client.ask(client.at_leader(group, repeat), request).await;
         let answered = answered.and_then(Submitted::try_from);
         self.may_be_done = answered.as_ref().is_err_and(ClientError::outcome_unknown);
         answered

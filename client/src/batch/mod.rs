@@ -6,7 +6,7 @@
 mod outgoing;
 mod unanswered;
 
-use crate::{ClientError, credentials::Authorized, failed::Failed, seldom::seldom};
+use crate::{ClientError, credentials::Authorized, failed::Failed};
 use quorate_proto::{
     batch::UNANSWERED_MAX,
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
@@ -14,14 +14,16 @@ use quorate_proto::{
 use quorate_types::TraceContext;
 use std::{
     error::Error,
+    pin::Pin,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    task::{Context, Poll},
     time::Duration,
 };
 use tokio::{
-    sync::{Semaphore, mpsc, oneshot},
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
     time::{Instant, timeout},
 };
 use tonic::{Code, Status};
@@ -48,6 +50,31 @@ struct Waiting {
     told: Told,
 }
 
+/// A request that is on its way: a future of its answer.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    answer: oneshot::Receiver<Result<batched_answer::Result, NotAnswered>>,
+    room: OwnedSemaphorePermit,
+}
+
+impl Sent {
+    /// Has it give this answer, which it has given, once more.
+    pub(crate) fn put_back(&mut self, answer: Result<batched_answer::Result, NotAnswered>) {
+        let reply;
+        (reply, self.answer) = oneshot::channel();
+        // The receiver is still here.
+        let _ = reply.send(answer);
+    }
+}
+
+impl Future for Sent {
+    type Output = Result<batched_answer::Result, NotAnswered>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.answer).poll(context).map(|told| told.unwrap_or(Err(NotAnswered::Lost)))
+    }
+}
+
 /// The stream to one node. It is opened with the first request, and again once it has ended.
 #[derive(Debug)]
 pub(crate) struct Batches {
@@ -57,7 +84,7 @@ pub(crate) struct Batches {
     /// The node has no such method.
     is_missing: Arc<AtomicBool>,
     /// As many requests as the node takes.
-    room: Semaphore,
+    room: Arc<Semaphore>,
 }
 
 impl Batches {
@@ -67,7 +94,7 @@ impl Batches {
             channel,
             queue: Mutex::default(),
             is_missing: Arc::default(),
-            room: Semaphore::new(UNANSWERED_MAX),
+            room: Arc::new(Semaphore::new(UNANSWERED_MAX)),
         }
     }
 
@@ -76,32 +103,43 @@ impl Batches {
         &self.address
     }
 
-    /// Asks the node, together with other callers. None when it lacks the method: it has not seen the request.
+    /// Sends a request, unless it would have to wait for room, or the node lacks the method.
+    pub(crate) fn send_at_once(
+        &self,
+        asked: Asked,
+        trace: Option<&TraceContext>,
+        timeout: Duration,
+    ) -> Option<Sent> {
+        let room = self.room.clone().try_acquire_owned().ok().filter(|_| !self.is_missing())?;
+        Some(self.send_in(room, asked, trace, timeout))
+    }
+
+    /// Asks the node, together with other callers, unless the request is `sent` already. None when the node lacks the
+    /// method: it has not seen the request.
     pub(crate) async fn ask(
         &self,
+        sent: Option<Sent>,
         asked: impl Fn() -> Asked,
         trace: Option<&TraceContext>,
         mut time_left: Duration,
         time_min: Duration,
     ) -> Option<Result<batched_answer::Result, Failed>> {
-        if self.is_missing() {
-            return None;
-        }
-        let _room = match self.room.try_acquire() {
-            Ok(room) => room,
-            Err(_) => {
+        let mut sent = match sent.or_else(|| self.send_at_once(asked(), trace, time_left)) {
+            Some(sent) => sent,
+            None if self.is_missing() => return None,
+            None => {
                 let (begun, patience) = (Instant::now(), time_left.saturating_sub(time_min));
-                let Ok(Ok(room)) = seldom(|| timeout(patience, self.room.acquire())).await else {
+                let Ok(Ok(room)) = timeout(patience, self.room.clone().acquire_owned()).await else {
                     return Some(Err(Failed::Told(ClientError::too_late(patience))));
                 };
                 time_left = time_left.saturating_sub(begun.elapsed());
-                room
+                self.send_in(room, asked(), trace, time_left)
             }
         };
-        let mut answer = self.answer(asked(), trace, time_left).await;
+        let mut answer = (&mut sent).await;
         if matches!(answer, Err(NotAnswered::Unsent)) && !self.is_missing() {
             // It met the end of a stream. The next one may be better.
-            answer = self.answer(asked(), trace, time_left).await;
+            answer = self.send_in(sent.room, asked(), trace, time_left).await;
         }
         let failed = match answer {
             Ok(batched_answer::Result::Failure(failure)) => Failed::Told(ClientError::of_command(failure)),
@@ -118,15 +156,16 @@ impl Batches {
         Some(Err(failed))
     }
 
-    async fn answer(
+    fn send_in(
         &self,
+        room: OwnedSemaphorePermit,
         asked: Asked,
         trace: Option<&TraceContext>,
         timeout: Duration,
-    ) -> Result<batched_answer::Result, NotAnswered> {
+    ) -> Sent {
         let (reply, answer) = oneshot::channel();
         self.send(Waiting { asked, trace: trace.cloned(), timeout, told: Told::new(reply) });
-        answer.await.unwrap_or(Err(NotAnswered::Lost))
+        Sent { answer, room }
     }
 
     fn is_missing(&self) -> bool {

@@ -10,11 +10,8 @@ use quorate_proto::{
     v1::{BatchRequest, BatchedCommand, BatchedQuery, NumberedGroup, QueryRequest, SubmitRequest},
 };
 use quorate_types::TraceContext;
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use rustc_hash::FxHashMap;
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 /// The least that a request counts for. No message names more new groups than half of those that may have a
@@ -150,7 +147,7 @@ impl Asked {
 /// The numbers that groups have in this stream.
 #[derive(Default)]
 struct Groups {
-    numbers: HashMap<String, u32>,
+    numbers: FxHashMap<String, u32>,
 }
 
 impl Groups {
@@ -201,7 +198,7 @@ mod tests {
             groups: Groups::default(),
             sequence: 0,
         };
-        let mut known = HashMap::new();
+        let mut known = FxHashMap::default();
         for round in 0..4 {
             let mut message = message(&mut outgoing, round * GROUPS_MAX..(round + 1) * GROUPS_MAX);
             while !message.commands.is_empty() {

@@ -2,15 +2,13 @@
 
 use crate::failed::Failed;
 use quorate_proto::v1::{BatchedAnswer, batched_answer};
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use rustc_hash::FxHashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
 /// Why a caller has no answer.
 #[derive(Clone, Debug)]
-pub(super) enum NotAnswered {
+pub(crate) enum NotAnswered {
     /// The request never left.
     Unsent,
     /// Nobody can tell any more.
@@ -55,17 +53,17 @@ impl Drop for Told {
 #[derive(Debug)]
 pub(super) struct Unanswered {
     /// By the number of the request; none once the stream has ended.
-    callers: Mutex<Option<HashMap<u64, Told>>>,
+    callers: Mutex<Option<FxHashMap<u64, Told>>>,
 }
 
 impl Default for Unanswered {
     fn default() -> Self {
-        Self { callers: Mutex::new(Some(HashMap::new())) }
+        Self { callers: Mutex::new(Some(FxHashMap::default())) }
     }
 }
 
 impl Unanswered {
-    fn lock(&self) -> MutexGuard<'_, Option<HashMap<u64, Told>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<FxHashMap<u64, Told>>> {
         self.callers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -95,7 +93,7 @@ impl Unanswered {
     /// The stream has ended: all that is without an answer ends so.
     pub(super) fn end(&self, how: &NotAnswered) {
         let callers = self.lock().take();
-        for caller in callers.into_iter().flat_map(HashMap::into_values) {
+        for caller in callers.into_iter().flat_map(FxHashMap::into_values) {
             caller.tell(Err(how.clone()));
         }
     }

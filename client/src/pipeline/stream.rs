@@ -1,9 +1,21 @@
 use super::waiting::{Queue, Waiting};
 use crate::{Client, ClientError, Submitted, attempt::Attempt, failed::Failed, retry::Route};
+use bytes::Bytes;
 use quorate_proto::v1::{SubmitStreamRequest, SubmitStreamResponse, submit_stream_response};
-use tokio::{sync::mpsc, time::Instant};
+use std::{
+    mem,
+    pin::{Pin, pin},
+    time::Duration,
+};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, Sleep, sleep, sleep_until},
+};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Streaming};
+
+/// Of answers that follow each other within this, only the first tells the client that its node speaks and leads.
+const TOLD_WITHIN: Duration = Duration::from_millis(1);
 
 /// How a stream ended.
 #[derive(Debug)]
@@ -35,12 +47,34 @@ enum Came {
     End(Option<Failed>),
 }
 
+/// Commands on their way into a stream.
+struct Frames {
+    outgoing: mpsc::UnboundedSender<SubmitStreamRequest>,
+    /// Empty once it is named: the first command says it for all.
+    group: String,
+    timeout_ms: u32,
+}
+
+impl Frames {
+    fn new(outgoing: mpsc::UnboundedSender<SubmitStreamRequest>, group: &str, deadline: Duration) -> Self {
+        let timeout_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX).max(1);
+        Self { outgoing, group: group.to_owned(), timeout_ms }
+    }
+
+    fn send(&mut self, sequence: u64, command: Bytes) {
+        let (group, timeout_ms) = (mem::take(&mut self.group), self.timeout_ms);
+        // A stream that is gone says so by its answers.
+        let _ =
+            self.outgoing.send(SubmitStreamRequest { group, sequence, command, ticket: None, timeout_ms });
+    }
+}
+
 impl CommandStream<'_> {
     pub(super) async fn run(mut self, route: &Route<'_>) -> End {
         let (frames, outgoing) = mpsc::unbounded_channel();
+        let mut frames = Frames::new(frames, self.group, self.client.config().deadline);
         for (number, command) in self.queue.numbered() {
-            // The receiver is still here.
-            let _ = frames.send(self.frame(number, command.clone()));
+            frames.send(number, command.clone());
         }
         let answers = match self.open(outgoing).await {
             Ok(answers) => answers,
@@ -52,17 +86,6 @@ impl CommandStream<'_> {
             Err(refused) => return End::Refused(refused),
         };
         self.exchange(frames, answers, route).await
-    }
-
-    fn frame(&self, sequence: u64, command: bytes::Bytes) -> SubmitStreamRequest {
-        let deadline_ms = self.client.config().deadline.as_millis();
-        SubmitStreamRequest {
-            group: self.group.to_owned(),
-            sequence,
-            command,
-            ticket: None,
-            timeout_ms: u32::try_from(deadline_ms).unwrap_or(u32::MAX).max(1),
-        }
     }
 
     async fn open(
@@ -84,7 +107,7 @@ impl CommandStream<'_> {
 
     async fn exchange(
         &mut self,
-        frames: mpsc::UnboundedSender<SubmitStreamRequest>,
+        frames: Frames,
         mut answers: Streaming<SubmitStreamResponse>,
         route: &Route<'_>,
     ) -> End {
@@ -93,8 +116,11 @@ impl CommandStream<'_> {
         let mut failed: Vec<Result<Submitted, ClientError>> = Vec::new();
         // Since when what waits has not moved on. That more comes behind it is no answer.
         let mut since = Instant::now();
+        let mut alarm = pin!(sleep_until(since));
+        // When the client was last told that the node answers.
+        let mut told = None::<Instant>;
         loop {
-            let came = self.next(&mut answers, frames.is_some(), since).await;
+            let came = self.next(&mut answers, frames.is_some(), since, alarm.as_mut()).await;
             if self.queue.is_empty() || matches!(came, Came::Answer(_)) {
                 since = Instant::now();
             }
@@ -102,9 +128,8 @@ impl CommandStream<'_> {
                 Came::Command(Some(waiting)) => {
                     let command = waiting.command.clone();
                     let number = self.queue.push(waiting);
-                    if let Some(frames) = &frames {
-                        // A stream that is gone says so by its answers.
-                        let _ = frames.send(self.frame(number, command));
+                    if let Some(frames) = &mut frames {
+                        frames.send(number, command);
                     }
                 }
                 // Half-closed: the node answers the rest and ends the stream.
@@ -117,8 +142,8 @@ impl CommandStream<'_> {
                     }
                     let result = result_of(answer);
                     if failed.is_empty() && goes_on_behind(&result) {
-                        if result.is_ok() {
-                            *self.progress = true;
+                        if result.is_ok() && told.is_none_or(|told| since - told >= TOLD_WITHIN) {
+                            (*self.progress, told) = (true, Some(since));
                             route.succeeded(self.address, true);
                         }
                         self.queue.tell_first(result);
@@ -137,6 +162,7 @@ impl CommandStream<'_> {
         answers: &mut Streaming<SubmitStreamResponse>,
         takes_commands: bool,
         since: Instant,
+        mut alarm: Pin<&mut Sleep>,
     ) -> Came {
         let waited = self.client.config().deadline;
         // What waits must move on; a stream on which nothing waits may stay silent.
@@ -144,7 +170,15 @@ impl CommandStream<'_> {
             if self.queue.is_empty() && takes_commands {
                 std::future::pending::<()>().await;
             }
-            tokio::time::sleep(waited.saturating_sub(since.elapsed())).await;
+            // The alarm is set anew only when it has rung, not for each answer.
+            loop {
+                alarm.as_mut().await;
+                let left = waited.saturating_sub(since.elapsed());
+                if left.is_zero() {
+                    return;
+                }
+                alarm.set(sleep(left));
+            }
         };
         tokio::select! {
             biased;

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod batches;
+mod first_attempts;
 mod groups;
 mod leaders;
 mod lost_answers;
