@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 /// The first part of each load does not count.
 const LEAD_IN: Duration = Duration::from_secs(1);
-/// Digits of a time that are kept.
-const DIGITS: u8 = 3;
+/// Digits of a time that are kept. Each caller has a histogram: with more, to count would cost as much as to ask.
+const DIGITS: u8 = 2;
 
 /// When operations count: those that end in this time.
 #[derive(Clone, Copy, Debug)]
