@@ -68,14 +68,20 @@ fn plain(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
 }
 
 /// How many bytes at the beginning are certainly neither white space nor quotes. Values are long, and every byte that
-/// is looked at alone costs fuel: this looks at eight at once.
+/// is looked at alone costs fuel, as does every turn of a loop: this looks at eight at once, and at first at four
+/// such in a turn.
 fn ordinary_bytes(text: &[u8]) -> usize {
     const EACH: u64 = u64::from_ne_bytes([1; 8]);
     // Only a byte below the one that is taken from it gets the highest bit, if it had none.
-    let has_low_byte =
-        |bytes: u64| bytes.wrapping_sub(EACH * u64::from(b'"' + 1)) & !bytes & (EACH << 7) != 0;
+    let low_bytes = |chunk: &[u8; 8]| {
+        let bytes = u64::from_le_bytes(*chunk);
+        bytes.wrapping_sub(EACH * u64::from(b'"' + 1)) & !bytes & (EACH << 7)
+    };
     let (chunks, _) = text.as_chunks();
-    8 * chunks.iter().take_while(|chunk| !has_low_byte(u64::from_le_bytes(**chunk))).count()
+    let (fours, _) = chunks.as_chunks::<4>();
+    let is_ordinary = |four: &&[[u8; 8]; 4]| four.iter().map(low_bytes).fold(0, |all, low| all | low) == 0;
+    let first = 4 * fours.iter().take_while(is_ordinary).count();
+    8 * (first + chunks[first..].iter().take_while(|chunk| low_bytes(chunk) == 0).count())
 }
 
 /// The word whose opening quote was before `text`.

@@ -90,14 +90,14 @@ fn commands_of_a_batch_are_separated_by_a_word_of_its_own() {
 
 #[test]
 fn any_byte_at_any_place_of_a_long_word_is_taken_for_what_it_is() {
-    for (byte, place) in (0..=u8::MAX).flat_map(|byte| (1..24).map(move |place| (byte, place))) {
-        let mut line = [b'x'; 25];
+    for (byte, place) in (0..=u8::MAX).flat_map(|byte| (1..80).map(move |place| (byte, place))) {
+        let mut line = [b'x'; 81];
         line[place] = byte;
         let words = split(&line).map(|words| words.iter().map(|word| word.len()).collect::<Vec<_>>());
         match byte {
             b'"' => assert!(words.is_err(), "at {place}"),
-            _ if byte.is_ascii_whitespace() => assert_eq!(words.unwrap(), [place, 24 - place]),
-            _ => assert_eq!(words.unwrap(), [25], "{byte} at {place}"),
+            _ if byte.is_ascii_whitespace() => assert_eq!(words.unwrap(), [place, 80 - place]),
+            _ => assert_eq!(words.unwrap(), [81], "{byte} at {place}"),
         }
     }
 }
