@@ -1,4 +1,4 @@
-//! The counter in other languages, beside that in Rust.
+//! The example `balance` in other languages, beside that in Rust.
 
 use super::{
     component, config,
@@ -24,18 +24,16 @@ const ROUNDS_MAX: u32 = 5;
 pub(super) fn measure(rounds: u32) -> Table {
     let rounds = rounds.min(ROUNDS_MAX);
     let head = ["language", "size", "one command", "beside Rust", "instance", "compile", "load"];
-    let mut table = Table::new("The counter in other languages", &head);
+    let mut table = Table::new("The example balance in other languages", &head);
     let engine = Engine::new(&config()).expect("the engine starts");
     let mut rust = None;
     for (language, folder) in LANGUAGES {
-        let name = format!("{folder}-counter");
-        if !is_there(&format!("{name}.wasm")) {
-            // It says in its own file why this machine cannot build it.
-            let why = if is_there(&format!("{folder}.skipped")) { "skipped" } else { "not there" };
-            table.row([language.into(), why.into()]);
+        if is_there(&format!("{folder}.skipped")) {
+            // The file says why this machine cannot build it.
+            table.row([language.into(), "skipped".into()]);
             continue;
         }
-        let bytes = component(&name);
+        let bytes = component(&format!("{folder}-balance"));
         let plugin = engine.compile(&bytes).expect("it compiles");
         let (mut command, mut instance) = (Duration::MAX, Duration::MAX);
         let mut driver = Driver::new(plugin.clone());
