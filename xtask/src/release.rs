@@ -14,7 +14,7 @@ const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
 pub(crate) fn run() -> Result<()> {
     setup::ready()?;
-    say("building an optimised quorate: about 15 minutes on 2 cores");
+    say("building an optimised quorate: about 20 minutes on 2 cores");
     cargo::run(cargo("build", &["--locked", "--release", "--package", "quorate-server"])?.args(WITH_LINES))?;
     let folder = place::release()?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;

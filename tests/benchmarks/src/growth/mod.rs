@@ -21,9 +21,9 @@ use std::{env, fs, path::Path, process::ExitCode, time::Duration};
 const PICTURE: &str = "docs/growth.svg";
 /// The time of the round that nobody counts.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How much of the disk a cluster may take, in states: each of three nodes has one, and as much again for
-/// snapshots, the log and files that are being merged.
-const STATES_ON_DISK: u64 = 6;
+/// How much of the disk a cluster may take, in states: each of three nodes has one, a snapshot that is being
+/// written, the snapshots before that one, and the log since those.
+const STATES_ON_DISK: u64 = 12;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -33,7 +33,7 @@ pub(crate) struct Arguments {
     /// How long a round takes, in seconds
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// Have the state grow to 10 GB, which takes 60 GB of the disk for some minutes
+    /// Have the state grow to 10 GB, which takes up to 120 GB of the disk for some minutes
     #[arg(long)]
     largest_state: bool,
 }
