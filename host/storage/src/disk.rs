@@ -17,6 +17,31 @@ pub(crate) fn sync(file: &File) -> io::Result<()> {
     file.sync_all()
 }
 
+/// As [`sync`], but for the times of the file.
+pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+    #[cfg(test)]
+    crate::testing::sync_may_fail(file)?;
+    file.sync_data()
+}
+
+/// Opens or creates a file whose writes pass by the system's cache, where its file system can do that. They must be whole
+/// blocks, in the file and in memory.
+pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
+    let file = File::options().write(true).create(true).truncate(false).open(path)?;
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT) {
+        tracing::debug!(path = %path.display(), %error, "a file is written through the system's cache");
+    }
+    Ok(file)
+}
+
+/// Reads a file without the pages that the system only takes for written, as it does after a [`sync`] that failed.
+pub(crate) fn read_from_disk(path: &Path) -> io::Result<Vec<u8>> {
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
+    fs::read(path)
+}
+
 /// Writes a file so that after a crash it holds either all of this or what it held before.
 pub(crate) fn write_file_atomically(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_extension(TEMPORARY_EXTENSION);

@@ -4,7 +4,8 @@
 //! <data folder>/
 //!   identity     which node of which cluster, in which format
 //!   lock         held by the process that runs the node
-//!   raft/        RocksDB: entries, hard states, replicas, tombstones, plugins; every write is synced
+//!   raft/        RocksDB: entries, hard states, replicas, tombstones, plugins
+//!     segments/  the newest changes to all of these but plugins; every write is synced
 //!   state/       RocksDB: the stores of store machines; not synced, because the log has it all
 //!   snapshots/   a folder a group, a folder a snapshot
 //! ```

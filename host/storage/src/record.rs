@@ -5,17 +5,22 @@
 /// The format of the envelope and of what stands in it.
 pub(crate) const RECORD_FORMAT: u8 = 1;
 /// The header: one byte for the format, four for the checksum.
-const HEADER_BYTES: usize = 5;
+pub(crate) const HEADER_BYTES: usize = 5;
 
 /// Wraps the parts, one after the other, as the record of this key.
 pub(crate) fn seal(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
     let mut record = Vec::with_capacity(HEADER_BYTES + parts.iter().map(|part| part.len()).sum::<usize>());
-    record.push(RECORD_FORMAT);
-    record.extend_from_slice(&checksum(RECORD_FORMAT, key, parts).to_le_bytes());
+    record.extend_from_slice(&header(key, parts));
     for part in parts {
         record.extend_from_slice(part);
     }
     record
+}
+
+/// What stands before the parts in the record of this key.
+pub(crate) fn header(key: &[u8], parts: &[&[u8]]) -> [u8; HEADER_BYTES] {
+    let [a, b, c, d] = checksum(RECORD_FORMAT, key, parts).to_le_bytes();
+    [RECORD_FORMAT, a, b, c, d]
 }
 
 /// Reads the record of this key, or says what is wrong with it.

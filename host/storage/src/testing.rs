@@ -3,12 +3,12 @@
 use crate::{DataFolder, NodeIdentity, StorageError, StorageOptions};
 use quorate_consensus::Configuration;
 use quorate_replica::ports::{AppliedPoint, StateDigest};
-use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{ClusterId, ClusterIdentity, FolderId, GroupId, Member, MemberRole, NodeId, ReplicaId};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
     io,
-    os::fd::AsRawFd,
+    os::{fd::AsRawFd, unix::fs::FileExt},
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
 };
@@ -19,6 +19,12 @@ pub(crate) const R: ReplicaId = ReplicaId(71);
 
 pub(crate) fn identity() -> NodeIdentity {
     NodeIdentity { cluster: "test".into(), node: NodeId(1) }
+}
+
+/// A cluster that nodes 1 and 2 have founded.
+pub(crate) fn founded() -> ClusterIdentity {
+    let founders = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
+    ClusterIdentity { id: ClusterId::of("test", &founders), founders }
 }
 
 /// How often a disk is copied anew because something changed meanwhile.
@@ -135,6 +141,12 @@ pub(crate) fn flip(path: &Path, offset: usize) {
     let mut bytes = fs::read(path).unwrap();
     bytes[offset] ^= 0xFF;
     fs::write(path, bytes).unwrap();
+}
+
+/// Writes zeros over a part of a file.
+pub(crate) fn clear(path: &Path, from: u64, to: u64) {
+    let file = File::options().write(true).open(path).unwrap();
+    file.write_all_at(&vec![0; usize::try_from(to - from).unwrap()], from).unwrap();
 }
 
 /// The length of the whole records with which a write-ahead file begins.

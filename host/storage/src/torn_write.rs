@@ -2,8 +2,8 @@
 //!
 //! A file can have its full length though some of its pages were never written: they are zeros then. RocksDB
 //! takes a last record for unfinished only if the file ends inside it. The rest it takes for damage, or,
-//! where the zeros begin at a record, does not even notice. Zeros behind the last record say nothing about it: the file of
-//! the raft log has them on purpose.
+//! where the zeros begin at a record, does not even notice. Zeros behind the last record say nothing about it: format 2
+//! appended them to the file of the raft log on purpose.
 
 use crate::{
     StorageError,

@@ -14,8 +14,8 @@ const SESSIONS_AT_A_TIME: usize = 128;
 const ABANDONED_ONE_IN: u64 = 10;
 /// A session that is left open ends after this; none can end sooner.
 const ABANDONED_FOR: Duration = Duration::from_secs(1);
-/// What the names of write-ahead files end with.
-const WRITE_AHEAD: &str = ".log";
+/// What the names of write-ahead files and segments end with.
+const WRITE_AHEAD: [&str; 2] = [".log", ".segment"];
 
 /// What a group lives on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,15 +146,17 @@ impl LongLife {
         self.cluster.ready().await;
     }
 
-    /// What is on the node's disk now, but for the write-ahead files of its databases: of these there are some
+    /// What is on the node's disk now, but for the write-ahead files and segments: of these there are some
     /// MiB however little is stored.
     ///
     /// # Panics
     /// When its folder cannot be read.
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
-        bytes_in(&self.cluster.node(1).data(), &|name| !name.ends_with(WRITE_AHEAD))
-            .expect("the node's folder")
+        bytes_in(&self.cluster.node(1).data(), &|name| {
+            !WRITE_AHEAD.iter().any(|ending| name.ends_with(ending))
+        })
+        .expect("the node's folder")
     }
 
     /// The node's process.

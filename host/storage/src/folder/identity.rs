@@ -10,9 +10,10 @@ use std::{
 };
 
 /// The format of the data folder as a whole that this version writes, and the newest that it reads.
-pub const FOLDER_FORMAT: u32 = 2;
-/// The format of a folder that belongs to no cluster with an id. As older versions read it, a node can go
-/// back to one of them until then.
+/// Format 2 is the same without segments of the log.
+pub const FOLDER_FORMAT: u32 = 3;
+/// The format of a folder that belongs to no cluster with an id, and has no segments. As older versions read it, a node
+/// can go back to one of them until then.
 const FORMAT_WITHOUT_CLUSTER: u32 = 1;
 /// The longest name of a cluster.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 128;

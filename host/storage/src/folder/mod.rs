@@ -17,6 +17,7 @@ use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,
     database::DatabaseBudget,
     disk::{create_folder, names},
+    raft::RaftOpening,
     snapshot::SnapshotFolders,
     state::StateDatabase,
 };
@@ -115,7 +116,12 @@ impl DataFolder {
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let budget = DatabaseBudget { cache, table_files_max: options.table_files_max.into() };
         let raft = path.join(RAFT);
-        let raft = RaftStore::open(&raft, !complete, options.load_entries_bytes_max, &budget, lock.clone())?;
+        let opening = RaftOpening {
+            may_create: !complete,
+            has_segments: cluster.is_some(),
+            load_entries_bytes_max: options.load_entries_bytes_max,
+        };
+        let raft = RaftStore::open(&raft, opening, &budget, lock.clone())?;
         let states = StateDatabase::open(&path.join(STATE), !complete, &budget, lock.clone())?;
         let snapshots = path.join(SNAPSHOTS);
         if complete && !snapshots.is_dir() {
@@ -178,7 +184,7 @@ impl DataFolder {
         }
         self.identity.write(&self.path, self.id, true, Some(cluster))?;
         *own = Some(cluster.clone());
-        Ok(())
+        self.raft.begin_segments()
     }
 
     /// The folder of the engine's compiled code: nothing that cannot be made again.

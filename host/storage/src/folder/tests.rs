@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     NewReplica, RaftBatch,
-    testing::{Disk, G, R, identity, members, point},
+    testing::{Disk, G, R, founded, identity, members, point},
 };
 use quorate_replica::ports::Snapshots;
 use quorate_replica::ports::{StateStore, StoreChanges};
@@ -10,12 +10,6 @@ use std::{collections::BTreeMap, fs};
 
 fn identity_file(disk: &Disk) -> PathBuf {
     disk.path().join("identity")
-}
-
-/// A cluster that nodes 1 and 2 have founded.
-fn founded() -> ClusterIdentity {
-    let founders = BTreeMap::from([(NodeId(1), FolderId(7)), (NodeId(2), FolderId(u64::MAX))]);
-    ClusterIdentity { id: ClusterId::of("test", &founders), founders }
 }
 
 fn rewrite(disk: &Disk, from: &str, to: &str) {
@@ -52,7 +46,10 @@ fn a_folder_belongs_to_a_cluster_for_good() {
         assert_eq!(disk.open().cluster(), None);
         let before = fs::read_to_string(identity_file(&disk)).unwrap();
         assert!(before.contains("\nformat = 1\n"), "an older version still opens it: {before}");
+        assert!(!disk.path().join("raft/segments").exists());
         disk.open().join(&cluster).unwrap();
+        let after = fs::read_to_string(identity_file(&disk)).unwrap();
+        assert!(after.contains("\nformat = 3\n"), "an older version would miss its segments: {after}");
         let folder = disk.open();
         assert_eq!(folder.cluster(), Some(cluster.clone()));
         folder.join(&cluster).unwrap();
@@ -60,6 +57,21 @@ fn a_folder_belongs_to_a_cluster_for_good() {
         assert!(matches!(folder.join(&other), Err(StorageError::OtherCluster { .. })));
         assert_eq!(folder.cluster(), Some(cluster));
     }
+}
+
+#[test]
+fn a_folder_of_format_2_keeps_its_replicas_and_gets_segments() {
+    let (disk, joined) = (Disk::new(), Disk::new());
+    let mut batch = RaftBatch::new();
+    batch.create(NewReplica::bootstrap(G, R, members(&[71, 72, 73])));
+    disk.open().raft().write(batch).unwrap();
+    let before = disk.open().raft().load_replica(G).unwrap();
+    joined.open().join(&founded()).unwrap();
+    fs::copy(identity_file(&joined), identity_file(&disk)).unwrap();
+    rewrite(&disk, "format = 3", "format = 2");
+    assert_eq!(disk.open().raft().load_replica(G).unwrap(), before);
+    assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains("\nformat = 3\n"));
+    assert!(disk.path().join("raft/segments").is_dir());
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! they do.
 
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
+use rocksdb::{ColumnFamily, DB};
 
 /// Entries: group, index.
 pub(super) const LOG: &str = "log";
@@ -17,7 +18,14 @@ const TOMBSTONE: u8 = b'T';
 /// The first byte of a plugin record's key.
 pub(super) const PLUGIN: u8 = b'P';
 
+/// The number of the last segment that is purged.
+pub(super) const PURGED: &[u8] = b"S";
+
 const ENTRY_KEY_BYTES: usize = 16;
+
+pub(super) fn family<'a>(db: &'a DB, name: &str) -> &'a ColumnFamily {
+    db.cf_handle(name).expect("the database was opened with this family")
+}
 
 pub(super) fn entry(group: GroupId, index: u64) -> [u8; ENTRY_KEY_BYTES] {
     let mut key = [0; ENTRY_KEY_BYTES];

@@ -1,4 +1,4 @@
-use super::{RaftStore, store::Slot};
+use super::{RaftStore, slots::Slot};
 use crate::{StorageError, damage::corruption};
 use quorate_consensus::{Configuration, HardState, LogEntry, LogIndex, LogPoint, RaftState};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};

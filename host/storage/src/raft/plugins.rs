@@ -1,4 +1,9 @@
-use super::{RaftStore, keys, records::seal_plugin};
+use super::{
+    RaftStore,
+    database::RaftDatabase,
+    keys,
+    records::{seal_plugin, unseal_plugin},
+};
 use crate::{
     StorageError,
     record::{seal, unseal},
@@ -6,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_types::PluginDigest;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, ErrorKind, WriteBatch};
-use std::sync::PoisonError;
+use std::{collections::BTreeMap, sync::PoisonError};
 
 /// The largest plugin that is stored. What a node accepts is less, and its own to choose.
 pub const PLUGIN_BYTES_MAX: u64 = 256 << 20;
@@ -44,10 +49,10 @@ impl RaftStore {
         }
         let mut writes = WriteBatch::default();
         let key = digest.as_bytes();
-        writes.put_cf(self.family(keys::PLUGINS), key, seal(key, &[bytes]));
+        writes.put_cf(self.database.family(keys::PLUGINS), key, seal(key, &[bytes]));
         let (key, record) = seal_plugin(digest, size);
         writes.put(key, record);
-        self.write_synced(writes)?;
+        self.database.write_synced(writes)?;
         self.plugins.write().unwrap_or_else(PoisonError::into_inner).insert(digest, size);
         Ok(())
     }
@@ -59,10 +64,13 @@ impl RaftStore {
     pub fn plugin(&self, digest: PluginDigest) -> Result<Option<Bytes>, StorageError> {
         let damaged = |what: String| StorageError::DamagedPlugin { digest, what };
         let key = digest.as_bytes();
-        let record = self.db.get_cf(self.family(keys::PLUGINS), key).map_err(|error| match error.kind() {
-            ErrorKind::Corruption => damaged(error.into_string()),
-            _ => StorageError::database("be read", &self.path)(error),
-        })?;
+        let record =
+            self.database.db.get_cf(self.database.family(keys::PLUGINS), key).map_err(|error| match error
+                .kind()
+            {
+                ErrorKind::Corruption => damaged(error.into_string()),
+                _ => StorageError::database("be read", &self.database.path)(error),
+            })?;
         let Some(record) = record.map(Bytes::from) else {
             return match self.has_plugin(digest) {
                 true => Err(damaged("they are missing".into())),
@@ -96,9 +104,9 @@ impl RaftStore {
     /// When the database fails.
     pub fn remove_plugin(&self, digest: PluginDigest) -> Result<(), StorageError> {
         let mut writes = WriteBatch::default();
-        writes.delete_cf(self.family(keys::PLUGINS), digest.as_bytes());
+        writes.delete_cf(self.database.family(keys::PLUGINS), digest.as_bytes());
         writes.delete(keys::plugin(digest));
-        self.write_synced(writes)?;
+        self.database.write_synced(writes)?;
         self.plugins.write().unwrap_or_else(PoisonError::into_inner).remove(&digest);
         Ok(())
     }
@@ -108,6 +116,28 @@ impl RaftStore {
     pub fn free_removed_plugins(&self) {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-        self.db.compact_range_cf_opt(self.family(keys::PLUGINS), None::<&[u8]>, None::<&[u8]>, &options);
+        self.database.db.compact_range_cf_opt(
+            self.database.family(keys::PLUGINS),
+            None::<&[u8]>,
+            None::<&[u8]>,
+            &options,
+        );
     }
+}
+
+/// The plugins that a database has, with their sizes.
+pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDigest, u64>, StorageError> {
+    let mut plugins = BTreeMap::new();
+    for record in database.records(keys::PLUGIN) {
+        let (key, record) = record?;
+        let digest = keys::plugin_digest(&key).ok_or_else(|| database.damaged_record("a plugin's key"))?;
+        match unseal_plugin(&key, &record) {
+            Ok(bytes) => {
+                plugins.insert(digest, bytes);
+            }
+            // The plugin is as if it were not there: it is fetched again when it is needed.
+            Err(what) => tracing::warn!(%digest, what, "the record of a plugin is damaged"),
+        }
+    }
+    Ok(plugins)
 }

@@ -1,7 +1,7 @@
 //! What stands in the records, as Rust values and as bytes.
 
 use super::keys;
-use crate::record::{seal, unseal};
+use crate::record::{HEADER_BYTES, header, seal, unseal};
 use bytes::Bytes;
 use prost::Message;
 use quorate_consensus::{Configuration, HardState, LogEntry, LogPoint};
@@ -9,6 +9,7 @@ use quorate_proto::storage::v1::{HardStateRecord, PluginRecord, ReplicaRecord};
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
 
 const TERM_BYTES: usize = 8;
+const ENTRY_HEADER_BYTES: usize = HEADER_BYTES + TERM_BYTES;
 
 /// The facts about a replica beside its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,9 +21,8 @@ pub(super) struct ReplicaFacts {
 }
 
 impl ReplicaFacts {
-    pub(super) fn seal(&self, group: GroupId) -> (Vec<u8>, Vec<u8>) {
-        let key = keys::replica(group);
-        let message = ReplicaRecord {
+    pub(super) fn record(&self, group: GroupId) -> ReplicaRecord {
+        ReplicaRecord {
             group: group.0,
             replica: self.replica.0,
             truncated_index: self.truncated.index,
@@ -31,13 +31,10 @@ impl ReplicaFacts {
             plugin: self.plugin.map(|digest| Bytes::copy_from_slice(digest.as_bytes())).unwrap_or_default(),
             // A field that has never been used.
             description: Bytes::new(),
-        };
-        let record = seal(&key, &[&message.encode_to_vec()]);
-        (key, record)
+        }
     }
 
-    pub(super) fn unseal(key: &[u8], record: &[u8]) -> Result<Self, String> {
-        let message: ReplicaRecord = decode(key, record)?;
+    pub(super) fn of(message: ReplicaRecord) -> Result<Self, String> {
         let plugin = match message.plugin.as_ref() {
             [] => None,
             digest => Some(PluginDigest::try_from(digest).map_err(|error| error.to_string())?),
@@ -52,22 +49,29 @@ impl ReplicaFacts {
     }
 }
 
-pub(super) fn seal_hard_state(group: GroupId, hard_state: HardState) -> (Vec<u8>, Vec<u8>) {
-    let key = keys::hard_state(group);
-    let HardState { term, vote, commit } = hard_state;
-    let message = HardStateRecord { term, vote: vote.map(|vote| vote.0), commit };
-    let record = seal(&key, &[&message.encode_to_vec()]);
-    (key, record)
+pub(super) fn hard_state_record(HardState { term, vote, commit }: HardState) -> HardStateRecord {
+    HardStateRecord { term, vote: vote.map(|vote| vote.0), commit }
 }
 
-pub(super) fn unseal_hard_state(key: &[u8], record: &[u8]) -> Result<HardState, String> {
-    let HardStateRecord { term, vote, commit } = decode(key, record)?;
-    Ok(HardState { term, vote: vote.map(ReplicaId), commit })
+pub(super) fn hard_state_of(HardStateRecord { term, vote, commit }: HardStateRecord) -> HardState {
+    HardState { term, vote: vote.map(ReplicaId), commit }
 }
 
-/// An entry is its term and its data; the checksum is over these, the group and the index, which are its key.
-pub(super) fn seal_entry(key: &[u8], entry: &LogEntry) -> Vec<u8> {
-    seal(key, &[&entry.term.to_le_bytes(), &entry.data])
+/// What stands before the data in the record of an entry, which is its term and its data. The checksum is over these, the
+/// group and the index, which are its key.
+pub(super) fn entry_header(group: GroupId, entry: &LogEntry) -> [u8; ENTRY_HEADER_BYTES] {
+    let (term, mut bytes) = (entry.term.to_le_bytes(), [0; ENTRY_HEADER_BYTES]);
+    bytes[..HEADER_BYTES].copy_from_slice(&header(&keys::entry(group, entry.index), &[&term, &entry.data]));
+    bytes[HEADER_BYTES..].copy_from_slice(&term);
+    bytes
+}
+
+pub(super) fn entry_record_bytes(entry: &LogEntry) -> usize {
+    ENTRY_HEADER_BYTES + entry.data.len()
+}
+
+pub(super) fn seal_entry(group: GroupId, entry: &LogEntry) -> Vec<u8> {
+    [&entry_header(group, entry)[..], &entry.data].concat()
 }
 
 /// The data shares the memory of the record.
@@ -81,14 +85,26 @@ pub(super) fn unseal_entry(key: &[u8], index: u64, record: &Bytes) -> Result<Log
 
 pub(super) fn seal_plugin(digest: PluginDigest, bytes: u64) -> (Vec<u8>, Vec<u8>) {
     let key = keys::plugin(digest);
-    let record = seal(&key, &[&PluginRecord { bytes }.encode_to_vec()]);
+    let record = seal_message(&key, &PluginRecord { bytes });
     (key, record)
 }
 
 pub(super) fn unseal_plugin(key: &[u8], record: &[u8]) -> Result<u64, String> {
-    decode(key, record).map(|PluginRecord { bytes }| bytes)
+    unseal_message(key, record).map(|PluginRecord { bytes }| bytes)
 }
 
-fn decode<M: Message + Default>(key: &[u8], record: &[u8]) -> Result<M, String> {
+pub(super) fn seal_purged(segment: u64) -> Vec<u8> {
+    seal_message(keys::PURGED, &segment)
+}
+
+pub(super) fn unseal_purged(record: &[u8]) -> Result<u64, String> {
+    unseal_message(keys::PURGED, record)
+}
+
+pub(super) fn seal_message(key: &[u8], message: &impl Message) -> Vec<u8> {
+    seal(key, &[&message.encode_to_vec()])
+}
+
+pub(super) fn unseal_message<M: Message + Default>(key: &[u8], record: &[u8]) -> Result<M, String> {
     M::decode(unseal(key, record)?).map_err(|error| format!("a record cannot be read: {error}"))
 }

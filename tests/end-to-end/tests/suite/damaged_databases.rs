@@ -56,12 +56,9 @@ async fn with_pairs_and(configuration: &str) -> Cluster {
     cluster
 }
 
-/// The same, and what the victim had in its write-ahead files is in table files.
+/// The same, and the victim is stopped with its states in table files.
 async fn with_tables() -> Cluster {
-    in_tables(with_pairs().await).await
-}
-
-async fn in_tables(mut cluster: Cluster) -> Cluster {
+    let mut cluster = with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -72,6 +69,17 @@ async fn in_tables(mut cluster: Cluster) -> Cluster {
 
 fn raft(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data().join("raft")
+}
+
+/// The only segment of the victim's log.
+fn segment(cluster: &Cluster) -> PathBuf {
+    let [segment] = &damage::files(&raft(cluster), ".segment")[..] else { panic!("little was written") };
+    segment.clone()
+}
+
+/// Damages an entry of the group with the pairs.
+fn flip_entry(cluster: &Cluster) {
+    damage::flip(&segment(cluster), marker(PAIRS / 2).as_bytes());
 }
 
 fn state(cluster: &Cluster) -> PathBuf {
@@ -160,9 +168,9 @@ async fn mended(cluster: &mut Cluster) {
 
 #[tokio::test]
 async fn a_flipped_byte_of_an_entry_stops_its_replica_alone_until_a_new_one_is_placed() {
-    let mut cluster = with_tables().await;
-    let needle = marker(PAIRS / 2);
-    damage::flip(&damage::file_with(&raft(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
+    let mut cluster = with_pairs().await;
+    cluster.node_mut(VICTIM).kill();
+    flip_entry(&cluster);
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
 
@@ -176,10 +184,10 @@ async fn a_flipped_byte_of_an_entry_stops_its_replica_alone_until_a_new_one_is_p
 
 #[tokio::test]
 async fn a_replica_with_a_damaged_log_is_replaced_by_a_new_one() {
-    let mut cluster = in_tables(with_pairs_and("").await).await;
+    let mut cluster = with_pairs_and("").await;
+    cluster.node_mut(VICTIM).kill();
     let before = cluster.replica(1, "pairs").await.expect("a replica").replica;
-    let needle = marker(PAIRS / 2);
-    damage::flip(&damage::file_with(&raft(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
+    flip_entry(&cluster);
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     wait::until("it is replaced", || async {
@@ -204,27 +212,27 @@ async fn a_replica_with_a_damaged_log_is_replaced_by_a_new_one() {
 }
 
 #[tokio::test]
-async fn a_flipped_byte_in_a_write_ahead_file_stops_the_node() {
+async fn zeros_amid_the_writes_of_a_segment_stop_the_node() {
     let mut cluster = with_pairs().await;
     cluster.node_mut(VICTIM).kill();
-    let needle = marker(PAIRS / 2);
-    let file = damage::file_with(&raft(&cluster), ".log", needle.as_bytes());
+    let file = segment(&cluster);
     let whole = fs::read(&file).expect("a file of the node");
-    damage::flip(&file, needle.as_bytes());
-    refused(&mut cluster, Path::new("raft"));
+    let mut damaged = whole.clone();
+    damaged[..512].fill(0);
+    fs::write(&file, damaged).expect("a file of the node");
+    refused(&mut cluster, &file);
     the_others_go_on(&cluster).await;
     fs::write(&file, whole).expect("a file of the node");
     mended(&mut cluster).await;
 }
 
 #[tokio::test]
-async fn a_write_ahead_file_whose_last_write_is_torn_is_healed_by_the_others() {
+async fn a_segment_whose_last_write_is_torn_is_healed_by_the_others() {
     let mut cluster = with_pairs().await;
     put(&cluster, PAIRS - 1..PAIRS).await;
     cluster.replicas_are_equal("pairs").await;
     cluster.node_mut(VICTIM).kill();
-    let file = damage::file_with(&raft(&cluster), ".log", marker(PAIRS - 1).as_bytes());
-    damage::cut(&file, 7);
+    damage::cut(&segment(&cluster), 7);
     the_others_go_on(&cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -249,15 +257,15 @@ async fn a_write_ahead_file_whose_last_write_is_torn_is_healed_by_the_others() {
 }
 
 #[tokio::test]
-async fn a_missing_table_file_of_the_log_stops_the_node() {
+async fn a_missing_segment_or_table_file_of_the_log_stops_the_node() {
     let mut cluster = with_tables().await;
-    let needle = marker(PAIRS / 2);
-    let file = damage::file_with(&raft(&cluster), ".sst", needle.as_bytes());
-    let whole = fs::read(&file).expect("a file of the node");
-    fs::remove_file(&file).expect("a file of the node");
-    refused(&mut cluster, &file);
-    the_others_go_on(&cluster).await;
-    fs::write(&file, whole).expect("a file of the node");
+    for file in [segment(&cluster), damage::files(&raft(&cluster), ".sst").remove(0)] {
+        let whole = fs::read(&file).expect("a file of the node");
+        fs::remove_file(&file).expect("a file of the node");
+        refused(&mut cluster, &file);
+        the_others_go_on(&cluster).await;
+        fs::write(&file, whole).expect("a file of the node");
+    }
     mended(&mut cluster).await;
 }
 

@@ -162,7 +162,7 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
     let silent: Vec<_> = (0..400).map(|_| TcpStream::connect(address)).collect();
     node.answers().await;
 
-    let log_files = || damage::files(&node.cluster.node(1).data().join("raft"), ".log");
+    let log_files = || damage::files(&node.cluster.node(1).data().join("raft"), ".segment");
     let before = log_files();
     let large = format!("put large {}", "x".repeat(1_000_000));
     // Until the disk has needed another file.

@@ -133,16 +133,9 @@ async fn a_group_is_recovered_from_replicas_that_are_damaged_on_nodes_that_live(
     }
     cluster.replicas_are_equal("pairs").await;
     for node in [2, 3] {
-        // What it had in write-ahead files is in table files after the first start.
-        assert!(cluster.node_mut(node).terminate().success());
-        cluster.node_mut(node).start();
-        cluster.ready().await;
-        cluster.replicas_are_equal("pairs").await;
-    }
-    for node in [2, 3] {
         assert!(cluster.node_mut(node).terminate().success());
         let raft = cluster.node(node).data().join("raft");
-        damage::flip(&damage::file_with(&raft, ".sst", marker.as_bytes()), marker.as_bytes());
+        damage::flip(&damage::file_with(&raft, ".segment", marker.as_bytes()), marker.as_bytes());
     }
     for node in [2, 3] {
         cluster.node_mut(node).start();

@@ -9,19 +9,25 @@ use std::fs;
 
 const OTHER: GroupId = GroupId(8);
 
+/// All of which the database holds.
 fn two_groups(disk: &Disk) -> Arc<RaftStore> {
-    let raft = created(disk, &[G, OTHER]);
+    let raft = filled(created(disk, &[G, OTHER]));
+    purge_all(&raft);
+    raft
+}
+
+fn filled(raft: Arc<RaftStore>) -> Arc<RaftStore> {
     append(&raft, G, entries(2..=9, 1)).unwrap();
     append(&raft, OTHER, entries(2..=9, 1)).unwrap();
     raft
 }
 
 fn entry_record(raft: &RaftStore, index: u64) -> Vec<u8> {
-    raft.db.get_cf(raft.family(keys::LOG), keys::entry(G, index)).unwrap().unwrap()
+    raft.database.db.get_cf(raft.database.family(keys::LOG), keys::entry(G, index)).unwrap().unwrap()
 }
 
 fn put_entry_record(raft: &RaftStore, index: u64, record: &[u8]) {
-    raft.db.put_cf(raft.family(keys::LOG), keys::entry(G, index), record).unwrap();
+    raft.database.db.put_cf(raft.database.family(keys::LOG), keys::entry(G, index), record).unwrap();
 }
 
 /// That `G` is damaged at this index, and the other group is not.
@@ -73,7 +79,7 @@ fn a_missing_entry_is_seen() {
     for index in [2, 5] {
         let disk = Disk::new();
         let raft = two_groups(&disk);
-        raft.db.delete_cf(raft.family(keys::LOG), keys::entry(G, index)).unwrap();
+        raft.database.db.delete_cf(raft.database.family(keys::LOG), keys::entry(G, index)).unwrap();
         assert!(matches!(raft.entries(G, index, 9, 0), Err(StorageError::Corruption { .. })));
         assert_damaged(&raft, Some(index));
     }
@@ -83,7 +89,7 @@ fn a_missing_entry_is_seen() {
 fn a_last_entry_that_went_missing_is_seen() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.db.delete_cf(raft.family(keys::LOG), keys::entry(G, 9)).unwrap();
+    raft.database.db.delete_cf(raft.database.family(keys::LOG), keys::entry(G, 9)).unwrap();
     assert!(matches!(raft.entries(G, 9, 9, 0), Err(StorageError::Corruption { index: Some(9), .. })));
     assert_damaged(&raft, Some(9));
 }
@@ -92,9 +98,8 @@ fn a_last_entry_that_went_missing_is_seen() {
 fn a_term_that_goes_back_is_seen() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    let key = keys::entry(G, 5);
     let entry = LogEntry { index: 5, term: 0, data: Bytes::new() };
-    put_entry_record(&raft, 5, &records::seal_entry(&key, &entry));
+    put_entry_record(&raft, 5, &records::seal_entry(G, &entry));
     assert_damaged(&raft, Some(5));
 }
 
@@ -124,7 +129,7 @@ fn a_damaged_last_entry_hurts_only_its_group() {
 fn a_damaged_record_of_a_replica_hurts_only_its_group_which_can_be_removed() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.db.put(keys::replica(G), b"nonsense").unwrap();
+    raft.database.db.put(keys::replica(G), b"nonsense").unwrap();
     drop(raft);
     let raft = disk.open().raft();
     assert_damaged(&raft, None);
@@ -147,10 +152,10 @@ fn a_damaged_record_of_a_replica_hurts_only_its_group_which_can_be_removed() {
 fn a_damaged_or_missing_hard_state_is_never_taken_for_a_fresh_one() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.db.put(keys::hard_state(G), b"nonsense").unwrap();
+    raft.database.db.put(keys::hard_state(G), b"nonsense").unwrap();
     assert!(matches!(raft.hard_state(G), Err(StorageError::Corruption { .. })));
     assert_damaged(&raft, None);
-    raft.db.delete(keys::hard_state(G)).unwrap();
+    raft.database.db.delete(keys::hard_state(G)).unwrap();
     assert!(matches!(raft.hard_state(G), Err(StorageError::Corruption { .. })));
     assert_damaged(&raft, None);
 }
@@ -159,7 +164,7 @@ fn a_damaged_or_missing_hard_state_is_never_taken_for_a_fresh_one() {
 fn a_key_that_is_none_is_told_as_the_databases_damage() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.db.put(b"R???", b"").unwrap();
+    raft.database.db.put(b"R???", b"").unwrap();
     drop(raft);
     let error = disk.try_open().unwrap_err();
     assert!(matches!(error, StorageError::DamagedRecord { .. }), "{error}");
@@ -168,7 +173,7 @@ fn a_key_that_is_none_is_told_as_the_databases_damage() {
 #[test]
 fn only_an_unfinished_last_write_may_be_missing_after_a_crash() {
     let disk = Disk::new();
-    let raft = two_groups(&disk);
+    let raft = filled(created_as_it_is(&disk, &[G, OTHER]));
     let hard_state = HardState { term: 3, vote: None, commit: 5 };
     let wal_bytes = |disk: &Disk| {
         let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
@@ -196,7 +201,7 @@ fn only_an_unfinished_last_write_may_be_missing_after_a_crash() {
 #[test]
 fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
     let disk = Disk::new();
-    let _raft = two_groups(&disk);
+    let _raft = filled(created_as_it_is(&disk, &[G, OTHER]));
     let wal = files(&disk.path().join("raft"), ".log").pop().unwrap();
     let length = usize::try_from(records_bytes(&wal)).unwrap();
     let mut refused = 0;
@@ -219,8 +224,8 @@ fn a_damaged_write_ahead_file_is_never_taken_for_a_shorter_log() {
 fn damage_in_table_files_is_an_error_and_no_panic() {
     let disk = Disk::new();
     let raft = two_groups(&disk);
-    raft.db.flush().unwrap();
-    raft.db.flush_cf(raft.family(keys::LOG)).unwrap();
+    raft.database.db.flush().unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::LOG)).unwrap();
     drop(raft);
     let tables = files(&disk.path().join("raft"), ".sst").len();
     assert!(tables >= 2);

@@ -48,12 +48,14 @@ fn a_write_is_on_disk_when_it_returns() {
 
 #[test]
 fn a_conflicting_tail_is_replaced_and_what_was_behind_it_is_gone() {
-    // One by one, and as a range.
-    for old_last in [20, 500] {
+    for (old_last, is_purged) in [(20, false), (500, true)] {
         let disk = Disk::new();
         let raft = created(&disk, &[G, GroupId(8)]);
         append(&raft, G, entries(2..=old_last, 1)).unwrap();
         append(&raft, GroupId(8), entries(2..=old_last, 1)).unwrap();
+        if is_purged {
+            purge_all(&raft);
+        }
         append(&raft, G, entries(10..=12, 2)).unwrap();
         let expected: Vec<_> = entries(2..=9, 1).into_iter().chain(entries(10..=12, 2)).collect();
         assert_eq!(all(&raft, G), expected);
@@ -131,7 +133,9 @@ fn what_leaves_a_log_leaves_the_disk() {
     let disk = Disk::new();
     let raft = created(&disk, &[G]);
     let stored = || {
-        let records = raft.db.iterator_cf(raft.family(keys::LOG), rocksdb::IteratorMode::Start);
+        purge_all(&raft);
+        let records =
+            raft.database.db.iterator_cf(raft.database.family(keys::LOG), rocksdb::IteratorMode::Start);
         records.map(|record| keys::entry_index(G, &record.unwrap().0).unwrap()).collect::<Vec<_>>()
     };
     append(&raft, G, entries(2..=300, 1)).unwrap();

@@ -3,10 +3,11 @@ mod log;
 mod model;
 mod plugins;
 mod replicas;
+mod segments;
 mod torn_writes;
 
 use super::*;
-use crate::testing::{Disk, G, R, members};
+use crate::testing::{Disk, G, Numbers, R, founded, members};
 use bytes::Bytes;
 use quorate_consensus::{LogEntry, LogPoint};
 use quorate_types::GroupId;
@@ -23,7 +24,31 @@ fn at(index: u64, term: u64) -> LogPoint {
     LogPoint { index, term }
 }
 
+/// An entry of term 2 with so many bytes, none of them zero.
+fn large(index: u64, bytes: usize) -> LogEntry {
+    let content = Numbers(index).bytes(bytes.min(1_000)).into_iter().map(|byte| byte | 1).collect::<Vec<_>>();
+    let data = [&[1, 1], &content.repeat(bytes.div_ceil(1_000))[..bytes]].concat();
+    LogEntry { index, term: 2, data: data.into() }
+}
+
+/// Ends the newest segment, as if it were full.
+fn begin_segment(raft: &RaftStore) {
+    raft.segments.lock().unwrap().as_mut().unwrap().begin_next().unwrap();
+}
+
+/// Has the database hold all that was written.
+fn purge_all(raft: &RaftStore) {
+    begin_segment(raft);
+    raft.segments.lock().unwrap().as_ref().unwrap().purge().all().unwrap();
+}
+
 fn created(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
+    disk.open().join(&founded()).unwrap();
+    created_as_it_is(disk, groups)
+}
+
+/// The same in a folder that may be of format 1, whose writes go to the database.
+fn created_as_it_is(disk: &Disk, groups: &[GroupId]) -> Arc<RaftStore> {
     let raft = disk.open().raft();
     let mut batch = RaftBatch::new();
     for group in groups {

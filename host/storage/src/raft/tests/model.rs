@@ -1,8 +1,8 @@
 //! Random histories of several groups, compared with the plainest log there is.
 
 use super::*;
-use crate::testing::Numbers;
 use quorate_consensus::{Configuration, HardState, LogIndex};
+use quorate_types::ReplicaId;
 use std::collections::BTreeMap;
 
 #[derive(Clone)]
@@ -11,13 +11,21 @@ struct Plain {
     entries: Vec<LogEntry>,
     hard_state: HardState,
     term: u64,
+    replica: ReplicaId,
 }
 
 impl Plain {
+    fn new(replica: ReplicaId) -> Self {
+        let hard_state = HardState { term: 1, vote: None, commit: 1 };
+        Self { truncated: at(1, 1), entries: Vec::new(), hard_state, term: 1, replica }
+    }
+
     fn last(&self) -> LogPoint {
         self.entries.last().map_or(self.truncated, LogEntry::point)
     }
 }
+
+const ROUNDS_OF_FORMAT_1: u32 = 30;
 
 /// Makes one random change to both.
 fn change(numbers: &mut Numbers, group: GroupId, plain: &mut Plain, batch: &mut RaftBatch) {
@@ -54,6 +62,11 @@ fn change(numbers: &mut Numbers, group: GroupId, plain: &mut Plain, batch: &mut 
             plain.entries.clear();
             batch.restore(group, plain.truncated, Configuration::default());
         }
+        8 if numbers.below(3) == 0 => {
+            batch.remove(group, plain.replica);
+            *plain = Plain::new(ReplicaId(plain.replica.0 + 1));
+            batch.create(NewReplica::bootstrap(group, plain.replica, members(&[71])));
+        }
         _ => {
             plain.hard_state = HardState { term: plain.term, vote: None, commit: numbers.below(1000) };
             batch.set_hard_state(group, plain.hard_state);
@@ -67,22 +80,22 @@ fn random_histories_read_back_as_they_were_written() {
         let mut numbers = Numbers(seed);
         let mut disk = Disk::new();
         let groups = [GroupId(0), GroupId(1), GroupId(255), GroupId(256), GroupId(u64::MAX)];
-        let mut raft = created(&disk, &groups);
-        let begin = Plain {
-            truncated: at(1, 1),
-            entries: Vec::new(),
-            hard_state: HardState { term: 1, vote: None, commit: 1 },
-            term: 1,
-        };
-        let mut plains: BTreeMap<_, _> = groups.iter().map(|group| (*group, begin.clone())).collect();
-        for round in 0..50 {
+        let mut raft = created_as_it_is(&disk, &groups);
+        let mut plains: BTreeMap<_, _> = groups.iter().map(|group| (*group, Plain::new(R))).collect();
+        for round in 0..150 {
+            if round == ROUNDS_OF_FORMAT_1 {
+                drop(raft);
+                let folder = disk.open();
+                folder.join(&founded()).unwrap();
+                raft = folder.raft();
+            }
             let mut batch = RaftBatch::new();
             for _ in 0..=numbers.below(6) {
                 let group = groups[usize::try_from(numbers.below(5)).unwrap()];
                 change(&mut numbers, group, plains.get_mut(&group).unwrap(), &mut batch);
             }
             raft.write(batch).unwrap();
-            match numbers.below(20) {
+            match numbers.below(16) {
                 0 => {
                     let after = disk.crash();
                     drop(raft);
@@ -93,6 +106,9 @@ fn random_histories_read_back_as_they_were_written() {
                     drop(raft);
                     raft = disk.open().raft();
                 }
+                // The oldest segment is purged meanwhile, with what is known of later ones.
+                2..=6 if round >= ROUNDS_OF_FORMAT_1 => begin_segment(&raft),
+                7 if round >= ROUNDS_OF_FORMAT_1 => purge_all(&raft),
                 _ => {}
             }
             for (group, plain) in &plains {
@@ -102,6 +118,9 @@ fn random_histories_read_back_as_they_were_written() {
                     "seed {seed}, round {round}"
                 );
                 assert_eq!(all(&raft, *group), plain.entries, "seed {seed}, round {round}, group {group}");
+                assert_eq!(raft.hard_state(*group).unwrap(), plain.hard_state, "seed {seed}, round {round}");
+                let is_removed = |replica| raft.is_removed(*group, ReplicaId(replica)).unwrap();
+                assert!((R.0..plain.replica.0).all(is_removed) && !is_removed(plain.replica.0));
             }
         }
         let loaded = raft.load().unwrap();

@@ -62,7 +62,7 @@ fn the_file_of_a_removed_plugin_is_gone() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    raft.db.flush_cf(raft.family(keys::PLUGINS)).unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS)).unwrap();
     let blobs = || files(&disk.path().join("raft"), ".blob").len();
     assert_eq!(blobs(), 1);
     raft.remove_plugin(digest).unwrap();
@@ -79,12 +79,12 @@ fn damaged_bytes_are_seen_and_can_be_stored_again() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    let family = raft.family(keys::PLUGINS);
+    let family = raft.database.family(keys::PLUGINS);
     let other = crate::record::seal(digest.as_bytes(), &[b"other"]);
     for damage in [Some(b"nonsense".to_vec()), Some(other), None] {
         match damage {
-            Some(record) => raft.db.put_cf(family, digest.as_bytes(), record).unwrap(),
-            None => raft.db.delete_cf(family, digest.as_bytes()).unwrap(),
+            Some(record) => raft.database.db.put_cf(family, digest.as_bytes(), record).unwrap(),
+            None => raft.database.db.delete_cf(family, digest.as_bytes()).unwrap(),
         }
         let error = raft.plugin(digest).unwrap_err();
         assert!(
@@ -102,7 +102,7 @@ fn a_plugin_whose_record_is_damaged_is_as_if_it_were_not_there() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    raft.db.put(keys::plugin(digest), b"nonsense").unwrap();
+    raft.database.db.put(keys::plugin(digest), b"nonsense").unwrap();
     drop(raft);
     let raft = disk.open().raft();
     assert!(!raft.has_plugin(digest));
@@ -117,7 +117,7 @@ fn damage_in_the_file_of_a_large_plugin_is_seen() {
     let raft = created(&disk, &[]);
     let (digest, bytes) = plugin();
     raft.put_plugin(digest, &bytes).unwrap();
-    raft.db.flush_cf(raft.family(keys::PLUGINS)).unwrap();
+    raft.database.db.flush_cf(raft.database.family(keys::PLUGINS)).unwrap();
     drop(raft);
     let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else { panic!("one file of its own") };
     let length = usize::try_from(fs::metadata(blob).unwrap().len()).unwrap();

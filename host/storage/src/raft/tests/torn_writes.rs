@@ -1,14 +1,13 @@
-//! Power failures that leave a file its length, but not all of its pages.
+//! Power failures that leave a file its length, but not all of its pages: what they do to the database.
 
 use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{Numbers, files, flip, records_bytes},
+    testing::{clear, files, flip, records_bytes},
 };
 use std::{
     fs::{self, File},
-    io::{Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
@@ -29,26 +28,15 @@ fn manifest(database: &Path) -> PathBuf {
     database.join(fs::read_to_string(database.join("CURRENT")).unwrap().trim())
 }
 
-/// An entry of another term than those before.
-fn entry(index: u64, bytes: usize) -> LogEntry {
-    let content = Numbers(index).bytes(bytes).into_iter().map(|byte| byte | 1);
-    LogEntry { index, term: 2, data: [1, 1].into_iter().chain(content).collect() }
-}
-
-/// Writes zeros over a part of a file.
-fn clear(path: &Path, from: u64, to: u64) {
-    let mut file = File::options().write(true).open(path).unwrap();
-    file.seek(SeekFrom::Start(from)).unwrap();
-    file.write_all(&vec![0; usize::try_from(to - from).unwrap()]).unwrap();
-}
-
 /// A store whose last write begins and ends at these places of its write-ahead file.
 fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
-    let raft = created(disk, &[G]);
+    let raft = created_as_it_is(disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
     let before = records_bytes(&log(disk));
-    append(&raft, G, vec![entry(10, bytes)]).unwrap();
+    append(&raft, G, vec![large(10, bytes)]).unwrap();
     let after = records_bytes(&log(disk));
+    // As format 2 left it.
+    File::options().write(true).open(log(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
     (raft, before, after)
 }
 
@@ -65,7 +53,7 @@ fn a_last_write_that_lacks_pages_is_left_out() {
         clear(&log(&torn), from, to);
         let opened = torn.try_open().unwrap_or_else(|error| panic!("zeros from {from} to {to}: {error}"));
         assert_eq!(all(&opened.raft(), G), entries(2..=9, 1), "zeros from {from} to {to}");
-        append(&opened.raft(), G, vec![entry(10, 9)]).unwrap();
+        append(&opened.raft(), G, vec![large(10, 9)]).unwrap();
         drop(opened);
         assert_eq!(all(&torn.open().raft(), G).len(), 9, "zeros from {from} to {to}");
     }
@@ -78,9 +66,9 @@ fn a_last_write_that_lacks_a_sector_is_left_out_wherever_it_begins() {
         let disk = Disk::new();
         let (raft, before, after) = last_write(&disk, 1_000);
         let bytes = (after + 2 * SECTOR).next_multiple_of(SECTOR) - after - (after - before - 1_000) - shift;
-        append(&raft, G, vec![entry(11, usize::try_from(bytes).unwrap())]).unwrap();
+        append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
         let (kept, before) = (all(&raft, G), records_bytes(&log(&disk)));
-        append(&raft, G, vec![entry(12, 600)]).unwrap();
+        append(&raft, G, vec![large(12, 600)]).unwrap();
         let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), records_bytes(&log(&disk)));
         for (from, to) in [(before, boundary), (boundary, after)] {
             let torn = disk.crash();
@@ -106,22 +94,9 @@ fn a_last_write_that_was_whole_and_is_damaged_is_refused() {
     }
 }
 
-#[test]
-fn small_writes_do_not_make_the_file_longer() {
-    let disk = Disk::new();
-    let raft = created(&disk, &[G]);
-    let mut lengths = std::collections::BTreeSet::new();
-    for index in 2..200 {
-        append(&raft, G, vec![entry(index, 8_000)]).unwrap();
-        lengths.insert(length(&log(&disk)));
-    }
-    assert!((2..=5).contains(&lengths.len()), "{lengths:?}");
-    assert_eq!(all(&disk.crash().open().raft(), G), all(&raft, G));
-}
-
 /// Has the database go on in a new write-ahead file, and need the one before no more for these families.
 fn flush(raft: &RaftStore, families: &[&str]) {
-    families.iter().for_each(|family| raft.db.flush_cf(raft.family(family)).unwrap());
+    families.iter().for_each(|family| raft.database.db.flush_cf(raft.database.family(family)).unwrap());
 }
 
 #[test]
@@ -130,7 +105,7 @@ fn zeros_at_the_end_of_an_older_file_are_refused_only_in_the_place_of_a_write() 
     let (raft, before, after) = last_write(&disk, 100);
     let older = log(&disk);
     flush(&raft, &[keys::RECORDS]);
-    append(&raft, G, vec![entry(11, 9)]).unwrap();
+    append(&raft, G, vec![large(11, 9)]).unwrap();
     assert_ne!(log(&disk), older);
     let zeros_from = |offset| {
         let crashed = disk.crash();
@@ -149,7 +124,7 @@ fn a_file_with_zeros_that_outlasts_the_next_one_is_of_no_harm() {
     let (oldest, content) = (log(&disk), fs::read(log(&disk)).unwrap());
     for index in [11, 12] {
         flush(&raft, &[keys::RECORDS, keys::LOG]);
-        append(&raft, G, vec![entry(index, 9)]).unwrap();
+        append(&raft, G, vec![large(index, 9)]).unwrap();
     }
     assert_eq!(files(&disk.path().join("raft"), ".log").len(), 1);
     let crashed = disk.crash();
@@ -164,9 +139,9 @@ fn a_page_that_went_missing_before_the_last_write_is_refused() {
     let overhead = after - before - 16_300;
     // A write that ends where a block does: nothing in the next one is a part of it.
     let bytes = BLOCK - after - overhead;
-    append(&raft, G, vec![entry(11, usize::try_from(bytes).unwrap())]).unwrap();
+    append(&raft, G, vec![large(11, usize::try_from(bytes).unwrap())]).unwrap();
     assert_eq!(records_bytes(&log(&disk)), BLOCK);
-    append(&raft, G, vec![entry(12, 9)]).unwrap();
+    append(&raft, G, vec![large(12, 9)]).unwrap();
     for from in [before, after] {
         let damaged = disk.crash();
         clear(&log(&damaged), from, from + PAGE);
@@ -178,15 +153,15 @@ fn a_page_that_went_missing_before_the_last_write_is_refused() {
 #[test]
 fn a_manifest_whose_last_change_lacks_sectors_is_as_it_was_before() {
     let disk = Disk::new();
-    let raft = created(&disk, &[G]);
-    let family = raft.family(keys::LOG);
-    raft.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
+    let raft = created_as_it_is(&disk, &[G]);
+    let family = raft.database.family(keys::LOG);
+    raft.database.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
     let path = manifest(&disk.path().join("raft"));
     // Changes of the manifest are short: one that does not lie in one sector alone.
     let flush = |index| {
         append(&raft, G, entries([index], 1)).unwrap();
         let boundary = length(&path).next_multiple_of(SECTOR);
-        raft.db.flush_cf(family).unwrap();
+        raft.database.db.flush_cf(family).unwrap();
         (boundary < length(&path)).then_some(boundary)
     };
     let boundary = (2..).find_map(flush).unwrap();

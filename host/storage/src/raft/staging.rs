@@ -1,27 +1,24 @@
-//! Turns a batch of changes into writes, checked against what is held.
+//! Turns a batch of changes into updates, checked against what is held.
 
 use super::{
     RaftStore,
     batch::{Change, NewReplica},
-    keys,
-    records::{ReplicaFacts, seal_entry, seal_hard_state},
-    store::{Held, Slot},
+    records::{ReplicaFacts, hard_state_record},
+    slots::{Held, Slot},
+    updates::Updates,
 };
-use crate::{StorageError, record::seal};
+use crate::StorageError;
 use quorate_consensus::{Configuration, LogEntry, LogPoint};
+use quorate_proto::storage::v1::{RemovedReplica, ReplicaRecord, replica_update::Update};
 use quorate_types::{GroupId, ReplicaId};
-use rocksdb::WriteBatch;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, PoisonError},
 };
 
-/// Entries that are removed one by one. A range costs less to write, but all later reads near it pay for it.
-const REMOVED_ONE_BY_ONE_MAX: u64 = 64;
-
 pub(super) struct Staging<'a> {
     store: &'a RaftStore,
-    writes: WriteBatch,
+    updates: Updates<'a>,
     /// Replicas as they are once this is written; none for what is removed.
     slots: BTreeMap<GroupId, Option<Slot>>,
     /// Replicas that this batch removes: their tombstones are not on disk yet.
@@ -30,14 +27,14 @@ pub(super) struct Staging<'a> {
 
 impl<'a> Staging<'a> {
     pub(super) fn new(store: &'a RaftStore) -> Self {
-        Self { store, writes: WriteBatch::default(), slots: BTreeMap::new(), removed: BTreeSet::new() }
+        Self { store, updates: Updates::default(), slots: BTreeMap::new(), removed: BTreeSet::new() }
     }
 
-    pub(super) fn finish(self) -> (WriteBatch, BTreeMap<GroupId, Option<Slot>>) {
-        (self.writes, self.slots)
+    pub(super) fn finish(self) -> (Updates<'a>, BTreeMap<GroupId, Option<Slot>>) {
+        (self.updates, self.slots)
     }
 
-    pub(super) fn add(&mut self, change: &Change) -> Result<(), StorageError> {
+    pub(super) fn add(&mut self, change: &'a Change) -> Result<(), StorageError> {
         match change {
             Change::Create(replica) => self.create(replica.clone()),
             Change::Restore { group, truncated, configuration } => {
@@ -46,8 +43,7 @@ impl<'a> Staging<'a> {
             Change::Append { group, entries } => self.append(*group, entries),
             Change::HardState { group, hard_state } => {
                 self.held(*group)?;
-                let (key, record) = seal_hard_state(*group, *hard_state);
-                self.writes.put(key, record);
+                self.updates.push(*group, Update::HardState(hard_state_record(*hard_state)));
                 Ok(())
             }
             Change::Cut { group, truncated, configuration } => {
@@ -75,12 +71,9 @@ impl<'a> Staging<'a> {
         if self.removed.contains(&(group, replica)) || self.store.is_removed(group, replica)? {
             return Err(StorageError::Removed { group, replica });
         }
-        // Entries without a replica cannot be there; if they are, they are not this one's.
-        self.remove_log(group);
-        let (key, record) = seal_hard_state(group, hard_state);
-        self.writes.put(key, record);
+        self.updates.push(group, Update::HardState(hard_state_record(hard_state)));
         let facts = ReplicaFacts { replica, truncated, configuration, plugin };
-        self.put_replica(group, facts, truncated);
+        self.put_replica(group, facts, truncated, Update::Begun);
         Ok(())
     }
 
@@ -100,13 +93,12 @@ impl<'a> Staging<'a> {
                 ),
             });
         }
-        self.remove_log(group);
         let facts = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&held.facts) };
-        self.put_replica(group, facts, truncated);
+        self.put_replica(group, facts, truncated, Update::Begun);
         Ok(())
     }
 
-    fn append(&mut self, group: GroupId, entries: &[LogEntry]) -> Result<(), StorageError> {
+    fn append(&mut self, group: GroupId, entries: &'a [LogEntry]) -> Result<(), StorageError> {
         let Held { facts, last } = self.held(group)?;
         let disorder = |what: String| Err(StorageError::LogOrder { group, what });
         let (Some(first), Some(new_last)) = (entries.first(), entries.last()) else { return Ok(()) };
@@ -125,12 +117,7 @@ impl<'a> Staging<'a> {
         if new_last.index == u64::MAX {
             return disorder(format!("there is no index {} in a log", u64::MAX));
         }
-        self.remove_entries(group, new_last.index + 1, last.index);
-        let log = self.store.family(keys::LOG);
-        for entry in entries {
-            let key = keys::entry(group, entry.index);
-            self.writes.put_cf(log, key, seal_entry(&key, entry));
-        }
+        self.updates.append(group, entries);
         self.slots.insert(group, Some(Slot::Held(Held { facts, last: new_last.point() })));
         Ok(())
     }
@@ -154,10 +141,9 @@ impl<'a> Staging<'a> {
                 ),
             });
         }
-        self.remove_entries(group, facts.truncated.index + 1, truncated.index);
         let facts = ReplicaFacts { truncated, configuration, ..ReplicaFacts::clone(&facts) };
         // The last entry may be the one that was cut, and is then known by the point alone.
-        self.put_replica(group, facts, last.max(truncated));
+        self.put_replica(group, facts, last.max(truncated), Update::Cut);
         Ok(())
     }
 
@@ -170,14 +156,10 @@ impl<'a> Staging<'a> {
             None => false,
         };
         if here {
-            self.remove_log(group);
-            self.writes.delete(keys::replica(group));
-            self.writes.delete(keys::hard_state(group));
+            self.updates.push(group, Update::Removed(RemovedReplica {}));
             self.slots.insert(group, None);
         }
-        let key = keys::tombstone(group, replica);
-        let record = seal(&key, &[]);
-        self.writes.put(key, record);
+        self.updates.push(group, Update::Tombstone(replica.0));
         self.removed.insert((group, replica));
     }
 
@@ -192,29 +174,14 @@ impl<'a> Staging<'a> {
         self.slot(group).ok_or(StorageError::NoReplica { group })?.held(group).cloned()
     }
 
-    fn put_replica(&mut self, group: GroupId, facts: ReplicaFacts, last: LogPoint) {
-        let (key, record) = facts.seal(group);
-        self.writes.put(key, record);
+    fn put_replica(
+        &mut self,
+        group: GroupId,
+        facts: ReplicaFacts,
+        last: LogPoint,
+        update: fn(ReplicaRecord) -> Update,
+    ) {
+        self.updates.push(group, update(facts.record(group)));
         self.slots.insert(group, Some(Slot::Held(Held { facts: Arc::new(facts), last })));
-    }
-
-    /// Removes the entries from `first` to `last`, both included; none if `last` is before `first`.
-    fn remove_entries(&mut self, group: GroupId, first: u64, last: u64) {
-        if last < first {
-            return;
-        }
-        let log = self.store.family(keys::LOG);
-        if last - first < REMOVED_ONE_BY_ONE_MAX {
-            for index in first..=last {
-                self.writes.delete_cf(log, keys::entry(group, index));
-            }
-        } else {
-            self.writes.delete_range_cf(log, keys::entry(group, first), keys::entry(group, last + 1));
-        }
-    }
-
-    fn remove_log(&mut self, group: GroupId) {
-        let log = self.store.family(keys::LOG);
-        self.writes.delete_range_cf(log, keys::entry(group, 0), keys::entry(group, u64::MAX));
     }
 }

@@ -1,0 +1,63 @@
+//! The database of logs, and what lies over it.
+
+use super::{KeyAndRecord, keys, recent::Recent};
+use crate::{
+    StorageError,
+    database::{self, Content, DatabaseBudget, Recovery},
+};
+use rocksdb::{ColumnFamily, DB, IteratorMode, ReadOptions, WriteBatch, WriteOptions};
+use std::{
+    path::{Path, PathBuf},
+    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+};
+
+/// Whoever reads looks at what is [recent](Self::recent) first: that is forgotten only once the database has it.
+pub(super) struct RaftDatabase {
+    pub(super) db: DB,
+    pub(super) path: PathBuf,
+    recent: RwLock<Recent>,
+}
+
+impl RaftDatabase {
+    pub(super) fn open(path: &Path, may_create: bool, budget: &DatabaseBudget) -> Result<Self, StorageError> {
+        let families =
+            [(keys::RECORDS, Content::Records), (keys::LOG, Content::Log), (keys::PLUGINS, Content::Blobs)];
+        let db = database::open(path, may_create, Recovery::Strict, &families, budget)?;
+        Ok(Self { db, path: path.to_owned(), recent: RwLock::default() })
+    }
+
+    pub(super) fn recent(&self) -> RwLockReadGuard<'_, Recent> {
+        self.recent.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn recent_mut(&self) -> RwLockWriteGuard<'_, Recent> {
+        self.recent.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn family(&self, name: &str) -> &ColumnFamily {
+        keys::family(&self.db, name)
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        self.db.get(key).map_err(StorageError::database("be read", &self.path))
+    }
+
+    pub(super) fn write_synced(&self, writes: WriteBatch) -> Result<(), StorageError> {
+        let mut options = WriteOptions::default();
+        options.set_sync(true);
+        self.db.write_opt(writes, &options).map_err(StorageError::database("be written", &self.path))
+    }
+
+    /// The records whose keys begin with this byte.
+    pub(super) fn records(&self, tag: u8) -> impl Iterator<Item = Result<KeyAndRecord, StorageError>> + '_ {
+        let mut options = ReadOptions::default();
+        options.set_iterate_lower_bound([tag]);
+        options.set_iterate_upper_bound([tag + 1]);
+        let records = self.db.iterator_opt(IteratorMode::Start, options);
+        records.map(|record| record.map_err(StorageError::database("be read", &self.path)))
+    }
+
+    pub(super) fn damaged_record(&self, what: impl Into<String>) -> StorageError {
+        StorageError::DamagedRecord { path: self.path.clone(), what: what.into() }
+    }
+}

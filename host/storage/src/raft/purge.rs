@@ -1,0 +1,210 @@
+//! The thread that frees segments, the oldest first: what is still needed of one goes to the database.
+//!
+//! The log of a busy group is cut before that is due, so most entries are written once.
+
+use super::{
+    database::RaftDatabase,
+    keys,
+    recent::Needed,
+    records::seal_purged,
+    segments::{RecordReader, Segment},
+};
+use crate::StorageError;
+use rocksdb::{WriteBatch, WriteOptions};
+use std::{
+    collections::VecDeque,
+    mem,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    thread::{self, JoinHandle},
+};
+
+/// More segments are purged whatever they hold. A group with a small state has up to half as many: its log goes back to
+/// the snapshot before the last.
+pub(super) const SEGMENTS_MAX: usize = 32;
+/// With so many, writes wait for the purge.
+const SEGMENTS_WAITING_MAX: usize = SEGMENTS_MAX + 8;
+/// More entries are purged, too: the place of each is held in memory.
+const ENTRIES_MAX: usize = 128 << 10;
+/// A segment of which no more is needed is purged at once.
+const FEW_BYTES: u64 = 1 << 20;
+/// Files that are kept to be written again: more than one cut of a log frees.
+const SPARE_FILES_MAX: usize = 12;
+/// Entries are handed to the database in batches of about this size.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// The thread. It ends when this is dropped.
+pub(super) struct Purge {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+struct Shared {
+    database: Arc<RaftDatabase>,
+    queue: Mutex<Queue>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// The segments that are ended and not purged, the oldest first.
+    ended: VecDeque<Arc<Segment>>,
+    /// Those that are purged, and whose files are still there.
+    spares: Vec<Arc<Segment>>,
+    /// Whether something has happened that may make a purge due.
+    is_asked: bool,
+    /// Whether all are purged whatever they hold.
+    wants_all: bool,
+    is_stopped: bool,
+    /// Why the thread has ended, until the writer is told.
+    failure: Option<StorageError>,
+}
+
+impl Queue {
+    /// A spare file that nobody reads any more.
+    fn take_spare(&mut self) -> Option<Arc<Segment>> {
+        let place = self.spares.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
+        Some(self.spares.remove(place))
+    }
+}
+
+impl Purge {
+    pub(super) fn start(
+        database: Arc<RaftDatabase>,
+        ended: VecDeque<Arc<Segment>>,
+    ) -> Result<Self, StorageError> {
+        let queue = Mutex::new(Queue { ended, is_asked: true, ..Queue::default() });
+        let shared = Arc::new(Shared { database, queue, changed: Condvar::new() });
+        let of_thread = shared.clone();
+        let thread = thread::Builder::new().name("log-purge".to_owned()).spawn(move || of_thread.run());
+        let thread = thread.map_err(StorageError::io("start a thread for", &shared.database.path))?;
+        Ok(Self { shared, thread: Some(thread) })
+    }
+
+    /// Takes a segment that is ended.
+    pub(super) fn add(&self, ended: Arc<Segment>) {
+        self.shared.lock().ended.push_back(ended);
+        self.look();
+    }
+
+    /// Has it look whether a purge is due.
+    pub(super) fn look(&self) {
+        self.shared.lock().is_asked = true;
+        self.shared.changed.notify_all();
+    }
+
+    /// Fails if a purge has.
+    pub(super) fn check(&self) -> Result<(), StorageError> {
+        self.shared.lock().failure.take().map_or(Ok(()), Err)
+    }
+
+    /// Waits until there may be another segment. Gives a file for it, if one is spare.
+    pub(super) fn make_room(&self) -> Result<Option<Arc<Segment>>, StorageError> {
+        let spare = self.wait_while(|queue| queue.ended.len() >= SEGMENTS_WAITING_MAX).take_spare();
+        self.check().map(|()| spare)
+    }
+
+    /// Has every segment that is ended purged, and waits for that.
+    #[cfg(test)]
+    pub(super) fn all(&self) -> Result<(), StorageError> {
+        self.shared.lock().wants_all = true;
+        self.look();
+        self.wait_while(|queue| !queue.ended.is_empty()).wants_all = false;
+        self.check()
+    }
+
+    fn wait_while(&self, waits: impl Fn(&Queue) -> bool) -> MutexGuard<'_, Queue> {
+        let waited =
+            self.shared.changed.wait_while(self.shared.lock(), |queue| waits(queue) && !queue.is_stopped);
+        waited.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Purge {
+    fn drop(&mut self) {
+        self.shared.stop(None);
+        if let Some(thread) = self.thread.take() {
+            // It catches its panics.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn stop(&self, failure: Option<StorageError>) {
+        let mut queue = self.lock();
+        (queue.is_stopped, queue.failure) = (true, failure);
+        self.changed.notify_all();
+    }
+
+    fn run(&self) {
+        let ended = catch_unwind(AssertUnwindSafe(|| self.purge_when_due())).unwrap_or_else(|_| {
+            let (path, message) = (self.database.path.clone(), "the thread that does so panicked".to_owned());
+            Err(StorageError::Database { path, action: "take entries from segments", message })
+        });
+        self.stop(ended.err());
+    }
+
+    fn purge_when_due(&self) -> Result<(), StorageError> {
+        loop {
+            let waited = self.changed.wait_while(self.lock(), |queue| !queue.is_asked && !queue.is_stopped);
+            let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+            if queue.is_stopped {
+                return Ok(());
+            }
+            queue.is_asked = false;
+            let Some(oldest) = queue.ended.front().map(|oldest| oldest.number) else { continue };
+            let are_too_many = queue.ended.len() > SEGMENTS_MAX || queue.wants_all;
+            drop(queue);
+            let recent = self.database.recent();
+            if are_too_many || recent.entries() > ENTRIES_MAX || recent.bytes_in_oldest(oldest) <= FEW_BYTES {
+                let needed = recent.needed(oldest);
+                drop(recent);
+                self.store(oldest, needed)?;
+                self.database.recent_mut().forget(oldest);
+                self.free_oldest()?;
+            }
+        }
+    }
+
+    /// Has the database take what is needed of a segment, and that it is purged.
+    fn store(&self, segment: u64, Needed { entries, updates }: Needed) -> Result<(), StorageError> {
+        let RaftDatabase { db, path, .. } = &*self.database;
+        if !entries.is_empty() {
+            // Until they are flushed the segment has them: a write-ahead file would be a third copy.
+            let mut options = WriteOptions::default();
+            options.disable_wal(true);
+            let write =
+                |batch| db.write_opt(batch, &options).map_err(StorageError::database("be written", path));
+            let (log, mut reader, mut batch) =
+                (keys::family(db, keys::LOG), RecordReader::default(), WriteBatch::default());
+            for (group, index, place) in entries {
+                // Unchecked: an entry that is damaged stays so, and hurts only its group.
+                batch.put_cf(log, keys::entry(group, index), reader.read(&place)?);
+                if batch.size_in_bytes() >= BATCH_BYTES {
+                    write(mem::take(&mut batch))?;
+                }
+            }
+            write(batch)?;
+            db.flush_cf(log).map_err(StorageError::database("be written", path))?;
+        }
+        let mut batch = updates.for_database(db);
+        batch.put(keys::PURGED, seal_purged(segment));
+        self.database.write_synced(batch)
+    }
+
+    fn free_oldest(&self) -> Result<(), StorageError> {
+        let mut queue = self.lock();
+        let purged = queue.ended.pop_front();
+        queue.spares.extend(purged);
+        queue.is_asked = true;
+        let surplus = if queue.spares.len() > SPARE_FILES_MAX { queue.take_spare() } else { None };
+        drop(queue);
+        self.changed.notify_all();
+        surplus.map_or(Ok(()), |surplus| surplus.remove())
+    }
+}

@@ -1,0 +1,112 @@
+//! The row of segments: replayed when the node starts, written at its end, purged at its beginning.
+
+use super::{
+    database::RaftDatabase,
+    keys,
+    purge::Purge,
+    records::{seal_purged, unseal_purged},
+    segments::{Replayed, Segment, SegmentWriter, replay},
+    updates::{Updates, each_update},
+};
+use crate::{
+    StorageError,
+    disk::{create_folder, sync_folder},
+};
+use quorate_proto::storage::v1::replica_update::Update;
+use rocksdb::WriteBatch;
+use std::{collections::VecDeque, fs, path::PathBuf, sync::Arc};
+
+/// The folder of the segments, in that of the database.
+const FOLDER: &str = "segments";
+
+pub(super) struct SegmentedLog {
+    folder: PathBuf,
+    newest: SegmentWriter,
+    purge: Purge,
+    /// A write has failed, so it is not known what the newest segment holds.
+    has_failed: bool,
+}
+
+impl SegmentedLog {
+    /// Has the database see what the segments hold, and begins the first if there never was one.
+    pub(super) fn open(database: &Arc<RaftDatabase>) -> Result<Self, StorageError> {
+        let folder = database.path.join(FOLDER);
+        let purged = match database.get(keys::PURGED)? {
+            Some(record) => unseal_purged(&record).map_err(|what| database.damaged_record(what))?,
+            None => {
+                create_folder(&folder)?;
+                SegmentWriter::begin(Arc::new(Segment::in_folder(&folder, 1)))?;
+                sync_folder(&folder)?;
+                // From here on a segment that is missing has been lost.
+                let mut writes = WriteBatch::default();
+                writes.put(keys::PURGED, seal_purged(0));
+                database.write_synced(writes).map(|()| 0)?
+            }
+        };
+        let mut ended = VecDeque::new();
+        let (newest, offset) = loop {
+            let segment = Arc::new(Segment::in_folder(&folder, purged + 1 + ended.len() as u64));
+            match replay(&segment, |write, entries| database.recent_mut().add(&segment, write, entries))? {
+                Replayed::Ended => ended.push_back(segment),
+                Replayed::Open { offset } => break (segment, offset),
+            }
+        };
+        let mut others = Segment::all_in(&folder)?;
+        others.retain(|other| other.number <= purged || other.number > newest.number);
+        // A process may have ended between making the next segment and ending the newest, but not behind a write to it.
+        for next in others.iter().filter(|other| other.number > newest.number) {
+            if replay(next, |_, _| {})? != (Replayed::Open { offset: 0 }) {
+                return Err(newest.damaged(format!("byte {offset}: its end is missing")));
+            }
+        }
+        others.iter().try_for_each(Segment::remove)?;
+        sync_folder(&folder)?;
+        let newest = SegmentWriter::resume(newest, offset)?;
+        Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, has_failed: false })
+    }
+
+    /// Writes and syncs. Gives the segment, and the offset of the first entry's record in it.
+    ///
+    /// # Errors
+    /// When the disk fails, or has before.
+    pub(super) fn write(&mut self, updates: &Updates<'_>) -> Result<(&Arc<Segment>, u32), StorageError> {
+        if self.has_failed {
+            let (path, message) = (self.folder.clone(), "an earlier write has failed".to_owned());
+            return Err(StorageError::Database { path, action: "be written", message });
+        }
+        self.has_failed = true;
+        self.purge.check()?;
+        if self.newest.is_full() {
+            self.begin_next()?;
+        }
+        let entries = self.newest.write(updates)?;
+        self.has_failed = false;
+        Ok((self.newest.segment(), entries))
+    }
+
+    /// Has segments purged that these updates, which readers see by now, have left with little in them.
+    pub(super) fn purge_after(&self, updates: &Updates<'_>) {
+        let frees = |(_, update)| matches!(update, &(Update::Begun(_) | Update::Cut(_) | Update::Removed(_)));
+        if each_update(&updates.write).any(frees) {
+            self.purge.look();
+        }
+    }
+
+    pub(super) fn begin_next(&mut self) -> Result<(), StorageError> {
+        let next = Segment::in_folder(&self.folder, self.newest.segment().number + 1);
+        if let Some(spare) = self.purge.make_room()? {
+            fs::rename(&spare.path, &next.path).map_err(StorageError::io("rename", &spare.path))?;
+        }
+        let next = SegmentWriter::begin(Arc::new(next))?;
+        sync_folder(&self.folder)?;
+        self.newest.end()?;
+        self.purge.add(self.newest.segment().clone());
+        self.newest = next;
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(super) fn purge(&self) -> &Purge {
+        &self.purge
+    }
+}

@@ -1,0 +1,94 @@
+//! Reads a segment when the node starts, and tells an unfinished last write from damage.
+//!
+//! Each write is synced before the next begins. So at most the very last one can be unfinished, and nobody was promised
+//! anything of it.
+
+use super::{
+    HEAD_BYTES, Segment,
+    sectors::{self, BLOCK_BYTES, SECTOR_BYTES},
+};
+use crate::{StorageError, disk::read_from_disk, record::unseal};
+use prost::Message;
+use quorate_proto::storage::v1::SegmentWrite;
+use std::{io::ErrorKind, ops::Range};
+
+/// How a segment ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::raft) enum Replayed {
+    /// The next segment follows it.
+    Ended,
+    /// Its next write is to begin at this byte.
+    Open { offset: u64 },
+}
+
+/// A whole write.
+struct Found {
+    write: SegmentWrite,
+    /// The offset of the first entry's record.
+    entries: u32,
+    bytes: usize,
+}
+
+/// Hands over each whole write of a segment, with the offset of its first entry's record.
+///
+/// # Errors
+/// When the file is missing, or something else than its last write or an entry is not what was written.
+pub(in crate::raft) fn replay(
+    segment: &Segment,
+    mut take: impl FnMut(&SegmentWrite, u32),
+) -> Result<Replayed, StorageError> {
+    let path = &segment.path;
+    let file = read_from_disk(path).map_err(|error| match error.kind() {
+        ErrorKind::NotFound => StorageError::Missing { path: path.clone() },
+        _ => StorageError::io("read", path)(error),
+    })?;
+    let damaged = |offset: usize, what: &str| segment.damaged(format!("byte {offset}: {what}"));
+    let mut offset = 0;
+    while let Some(found) = write_at(segment, &file, offset).map_err(|what| damaged(offset, &what))? {
+        if found.write.is_last {
+            return Ok(Replayed::Ended);
+        }
+        take(&found.write, found.entries);
+        offset += found.bytes;
+    }
+    let mut blocks = file.get(offset..).unwrap_or_default().chunks(BLOCK_BYTES);
+    let begins = |block: &[u8]| sectors::begins_write(block, segment.number);
+    let is_begun = blocks.next().is_some_and(begins);
+    if blocks.any(begins) {
+        return Err(damaged(offset, "sectors of a write are missing, and another write follows it"));
+    }
+    if is_begun {
+        tracing::warn!(path = %path.display(), offset, "left out an unfinished write");
+    }
+    Ok(Replayed::Open { offset: offset as u64 })
+}
+
+/// The write that begins at this byte; none if any of its sectors was never written.
+fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Found>, String> {
+    let is_written = |bytes: usize| {
+        let sectors = file.get(offset..offset + bytes).map(|sectors| sectors.chunks(SECTOR_BYTES));
+        sectors
+            .is_some_and(|mut sectors| !sectors.any(|sector| sectors::is_unwritten(sector, segment.number)))
+    };
+    let (start, key) = (sectors::content_before(offset), segment.key(offset as u64));
+    let content = |part: Range<usize>| {
+        let span = sectors::span(&(start + part.start..start + part.end));
+        sectors::without_stamps(file.get(span.clone()).unwrap_or_default().to_vec(), span.start)
+    };
+    if !is_written(SECTOR_BYTES) {
+        return Ok(None);
+    }
+    let head = content(0..HEAD_BYTES);
+    let (&[all, changes], []) = unseal(&key, &head)?.as_chunks() else {
+        return Err("the head of a write has another length".to_owned());
+    };
+    let bytes = sectors::bytes_with(u32::from_le_bytes(all) as usize);
+    if !is_written(bytes) {
+        return Ok(None);
+    }
+    let before_entries = HEAD_BYTES + u32::from_le_bytes(changes) as usize;
+    let write = SegmentWrite::decode(unseal(&key, &content(HEAD_BYTES..before_entries))?)
+        .map_err(|error| format!("a write cannot be read: {error}"))?;
+    let entries = u32::try_from(start + before_entries).map_err(|_| "the file is too long")?;
+    Ok(Some(Found { write, entries, bytes: bytes.next_multiple_of(BLOCK_BYTES) }))
+}

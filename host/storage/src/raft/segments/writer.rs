@@ -1,0 +1,115 @@
+//! Writes to the newest segment.
+
+use super::{
+    HEAD_BYTES, SEGMENT_BYTES, Segment,
+    sectors::{self, BLOCK_BYTES, Sectors},
+};
+use crate::{
+    StorageError,
+    disk::{open_direct, sync, sync_data},
+    raft::{
+        records::{entry_header, entry_record_bytes},
+        updates::Updates,
+    },
+    record::seal,
+};
+use prost::Message;
+use quorate_proto::storage::v1::SegmentWrite;
+use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
+
+/// The sync of a file that has grown also waits for its new length and blocks to be recorded. So a small write that makes
+/// it longer brings so many zeros, over which the next ones go.
+const ZEROS_BYTES: usize = 512 << 10;
+/// Larger writes bring none: to write their bytes twice costs more than it saves.
+const SMALL_WRITE_BYTES_MAX: usize = 32 << 10;
+/// Places in a segment are counted in 32 bits.
+const WRITE_BYTES_MAX: usize = 2 << 30;
+
+pub(in crate::raft) struct SegmentWriter {
+    segment: Arc<Segment>,
+    file: File,
+    /// The byte at which the next write begins.
+    offset: u64,
+    /// The length of the file.
+    length: u64,
+    sectors: Sectors,
+}
+
+impl SegmentWriter {
+    /// Begins a segment, in a file that an earlier one may have left.
+    pub(in crate::raft) fn begin(segment: Arc<Segment>) -> Result<Self, StorageError> {
+        let open = || {
+            let file = open_direct(&segment.path)?;
+            if file.metadata()?.len() > 2 * SEGMENT_BYTES {
+                file.set_len(SEGMENT_BYTES)?;
+            }
+            Ok((file.metadata()?.len(), file))
+        };
+        let (length, file) = open().map_err(StorageError::io("open", &segment.path))?;
+        Ok(Self { segment, file, offset: 0, length, sectors: Sectors::default() })
+    }
+
+    /// Goes on behind the last whole write of a segment, and syncs that: the process that made it may have ended first.
+    /// What follows is cut off, since the sectors of an unfinished write would pass for those of the next one.
+    pub(in crate::raft) fn resume(segment: Arc<Segment>, offset: u64) -> Result<Self, StorageError> {
+        let open = || {
+            let file = open_direct(&segment.path)?;
+            file.set_len(offset)?;
+            sync(&file).map(|()| file)
+        };
+        let file = open().map_err(StorageError::io("go on with", &segment.path))?;
+        Ok(Self { segment, file, offset, length: offset, sectors: Sectors::default() })
+    }
+
+    pub(in crate::raft) fn segment(&self) -> &Arc<Segment> {
+        &self.segment
+    }
+
+    pub(in crate::raft) fn is_full(&self) -> bool {
+        self.offset >= SEGMENT_BYTES
+    }
+
+    /// Writes that nothing more follows in this segment.
+    pub(in crate::raft) fn end(&mut self) -> Result<(), StorageError> {
+        let write = SegmentWrite { is_last: true, ..SegmentWrite::default() };
+        self.write(&Updates { write, ..Updates::default() }).map(|_| ())
+    }
+
+    /// Writes and syncs. Gives the offset of the first entry's record, which the others follow.
+    pub(in crate::raft) fn write(&mut self, updates: &Updates<'_>) -> Result<u32, StorageError> {
+        let key = self.segment.key(self.offset);
+        let changes = seal(&key, &[&updates.write.encode_to_vec()]);
+        let before_entries = HEAD_BYTES + changes.len();
+        let content =
+            before_entries + updates.entries().map(|(_, entry)| entry_record_bytes(entry)).sum::<usize>();
+        if content > WRITE_BYTES_MAX {
+            let (bytes, bytes_max) = (content as u64, WRITE_BYTES_MAX as u64);
+            return Err(StorageError::TooLarge { what: "a write to the log", bytes, bytes_max });
+        }
+        let bytes = sectors::bytes_with(content).next_multiple_of(BLOCK_BYTES);
+        let end = self.offset + bytes as u64;
+        let is_followed = end < SEGMENT_BYTES && bytes <= SMALL_WRITE_BYTES_MAX;
+        let zeros = if end > self.length && is_followed { ZEROS_BYTES } else { 0 };
+
+        self.sectors.begin(self.segment.number, bytes + zeros);
+        self.sectors.put(&seal(&key, &[&short(content).to_le_bytes(), &short(changes.len()).to_le_bytes()]));
+        self.sectors.put(&changes);
+        for (group, entry) in updates.entries() {
+            self.sectors.put(&entry_header(group, entry));
+            self.sectors.put(&entry.data);
+        }
+        let written = self.sectors.finish(|blocks| self.file.write_all_at(blocks, self.offset));
+        written
+            .and_then(|()| sync_data(&self.file))
+            .map_err(StorageError::io("write", &self.segment.path))?;
+
+        let start =
+            usize::try_from(self.offset).expect("a segment ends with its first write beyond some MiB");
+        (self.offset, self.length) = (end, self.length.max(end + zeros as u64));
+        Ok(short(sectors::content_before(start) + before_entries))
+    }
+}
+
+fn short(bytes: usize) -> u32 {
+    u32::try_from(bytes).expect("a write is limited")
+}

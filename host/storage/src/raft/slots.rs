@@ -1,0 +1,90 @@
+//! The replicas that a node holds, as they are kept in memory and as they are found when it starts.
+
+use super::{
+    database::RaftDatabase,
+    entries::read_entry,
+    keys,
+    recent::RecentReplica,
+    records::{ReplicaFacts, unseal_message},
+};
+use crate::{StorageError, damage::corruption};
+use quorate_consensus::LogPoint;
+use quorate_types::{GroupId, ReplicaId};
+use rocksdb::ReadOptions;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The replica of a group.
+#[derive(Clone, Debug)]
+pub(super) enum Slot {
+    Held(Held),
+    /// A replica whose records cannot be read. It is named if that much is known.
+    Damaged {
+        replica: Option<ReplicaId>,
+        index: Option<u64>,
+        what: String,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Held {
+    pub(super) facts: Arc<ReplicaFacts>,
+    /// The last entry, or the truncated point.
+    pub(super) last: LogPoint,
+}
+
+impl Slot {
+    pub(super) fn held(&self, group: GroupId) -> Result<&Held, StorageError> {
+        match self {
+            Self::Held(held) => Ok(held),
+            Self::Damaged { index, what, .. } => Err(corruption(group, *index, what.clone())),
+        }
+    }
+}
+
+pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
+    // Held throughout, so that a purge forgets nothing that the database has taken since it was read.
+    let recent = database.recent();
+    let mut records = BTreeMap::new();
+    for record in database.records(keys::REPLICA) {
+        let (key, record) = record?;
+        let group = keys::replica_group(&key).ok_or_else(|| database.damaged_record("a replica's key"))?;
+        records.insert(group, unseal_message(&key, &record));
+    }
+    for (group, recent) in recent.groups() {
+        match &recent.replica {
+            Some(RecentReplica::Held(record)) => records.insert(group, Ok(record.as_ref().clone())),
+            Some(RecentReplica::Removed) => records.remove(&group),
+            None => continue,
+        };
+    }
+    let slot = |group, facts: ReplicaFacts| {
+        let last = recent.group(group).and_then(|recent| recent.last(facts.truncated));
+        match last.map_or_else(|| last_stored(database, group, facts.truncated), Ok) {
+            Ok(last) => Slot::Held(Held { facts: Arc::new(facts), last }),
+            Err(StorageError::Corruption { index, what, .. }) => {
+                Slot::Damaged { replica: Some(facts.replica), index, what }
+            }
+            Err(error) => {
+                Slot::Damaged { replica: Some(facts.replica), index: None, what: error.to_string() }
+            }
+        }
+    };
+    let slots = records.into_iter().map(|(group, record)| match record.and_then(ReplicaFacts::of) {
+        Ok(facts) => (group, slot(group, facts)),
+        Err(what) => (group, Slot::Damaged { replica: None, index: None, what }),
+    });
+    Ok(slots.collect())
+}
+
+/// The end of a log of which the database has all.
+fn last_stored(
+    database: &RaftDatabase,
+    group: GroupId,
+    truncated: LogPoint,
+) -> Result<LogPoint, StorageError> {
+    let mut options = ReadOptions::default();
+    options.set_iterate_lower_bound(keys::entry(group, truncated.index.saturating_add(1)));
+    let mut stored = database.db.raw_iterator_cf_opt(database.family(keys::LOG), options);
+    stored.seek_for_prev(keys::entry(group, u64::MAX));
+    Ok(read_entry(database, &stored, group, None)?.map_or(truncated, |entry| entry.point()))
+}

@@ -1,0 +1,126 @@
+//! What a batch comes to once it is checked, and how the database takes that.
+
+use super::{
+    keys,
+    records::{entry_record_bytes, seal_entry, seal_message},
+};
+use crate::record::seal;
+use quorate_consensus::LogEntry;
+use quorate_proto::storage::v1::{AppendedEntries, ReplicaUpdate, SegmentWrite, replica_update::Update};
+use quorate_types::{GroupId, ReplicaId};
+use rocksdb::{DB, ReadOptions, WriteBatch};
+use std::collections::BTreeMap;
+
+/// Updates in their order. Each sets something, whatever was there: so they may be made again over a database that
+/// already has later ones.
+#[derive(Default)]
+pub(super) struct Updates<'a> {
+    pub(super) write: SegmentWrite,
+    /// The entries of each update that appends.
+    pub(super) appended: Vec<(GroupId, &'a [LogEntry])>,
+}
+
+impl<'a> Updates<'a> {
+    pub(super) fn push(&mut self, group: GroupId, update: Update) {
+        self.write.updates.push(ReplicaUpdate { group: group.0, update: Some(update) });
+    }
+
+    /// Adds entries that follow each other; at least one.
+    pub(super) fn append(&mut self, group: GroupId, entries: &'a [LogEntry]) {
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
+        // The segment refuses a write with one that is too large for this.
+        let bytes = |entry| u32::try_from(entry_record_bytes(entry)).unwrap_or(u32::MAX);
+        let record_bytes = entries.iter().map(bytes).collect();
+        self.push(
+            group,
+            Update::Appended(AppendedEntries { first: first.index, last_term: last.term, record_bytes }),
+        );
+        self.appended.push((group, entries));
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = (GroupId, &'a LogEntry)> {
+        self.appended.iter().flat_map(|(group, entries)| entries.iter().map(|entry| (*group, entry)))
+    }
+
+    /// The same as writes to this database.
+    pub(super) fn for_database(&self, db: &DB) -> WriteBatch {
+        let mut writes = DatabaseWrites { db, batch: WriteBatch::default(), highest: BTreeMap::new() };
+        let mut appended = self.appended.iter();
+        for (group, update) in each_update(&self.write) {
+            let entries = match update {
+                Update::Appended(entries) if !entries.record_bytes.is_empty() => appended.next(),
+                _ => None,
+            };
+            writes.add(group, update, entries.map_or(&[], |(_, entries)| entries));
+        }
+        writes.batch
+    }
+}
+
+pub(super) fn each_update(write: &SegmentWrite) -> impl Iterator<Item = (GroupId, &Update)> {
+    write.updates.iter().filter_map(|update| Some((GroupId(update.group), update.update.as_ref()?)))
+}
+
+struct DatabaseWrites<'a> {
+    db: &'a DB,
+    batch: WriteBatch,
+    /// The last index that the batch has put of each group.
+    highest: BTreeMap<GroupId, u64>,
+}
+
+impl DatabaseWrites<'_> {
+    fn add(&mut self, group: GroupId, update: &Update, entries: &[LogEntry]) {
+        match update {
+            Update::Begun(replica) => {
+                self.remove_entries(group, 0, u64::MAX);
+                self.put(&keys::replica(group), replica);
+            }
+            Update::Cut(replica) => {
+                self.remove_entries(group, 0, replica.truncated_index.saturating_add(1));
+                self.put(&keys::replica(group), replica);
+            }
+            Update::HardState(hard_state) => self.put(&keys::hard_state(group), hard_state),
+            Update::Appended(appended) => {
+                self.remove_entries(group, appended.first, u64::MAX);
+                for entry in entries {
+                    self.batch.put_cf(
+                        keys::family(self.db, keys::LOG),
+                        keys::entry(group, entry.index),
+                        seal_entry(group, entry),
+                    );
+                    self.highest.insert(group, entry.index);
+                }
+            }
+            Update::Removed(_) => {
+                self.remove_entries(group, 0, u64::MAX);
+                self.batch.delete(keys::replica(group));
+                self.batch.delete(keys::hard_state(group));
+            }
+            Update::Tombstone(replica) => {
+                let key = keys::tombstone(group, ReplicaId(*replica));
+                self.batch.put(&key, seal(&key, &[]));
+            }
+        }
+    }
+
+    fn put(&mut self, key: &[u8], message: &impl prost::Message) {
+        self.batch.put(key, seal_message(key, message));
+    }
+
+    /// Removes the entries from `first` up to `end`, if there may be any: all later reads near a removed range pay for it.
+    fn remove_entries(&mut self, group: GroupId, first: u64, end: u64) {
+        let (log, from, to) =
+            (keys::family(self.db, keys::LOG), keys::entry(group, first), keys::entry(group, end));
+        let is_stored = || {
+            let mut options = ReadOptions::default();
+            options.set_iterate_upper_bound(to);
+            options.fill_cache(false);
+            let mut stored = self.db.raw_iterator_cf_opt(log, options);
+            stored.seek(from);
+            stored.valid() || stored.status().is_err()
+        };
+        if self.highest.get(&group).is_some_and(|highest| *highest >= first) || is_stored() {
+            self.batch.delete_range_cf(log, from, to);
+        }
+    }
+}
