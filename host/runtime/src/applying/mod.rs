@@ -113,9 +113,15 @@ impl ApplyWorker {
             self.end_gathering();
             self.gathering = Gathering::Never;
         }
+        // A read makes nothing due.
+        self.is_under_way |= !matches!(input, ApplyInput::Read { .. });
         self.applier.take(now, input, &mut self.effects);
-        self.is_under_way = true;
         self.carry_out_all();
+    }
+
+    /// Whether a read is passed on without waiting for a disk: the view for it has gathered commits written first.
+    pub(crate) fn reads_at_once(&self) -> bool {
+        !matches!(self.gathering, Gathering::Gathers(_))
     }
 
     fn end_gathering(&mut self) {

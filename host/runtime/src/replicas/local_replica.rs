@@ -2,10 +2,12 @@
 
 use super::{applied_index::AppliedIndex, events::Events, plugin_log::PluginLog};
 use crate::{
-    applying::{ApplyWork, ApplyWorker, Mailbox, panic_message},
+    applying::{ApplyWork, ApplyWorker, Caller, Mailbox, panic_message},
     clock,
     metrics::GroupCounters,
+    requests::ReadTicket,
     services::Services,
+    thread_priority::takes_short_turns,
     view::{ReplicaState, SnapshotFailureView},
 };
 use quorate_consensus::Role;
@@ -256,5 +258,13 @@ impl LocalReplica {
     /// Hands work to apply, behind all that waits there.
     pub(crate) fn apply(&self, work: impl Into<ApplyWork>) {
         self.apply.push(work.into());
+    }
+
+    /// Has a read answered once this index is applied. An idle apply worker would only be woken to pass it on, so the
+    /// thread that calls does that, unless it is one that may have to wait for a core.
+    pub(crate) fn read(&self, index: u64, ticket: ReadTicket) {
+        let wants_state = !ticket.requests.is_empty();
+        let read = ApplyInput::Read { index, who: Caller::Read(ticket), wants_state };
+        self.apply.work_here_or_push(read.into(), |worker| takes_short_turns() && worker.reads_at_once());
     }
 }

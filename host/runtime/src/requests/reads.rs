@@ -5,18 +5,13 @@ use super::{
     waiters::{ReadFailure, ReadTicket, Waiter, Waiting},
 };
 use crate::{
-    Deadline, RequestError,
-    applying::Caller,
-    clock,
+    Deadline, RequestError, clock,
     traces::current_trace,
     view::{Consistency, Queried},
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
-use quorate_node::{
-    applying::ApplyInput,
-    requests::{ReadCame, ReadStep, Unread},
-};
+use quorate_node::requests::{ReadCame, ReadStep, Unread};
 use quorate_types::GroupId;
 use std::sync::{
     Arc,
@@ -138,8 +133,7 @@ impl Requests {
         let (is_confirmed_too, trace) = (is_confirmed.clone(), current_trace());
         let ticket = ReadTicket { requests, asked, trace, reply, is_confirmed: is_confirmed_too };
         let Some(mode) = mode else {
-            let wants_state = !ticket.requests.is_empty();
-            replica.apply(ApplyInput::Read { index: 0, who: Caller::Read(ticket), wants_state });
+            replica.read(0, ticket);
             return Ok(Attempt { answer, is_confirmed, _waiting: None });
         };
         let waiting = self.services.waiters.wait(Waiter::Read(ticket));

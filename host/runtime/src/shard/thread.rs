@@ -133,8 +133,7 @@ impl ShardThread {
                             if let Some(asked) = ticket.asked {
                                 replica.shared.note_confirmed(asked, index);
                             }
-                            let wants_state = !ticket.requests.is_empty();
-                            replica.apply(ApplyInput::Read { index, who: Caller::Read(ticket), wants_state });
+                            replica.read(index, ticket);
                         }
                         None => ticket.refuse(Refusal::NotHere),
                     }

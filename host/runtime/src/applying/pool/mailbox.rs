@@ -114,6 +114,20 @@ impl<W: Worker> Mailbox<W> {
         !waiting.scheduled && waiting.queue.len() == 1
     }
 
+    /// Does work on the thread that calls if nothing else waits and the worker says that it is done in a moment; or else
+    /// adds it at the end.
+    pub(crate) fn work_here_or_push(self: &Arc<Self>, work: W::Work, is_brief: impl FnOnce(&W) -> bool) {
+        let waiting = lock(&self.waiting);
+        let is_idle = !waiting.scheduled && waiting.queue.is_empty();
+        // While the queue is locked, so that what is pushed later is done later.
+        let worker = if is_idle { self.worker.try_lock().ok() } else { None };
+        drop(waiting);
+        match worker.filter(|worker| is_brief(worker)) {
+            Some(mut worker) => drop(attempt(&mut *worker, |worker| worker.work(work))),
+            None => self.push(work),
+        }
+    }
+
     /// Has what lies there done.
     pub(crate) fn wake(self: &Arc<Self>) {
         self.wake_locked(lock(&self.waiting));

@@ -63,6 +63,31 @@ fn work_that_wakes_nobody_lies_until_more_comes_or_the_mailbox_is_woken() {
 }
 
 #[test]
+fn brief_work_is_done_by_whoever_brings_it_but_overtakes_nothing() {
+    struct Telling(mpsc::Sender<(u32, thread::ThreadId)>);
+    impl Worker for Telling {
+        type Work = u32;
+        fn work(&mut self, work: u32) {
+            self.0.send((work, thread::current().id())).expect("the test listens");
+        }
+        fn panicked(&mut self, _: String) {}
+    }
+    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
+    let done_here = |lies_there: &[u32], is_brief: bool| {
+        let (sender, done) = mpsc::channel();
+        let mailbox = pool.mailbox("a", Telling(sender));
+        lies_there.iter().for_each(|work| assert!(mailbox.push_without_waking(*work)));
+        mailbox.work_here_or_push(2, |_| is_brief);
+        let done = done.iter().take(lies_there.len() + 1);
+        done.map(|(work, thread)| (work, thread == thread::current().id())).collect::<Vec<_>>()
+    };
+    assert_eq!(done_here(&[], true), [(2, true)]);
+    assert_eq!(done_here(&[], false), [(2, false)]);
+    assert_eq!(done_here(&[1], true), [(1, false), (2, false)]);
+    pool.stop();
+}
+
+#[test]
 fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
     struct Counted;
     impl Worker for Counted {
