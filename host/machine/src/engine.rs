@@ -2,7 +2,7 @@ use crate::{
     CheckedPlugin, CodeCacheConfig, CompiledPlugin, EngineConfig, EngineFingerprint, PluginRefusal,
     check::{self, FEATURES},
     code_cache::CodeCache,
-    imports,
+    compiler, imports,
     instance_pool::InstancePool,
     map_limit,
     memory::MemoryByTenant,
@@ -189,7 +189,7 @@ impl Engine {
     }
 
     fn component(&self, bytes: &[u8], checked: &CheckedPlugin) -> wasmtime::Result<(Component, CodeOrigin)> {
-        let EngineInner { engine, code_cache, .. } = self.inner.as_ref();
+        let EngineInner { engine, config, code_cache, .. } = self.inner.as_ref();
         let cached = || code_cache.as_ref()?.load(engine, checked.digest);
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
@@ -199,7 +199,7 @@ impl Engine {
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
-        let component = Component::from_binary(engine, bytes)?;
+        let component = compiler::compile(engine, config, bytes)?;
         if let Some(cache) = code_cache {
             cache.keep(checked.digest, &component);
         }

@@ -8,6 +8,7 @@
 
 mod check;
 mod code_cache;
+mod compiler;
 mod config;
 mod copies;
 mod engine;
