@@ -37,12 +37,19 @@ impl StoreSnapshot {
 
     /// Writes it.
     pub fn write(self) -> Result<SnapshotInfo, ReplicaFault> {
+        self.write_in_pieces(|_| {})
+    }
+
+    /// Writes it, and tells behind each piece, of about a mebibyte, how many bytes it has by then.
+    pub fn write_in_pieces(self, mut written: impl FnMut(u64)) -> Result<SnapshotInfo, ReplicaFault> {
         let snapshots = self.snapshots.clone();
         let write = || {
             let mut writer = snapshots.begin(&self.header)?;
-            let mut stream = self.into_stream();
+            let (mut stream, mut bytes) = (self.into_stream(), 0);
             while stream.advance()? {
                 writer.write_all(stream.piece())?;
+                bytes += stream.piece().len() as u64;
+                written(bytes);
             }
             writer.finish()
         };

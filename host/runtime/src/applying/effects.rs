@@ -4,7 +4,7 @@ use super::{ApplyWork, ApplyWorker, Caller, ObserveWork, notices, panic_message}
 use crate::{
     RequestError,
     metrics::{Called, Tally},
-    replicas::ReplicaShared,
+    replicas::{ReplicaShared, write_snapshot},
     requests::ReadFailure,
     shard::StorageFailure,
     traces::Span,
@@ -58,7 +58,7 @@ impl ApplyWorker {
                 self.observers.renew(number, ObserveWork::Renew(observer));
             }
             ApplyEffect::ReleaseObservers => self.observers.rest(),
-            ApplyEffect::Save(snapshot) => shared.write_snapshot(snapshot),
+            ApplyEffect::Save(snapshot) => write_snapshot(shared, snapshot),
             ApplyEffect::Saved(info) => {
                 let index = info.header.point.index;
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");

@@ -2,7 +2,7 @@
 
 use super::{applied_index::AppliedIndex, events::Events, plugin_log::PluginLog};
 use crate::{
-    applying::{ApplyWork, ApplyWorker, Caller, Mailbox, panic_message},
+    applying::{ApplyWork, ApplyWorker, Caller, Mailbox},
     clock,
     metrics::GroupCounters,
     requests::ReadTicket,
@@ -17,23 +17,13 @@ use quorate_node::{
     quotas::Meter,
     requests::Freshness,
 };
-use quorate_replica::{
-    StoreSnapshot,
-    ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo},
-};
+use quorate_replica::ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo};
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
 use quorate_types::{CheckpointMode, GroupId, MachineKind, PluginDigest, ReplicaId};
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak, atomic::AtomicBool},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
-
-/// Behind a snapshot of a tenant that gives way, its next one waits so many times as long as that took, but no longer than
-/// this: the disk knows no priorities.
-const SNAPSHOT_PAUSE_TIMES: u32 = 15;
-const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How far a replica has come.
 #[derive(Clone, Debug)]
@@ -211,40 +201,12 @@ impl ReplicaShared {
         }
     }
 
-    /// Writes a snapshot of a store machine while apply goes on, and tells apply when it is done.
-    pub(crate) fn write_snapshot(self: &Arc<Self>, snapshot: StoreSnapshot) {
-        let shared = self.clone();
-        self.services.workers.write.spawn(self.info.name.tenant(), self.meter.load(), move || {
-            let begun = Instant::now();
-            let written = catch_unwind(AssertUnwindSafe(|| write_durably(snapshot, &shared.state)))
-                .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
-            shared.tell_apply(ApplyInput::SnapshotWritten(written.map(Box::new)));
-            let gives_way = shared.meter.load().gives_way();
-            drop(shared);
-            if gives_way {
-                thread::sleep((begun.elapsed() * SNAPSHOT_PAUSE_TIMES).min(SNAPSHOT_PAUSE_MAX));
-            }
-        });
-    }
-
     /// The reason why the replica has stopped, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
         match &self.progress().state {
             ReplicaState::Failed { why } => Some(why.clone()),
             ReplicaState::Starting { .. } | ReplicaState::Running => None,
         }
-    }
-}
-
-/// Writes a snapshot, and makes the state beside it as durable as the snapshot: once it is taken the log is
-/// cut, and what a power failure took from the state could not be applied again.
-pub(crate) fn write_durably(snapshot: StoreSnapshot, state: &GroupState) -> Result<SnapshotInfo, String> {
-    let info = snapshot.write().map_err(|fault| fault.to_string())?;
-    let index = info.header.point.index;
-    match state.flush().map_err(|error| error.to_string())? {
-        Some(durable) if durable.index >= index => Ok(info),
-        // A snapshot of another node is just being loaded in place of the state.
-        _ => Err(format!("the state was replaced while the snapshot at entry {index} was written")),
     }
 }
 

@@ -303,9 +303,9 @@ fn a_snapshot_is_not_taken_before_the_state_is_as_durable() {
     let mut snapshot = || recovered.replica.snapshot().expect("no fault").expect("something is new");
     let (first, again) = (snapshot(), snapshot());
     let state = recovered.stores.state.clone();
-    assert_eq!(write_durably(first, &state).map(|info| info.header.point.index), Ok(3));
+    assert_eq!(write_durably(first, &state, |_| {}).map(|info| info.header.point.index), Ok(3));
     // Now the state cannot be made durable any more.
     folder.state(GROUP, ReplicaId(99)).expect("another one's");
-    write_durably(again, &state).expect_err("the log must not be cut");
+    write_durably(again, &state, |_| {}).expect_err("the log must not be cut");
     assert!(recovered.stores.snapshots.newest().expect("no fault").is_some());
 }

@@ -1,0 +1,105 @@
+//! Writes the snapshot of a store machine while its group goes on.
+
+use super::ReplicaShared;
+use crate::applying::panic_message;
+use quorate_node::applying::ApplyInput;
+use quorate_replica::{StoreSnapshot, ports::SnapshotInfo};
+use quorate_storage::GroupState;
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+/// Behind a snapshot of a tenant that gives way, its next one waits so many times as long as that took, but no longer than
+/// this: the disk knows no priorities.
+const SNAPSHOT_PAUSE_TIMES: u32 = 15;
+const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// So much of a snapshot is written without a pause.
+const UNPACED_BYTES: u64 = 16 << 20;
+/// Behind a piece there is a pause of so many times as long as that took, but no longer than this.
+const PIECE_PAUSE_TIMES: u32 = 7;
+const PIECE_PAUSE_MAX: Duration = Duration::from_millis(50);
+/// A snapshot never pauses before it has so many bytes for each that the log has grown by since it began.
+const BYTES_PER_LOG_BYTE_MIN: u64 = 4;
+
+/// Spreads the snapshot of a busy group over time. At full speed it would fill the disk's queue, in which each sync of the
+/// log then waits.
+#[derive(Default)]
+struct Pace {
+    /// What the log had grown by at the piece before.
+    log_bytes: u64,
+}
+
+impl Pace {
+    /// The pause behind a piece that took so long, with which the snapshot has so many bytes.
+    fn pause(&mut self, took: Duration, bytes: u64, log_bytes: u64) -> Duration {
+        let is_busy = std::mem::replace(&mut self.log_bytes, log_bytes) != log_bytes;
+        let is_ahead = bytes > UNPACED_BYTES.max(log_bytes.saturating_mul(BYTES_PER_LOG_BYTE_MIN));
+        if is_busy && is_ahead { (took * PIECE_PAUSE_TIMES).min(PIECE_PAUSE_MAX) } else { Duration::ZERO }
+    }
+}
+
+/// Has a snapshot written, and tells apply when it is done.
+pub(crate) fn write_snapshot(shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
+    let (pools, tenant) = (&shared.services.workers.write, shared.info.name.tenant());
+    let (load, shared) = (shared.meter.load(), shared.clone());
+    pools.spawn(tenant, load, move || {
+        let begun = Instant::now();
+        let written =
+            catch_unwind(AssertUnwindSafe(|| write_durably(snapshot, &shared.state, pausing(&shared))))
+                .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
+        shared.tell_apply(ApplyInput::SnapshotWritten(written.map(Box::new)));
+        let gives_way = shared.meter.load().gives_way();
+        drop(shared);
+        if gives_way {
+            thread::sleep((begun.elapsed() * SNAPSHOT_PAUSE_TIMES).min(SNAPSHOT_PAUSE_MAX));
+        }
+    });
+}
+
+/// Pauses behind the pieces of this replica's snapshot.
+fn pausing(shared: &ReplicaShared) -> impl FnMut(u64) {
+    let (mut pace, mut begun) = (Pace::default(), Instant::now());
+    move |bytes| {
+        let pause = pace.pause(begun.elapsed(), bytes, shared.progress().bytes_since);
+        // The logs of groups whose snapshots wait for this thread grow meanwhile.
+        if !pause.is_zero() && shared.services.workers.write.waiting() == 0 {
+            thread::sleep(pause);
+        }
+        begun = Instant::now();
+    }
+}
+
+/// Writes a snapshot, and makes the state beside it as durable as the snapshot: once it is taken the log is
+/// cut, and what a power failure took from the state could not be applied again.
+pub(crate) fn write_durably(
+    snapshot: StoreSnapshot,
+    state: &GroupState,
+    behind_piece: impl FnMut(u64),
+) -> Result<SnapshotInfo, String> {
+    let info = snapshot.write_in_pieces(behind_piece).map_err(|fault| fault.to_string())?;
+    let index = info.header.point.index;
+    match state.flush().map_err(|error| error.to_string())? {
+        Some(durable) if durable.index >= index => Ok(info),
+        // A snapshot of another node is just being loaded in place of the state.
+        _ => Err(format!("the state was replaced while the snapshot at entry {index} was written")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_large_snapshot_of_a_busy_group_pauses_and_only_while_it_outgrows_the_log() {
+        let (mut pace, took, large) = (Pace::default(), Duration::from_millis(2), 4 * UNPACED_BYTES);
+        assert_eq!(pace.pause(took, UNPACED_BYTES, 1), Duration::ZERO, "small");
+        assert_eq!(pace.pause(took, large, 2), took * PIECE_PAUSE_TIMES);
+        assert_eq!(pace.pause(took, large, 2), Duration::ZERO, "idle");
+        assert_eq!(pace.pause(Duration::from_secs(1), large, 3), PIECE_PAUSE_MAX);
+        assert_eq!(pace.pause(took, large, UNPACED_BYTES), Duration::ZERO, "the log grows as fast");
+    }
+}
