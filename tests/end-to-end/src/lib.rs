@@ -11,6 +11,7 @@ mod environment;
 pub mod kills;
 mod leadership;
 pub mod long_life;
+pub mod memory;
 pub mod metrics;
 pub mod plain_http;
 pub mod power_cuts;

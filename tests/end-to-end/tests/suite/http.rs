@@ -1,7 +1,7 @@
 //! HTTP at a cluster of three, as curl asks.
 
 use quorate_end_to_end::{
-    Cluster, Settings,
+    Cluster, Settings, memory,
     plain_http::{Told, ask, ask_from, runs_at},
     wait,
 };
@@ -176,20 +176,12 @@ async fn silent_watches_do_not_hold_up_the_end_of_a_node() {
     assert!(status.success() && !log.contains("cut off"), "{status:?}: {log}");
 }
 
-/// The memory of a process, in bytes.
-fn memory(process: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("Linux says it");
-    let kibibytes: u64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
-    kibibytes * 1024
-}
-
 #[tokio::test]
 async fn a_huge_body_is_refused_before_it_takes_memory() {
     const PIECE: usize = 1 << 20;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let process = cluster.node(1).process().expect("it runs");
-    let before = memory(process);
+    let before = memory::resident_bytes(process);
     let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("it listens");
     let head = "POST /quorate.v1.Commands/Submit HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
                 transfer-encoding: chunked\r\n\r\n";
@@ -200,7 +192,7 @@ async fn a_huge_body_is_refused_before_it_takes_memory() {
         sent += 1;
     }
     assert!(sent < 256, "all of it was taken");
-    let grown = memory(process).saturating_sub(before);
+    let grown = memory::resident_bytes(process).saturating_sub(before);
     assert!(grown < 32 << 20, "{grown} bytes more");
 }
 

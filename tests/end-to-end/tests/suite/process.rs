@@ -1,7 +1,7 @@
 //! The process of a node and the system around it: its outputs, its input, signals, and what it may have of
 //! the machine.
 
-use quorate_end_to_end::{Cluster, Settings, binary, component, damage, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, component, damage, memory, wait};
 use quorate_proto::v1::{NodeStatusRequest, nodes_client::NodesClient};
 use std::{
     fs::{self, File},
@@ -171,6 +171,21 @@ async fn clients_and_the_disk_get_on_beside_more_silent_connections_than_there_m
     }
     node.applies("pairs", "put small x").await;
     drop(silent);
+}
+
+#[tokio::test]
+async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
+    let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
+    // Not the code that other tests have compiled.
+    let compiled = cluster.node(1).folder().join("compiled");
+    cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.into())]);
+    cluster.node_mut(1).start();
+    cluster.ready().await;
+    let process = cluster.node(1).process().expect("it runs");
+    let before = memory::anonymous_bytes(process);
+    cluster.upload("kv").await;
+    let grown = memory::anonymous_bytes(process).saturating_sub(before);
+    assert!(grown < 6 << 20, "{grown} bytes more");
 }
 
 /// The time that a process has used of all cores.

@@ -2,7 +2,7 @@
 
 use quorate_client::Client;
 use quorate_end_to_end::{
-    Cluster, Settings,
+    Cluster, Settings, memory,
     plain_http::{ask, runs_at},
     wait,
 };
@@ -148,13 +148,6 @@ async fn a_command_is_followed_from_its_client_over_two_nodes_to_the_words_of_it
     assert!(spans.iter().all(|(_, span)| hex(&span.trace_id) == TRACE), "{spans:?}");
 }
 
-/// The memory of a process, in bytes.
-fn memory(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("Linux says it");
-    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
     // It takes connections, and nobody reads them.
@@ -176,9 +169,9 @@ async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
     // More spans than may wait.
     rounds(10).await;
     let process = cluster.node(1).process().expect("it runs");
-    let before = memory(process);
+    let before = memory::resident_bytes(process);
     rounds(10).await;
-    let grown = memory(process).saturating_sub(before);
+    let grown = memory::resident_bytes(process).saturating_sub(before);
     assert!(grown < 32 << 20, "{grown} bytes more");
     let metrics = ask(cluster.node(1).address(), "GET /metrics", "", b"").await.body;
     let lost =

@@ -1,0 +1,27 @@
+//! The memory of a process, as Linux counts it.
+
+use std::fs;
+
+/// All that it holds, in bytes.
+///
+/// # Panics
+/// When it has ended.
+#[must_use]
+pub fn resident_bytes(process: u32) -> u64 {
+    status_bytes(process, "VmRSS:")
+}
+
+/// The same without the pages of files, such as those of its program.
+///
+/// # Panics
+/// When it has ended.
+#[must_use]
+pub fn anonymous_bytes(process: u32) -> u64 {
+    status_bytes(process, "RssAnon:")
+}
+
+fn status_bytes(process: u32, field: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
+    let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("Linux says it");
+    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+}
