@@ -1,15 +1,13 @@
+use crate::hasher::Hasher;
 use crate::ports::{Call, OpenedSession, Outcome, SessionAnswer, SessionRows, StateDigest, StoreChanges};
 use quorate_types::Position;
-// Every change of every state is hashed. Unlike the library that is used elsewhere, this one has code of its own for
-// processors that cannot hash by themselves.
-use ring::digest::{Context, SHA256};
 
 /// What one entry adds to the rolling digest: its index, how each command ended, and what changed in the
 /// store.
 ///
 /// Messages of traps, log lines and fuel are not in it: they are told, not replicated.
 #[derive(Clone)]
-pub(crate) struct EntryDigest(Context);
+pub(crate) struct EntryDigest(Hasher);
 
 /// What kind of thing follows, so that no two sequences read the same.
 mod tag {
@@ -38,7 +36,7 @@ mod tag {
 
 impl EntryDigest {
     pub(crate) fn new(before: StateDigest, index: u64) -> Self {
-        let mut hash = Context::new(&SHA256);
+        let mut hash = Hasher::new();
         hash.update(&before.0);
         hash.update(&index.to_le_bytes());
         Self(hash)
@@ -94,7 +92,7 @@ impl EntryDigest {
     }
 
     pub(crate) fn finish(self) -> StateDigest {
-        finished(self.0)
+        self.0.finish()
     }
 }
 
@@ -105,21 +103,16 @@ pub(crate) struct ReplayDigest(StateDigest);
 
 impl ReplayDigest {
     pub(crate) fn add(&mut self, position: Position, call: &Call) {
-        let mut hash = Context::new(&SHA256);
+        let mut hash = Hasher::new();
         hash.update(&self.0.0);
         hash.update(&position.index.to_le_bytes());
         hash.update(&call.fuel.to_le_bytes());
         add_call(&mut hash, position.ordinal, call);
-        self.0 = finished(hash);
+        self.0 = hash.finish();
     }
 }
 
-fn finished(hash: Context) -> StateDigest {
-    let digest = hash.finish();
-    StateDigest(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))
-}
-
-fn add_call(hash: &mut Context, ordinal: u32, call: &Call) {
+fn add_call(hash: &mut Hasher, ordinal: u32, call: &Call) {
     hash.update(&ordinal.to_le_bytes());
     match &call.outcome {
         Outcome::Reply(bytes) => add_bytes(hash, tag::REPLY, bytes),
@@ -144,7 +137,7 @@ fn add_call(hash: &mut Context, ordinal: u32, call: &Call) {
     }
 }
 
-fn add_session_answer(hash: &mut Context, answer: &SessionAnswer) {
+fn add_session_answer(hash: &mut Hasher, answer: &SessionAnswer) {
     match answer {
         SessionAnswer::Opened(OpenedSession { session, timeout_ms, commands_max }) => {
             hash.update(&[tag::SESSION_OPENED]);
@@ -158,11 +151,9 @@ fn add_session_answer(hash: &mut Context, answer: &SessionAnswer) {
     }
 }
 
-fn add_bytes(hash: &mut Context, tag: u8, bytes: &[u8]) {
-    // The tag and the length at once: each update costs about as much as hashing some bytes.
-    let mut header = [tag; 1 + size_of::<usize>()];
-    header[1..].copy_from_slice(&bytes.len().to_le_bytes());
-    hash.update(&header);
+fn add_bytes(hash: &mut Hasher, tag: u8, bytes: &[u8]) {
+    hash.update(&[tag]);
+    hash.update(&bytes.len().to_le_bytes());
     hash.update(bytes);
 }
 

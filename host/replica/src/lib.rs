@@ -11,6 +11,7 @@ mod digest;
 mod execution;
 mod fault;
 mod group_schedule;
+mod hasher;
 pub mod in_memory;
 pub mod interception;
 mod observer;
