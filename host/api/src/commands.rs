@@ -4,7 +4,6 @@ use super::{api::Api, asks::asks, batch, convert, submit_stream, validate, watch
 use quorate_consensus::Command;
 use quorate_proto::v1;
 use quorate_tls::ConnectionInfo;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 asks! {
@@ -82,7 +81,7 @@ impl v1::commands_server::Commands for Api {
         .await
     }
 
-    type SubmitStreamStream = ReceiverStream<Result<v1::SubmitStreamResponse, Status>>;
+    type SubmitStreamStream = submit_stream::Responses;
 
     async fn submit_stream(
         &self,
@@ -92,8 +91,7 @@ impl v1::commands_server::Commands for Api {
             let in_flight_max = self.node.config.stream_in_flight_max;
             let gate = self.gate.until(asker.lapse());
             let find = submit_stream::at_node(self.node.clone(), asker);
-            let answers = submit_stream::start(find, in_flight_max, &gate, requests)?;
-            Ok(ReceiverStream::new(answers))
+            submit_stream::start(find, in_flight_max, &gate, requests)
         })
         .await
     }

@@ -7,7 +7,11 @@ use super::{
     gate::{Gate, UNREAD_MAX},
     validate,
 };
-use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
+use futures::{
+    FutureExt, Stream, StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use quorate_consensus::Command;
 use quorate_proto::v1::{self, submit_stream_response};
 use quorate_runtime::{
@@ -19,14 +23,17 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
 };
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-/// Answers that wait for the client's connection.
+/// Answers go to the client's connection so many at a time, and so many more may wait for it.
 const WAITING_ANSWERS_MAX: usize = 256;
 
 /// What became of the command at a place of the stream, counted from 0.
 pub(super) type Outcome = (u64, Result<Submitted, ApiError>);
-type Answers = mpsc::Sender<Result<v1::SubmitStreamResponse, Status>>;
+type Answer = Result<v1::SubmitStreamResponse, Status>;
+type Answers = mpsc::Sender<Vec<Answer>>;
+pub(super) type Responses = BoxStream<'static, Answer>;
 
 /// A command on its way to the group.
 pub(super) struct Placed {
@@ -110,9 +117,9 @@ pub(super) fn start(
     in_flight_max: usize,
     gate: &Gate,
     requests: impl Stream<Item = Result<v1::SubmitStreamRequest, Status>> + Send + 'static,
-) -> Result<mpsc::Receiver<Result<v1::SubmitStreamResponse, Status>>, ApiError> {
+) -> Result<Responses, ApiError> {
     let (inside, gate) = (gate.enter()?, gate.clone());
-    let (answers, receiver) = mpsc::channel(WAITING_ANSWERS_MAX);
+    let (answers, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let _inside = inside;
         let closed = answers.clone();
@@ -120,25 +127,25 @@ pub(super) fn start(
             result = serve(find, in_flight_max, &gate, requests, &answers) => {
                 if let Err(status) = result {
                     // The client has gone when nobody takes it.
-                    send(&answers, Err(status), &gate).await;
+                    send(&answers, vec![Err(status)], &gate).await;
                 }
             }
             // What is in flight goes on; nobody is there to be told.
             () = closed.closed() => {}
         }
     });
-    Ok(receiver)
+    Ok(ReceiverStream::new(receiver).flat_map(stream::iter).boxed())
 }
 
-/// Sends an answer, and tells whether there was somebody to take it. Whoever reads nothing holds up no end.
-async fn send(answers: &Answers, answer: Result<v1::SubmitStreamResponse, Status>, gate: &Gate) -> bool {
+/// Sends answers, and tells whether there was somebody to take them. Whoever reads nothing holds up no end.
+async fn send(answers: &Answers, told: Vec<Answer>, gate: &Gate) -> bool {
     let unread = async {
         gate.closed().await;
         sleep(UNREAD_MAX).await;
     };
     tokio::select! {
         biased;
-        sent = answers.send(answer) => sent.is_ok(),
+        sent = answers.send(told) => sent.is_ok(),
         () = unread => false,
     }
 }
@@ -177,8 +184,8 @@ async fn serve(
             }
         }
         pipeline.hand_on();
-        while let Some(answer) = pipeline.next_answer() {
-            if !send(answers, Ok(answer), gate).await {
+        while let Some(told) = pipeline.next_answers() {
+            if !send(answers, told, gate).await {
                 return Ok(());
             }
         }
@@ -262,11 +269,18 @@ impl Pipeline {
         }
     }
 
-    /// The answer whose turn it is, if it is there.
-    fn next_answer(&mut self) -> Option<v1::SubmitStreamResponse> {
-        let (sequence, outcome) = self.untold.pop_front_if(|(_, outcome)| outcome.is_some())?;
-        self.first += 1;
-        Some(response(sequence, outcome?))
+    /// The answers whose turn it is, if any are there.
+    fn next_answers(&mut self) -> Option<Vec<Answer>> {
+        let known =
+            self.untold.iter().take(WAITING_ANSWERS_MAX).take_while(|(_, outcome)| outcome.is_some()).count();
+        self.first += known as u64;
+        let mut answers = Vec::with_capacity(known);
+        answers.extend(
+            self.untold
+                .drain(..known)
+                .filter_map(|(sequence, outcome)| Some(Ok(response(sequence, outcome?)))),
+        );
+        (known > 0).then_some(answers)
     }
 }
 

@@ -116,7 +116,7 @@ impl Group {
 struct Client {
     group: Group,
     requests: Option<mpsc::UnboundedSender<Result<SubmitStreamRequest, Status>>>,
-    answers: mpsc::Receiver<Result<SubmitStreamResponse, Status>>,
+    answers: submit_stream::Responses,
     gate: Gate,
     sequence: u64,
 }
@@ -151,7 +151,7 @@ impl Client {
         self.requests = None;
         let mut answers = Vec::new();
         loop {
-            match self.answers.recv().await {
+            match self.answers.next().await {
                 Some(Ok(answer)) => answers.push(told(answer)),
                 Some(Err(status)) => return (answers, Err(status)),
                 None => return (answers, Ok(())),
@@ -313,7 +313,7 @@ async fn a_client_that_goes_ends_its_stream() {
     client.send("hold a");
     client.until_handed_on(1).await;
     client.answers.close();
-    while client.answers.recv().await.is_some() {}
+    while client.answers.next().await.is_some() {}
     let requests = client.requests.take().expect("open");
     poll_fn(|context| {
         let mut closed = Box::pin(requests.closed());

@@ -172,6 +172,7 @@ impl Batches {
 
     fn outcomes(&mut self, answers: BatchAnswers) -> Vec<BatchedOutcome> {
         let mut outcomes = Vec::with_capacity(answers.len());
+        let now = self.requests.services.metrics.begin();
         for (request, answer) in answers {
             let Some((first, batch)) = self.batches.range_mut(..=request).next_back() else { continue };
             let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
@@ -186,7 +187,15 @@ impl Batches {
             self.unanswered_bytes -= command.bytes;
             let outcome = self.requests.submitted(group, command.bytes, answer);
             match (&outcome, command.span) {
-                (Ok(_), _) => self.requests.services.metrics.commands_took.end(begun),
+                (Ok(_), _) => {
+                    if let Some((begun, now)) = begun.zip(now) {
+                        self.requests
+                            .services
+                            .metrics
+                            .commands_took
+                            .note(now.saturating_duration_since(begun));
+                    }
+                }
                 (Err(error), Some(mut span)) => span.fail(error.reason()),
                 (Err(_), None) => {}
             }
