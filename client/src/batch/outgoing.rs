@@ -46,7 +46,10 @@ impl Outgoing {
         loop {
             if self.waiting.is_empty() {
                 self.waiting.push_back(self.requests.recv().await?);
-                self.let_others_go_first().await;
+                // To let nobody go first would wake the runtime's other threads all the same.
+                if !self.unanswered.take_was_alone() || !self.requests.is_empty() {
+                    self.let_others_go_first().await;
+                }
             }
             while let Ok(waiting) = self.requests.try_recv() {
                 self.waiting.push_back(waiting);

@@ -3,7 +3,10 @@
 use crate::failed::Failed;
 use quorate_proto::v1::{BatchedAnswer, batched_answer};
 use rustc_hash::FxHashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{
+    Mutex, MutexGuard, PoisonError,
+    atomic::{AtomicBool, Ordering},
+};
 use tokio::sync::oneshot;
 
 /// Why a caller has no answer.
@@ -54,11 +57,13 @@ impl Drop for Told {
 pub(super) struct Unanswered {
     /// By the number of the request; none once the stream has ended.
     callers: Mutex<Option<FxHashMap<u64, Told>>>,
+    /// Whether the last answer was the only one that anybody waited for.
+    was_alone: AtomicBool,
 }
 
 impl Default for Unanswered {
     fn default() -> Self {
-        Self { callers: Mutex::new(Some(FxHashMap::default())) }
+        Self { callers: Mutex::new(Some(FxHashMap::default())), was_alone: AtomicBool::new(false) }
     }
 }
 
@@ -78,11 +83,17 @@ impl Unanswered {
         true
     }
 
+    /// Whether the stream seems to have one caller, which is then taken as not known until the next answer.
+    pub(super) fn take_was_alone(&self) -> bool {
+        self.was_alone.swap(false, Ordering::Relaxed)
+    }
+
     pub(super) fn tell(&self, answers: Vec<BatchedAnswer>) {
         let mut told = Vec::with_capacity(answers.len());
         if let Some(callers) = self.lock().as_mut() {
             let waits = |answer: BatchedAnswer| Some((callers.remove(&answer.sequence)?, answer.result));
             told.extend(answers.into_iter().filter_map(waits));
+            self.was_alone.store(told.len() == 1 && callers.is_empty(), Ordering::Relaxed);
         }
         for (caller, result) in told {
             // A result that this version does not know says as little as none.
@@ -96,5 +107,28 @@ impl Unanswered {
         for caller in callers.into_iter().flat_map(FxHashMap::into_values) {
             caller.tell(Err(how.clone()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caller_is_alone_only_if_nobody_else_was_answered_or_still_waits() {
+        let was_alone = |sent: &[u64], answered: &[u64]| {
+            let unanswered = Unanswered::default();
+            assert!(
+                unanswered
+                    .sent(sent.iter().map(|number| (*number, Told::new(oneshot::channel().0))).collect())
+            );
+            unanswered.tell(
+                answered.iter().map(|number| BatchedAnswer { sequence: *number, result: None }).collect(),
+            );
+            [unanswered.take_was_alone(), unanswered.take_was_alone()]
+        };
+        assert_eq!(was_alone(&[1], &[1]), [true, false]);
+        assert_eq!(was_alone(&[1, 2], &[1]), [false, false]);
+        assert_eq!(was_alone(&[1, 2], &[1, 2]), [false, false]);
     }
 }

@@ -5,8 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A connection is busy that wrote something less than this ago.
-const BUSY_WITHIN: Duration = Duration::from_millis(1);
+/// A connection is busy that wrote something less than this ago: sooner than one caller can have another command
+/// committed.
+const BUSY_WITHIN: Duration = Duration::from_micros(300);
 /// So much is worth a call of the system by itself.
 const ALONE_BYTES_MIN: usize = 8 << 10;
 
