@@ -50,7 +50,8 @@ impl Store {
     }
 
     fn put(&self, key: usize) -> String {
-        format!("put key-{key} {}", self.value)
+        // In one piece of memory, as the other systems get their values.
+        ["put key-", &key.to_string(), " ", &self.value].concat()
     }
 
     /// One group's part of the pipeline.
