@@ -15,11 +15,16 @@ use crate::{
 };
 use clap::Args;
 use dimension::{Dimension, Setting};
+use quorate_end_to_end::Node;
 use rustix::fs::{statvfs, sync};
 use std::{env, fs, path::Path, process::ExitCode, time::Duration};
+use tokio::time::sleep;
 
 const PICTURE: &str = "docs/growth.svg";
-/// The time of the round that nobody counts.
+/// Nodes are idle that together use no more processor time in a second. They have so long to become so.
+const IDLE_TIME_MAX: Duration = Duration::from_millis(50);
+const SETTLING_SECONDS_MAX: u32 = 900;
+/// The time of a round that the curves leave out.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// How much of the disk a cluster may take, in states: each of three nodes has one, a snapshot that is being
 /// written, the snapshots before that one, and the log since those.
@@ -40,6 +45,8 @@ pub(crate) struct Arguments {
 
 /// What came of a setting.
 struct Figures {
+    /// Commands in the first round, right after the state was filled.
+    at_first: f64,
     /// Commands, in each round.
     per_second: Vec<f64>,
     /// Memory of the node that leads, at the end of each round.
@@ -100,7 +107,11 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
     let first = &subject.groups[0];
     large_state::make(&subject.clients[0], first, setting.state_bytes).await;
     let load = Loop::Closed { callers: setting.callers };
-    subject.round(load, true, WARM_UP).await;
+    let at_first = subject.round(load, true, WARM_UP).await.per_second;
+    if setting.state_bytes > 0 {
+        settle(&cluster.nodes().iter().filter_map(Node::process).collect::<Vec<_>>()).await;
+        subject.round(load, true, WARM_UP).await;
+    }
     let leader = cluster.leader(first.trim_start_matches("test/")).await;
     let leader = cluster.node(leader).process().expect("it runs");
     let (mut per_second, mut resident_bytes) = (Vec::new(), Vec::new());
@@ -109,16 +120,31 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
         per_second.push(subject.round(load, true, time).await.per_second);
         resident_bytes.push(process::resident_bytes(leader) as f64);
     }
-    Figures { per_second, resident_bytes, peak_bytes: process::peak_bytes(leader) as f64 }
+    Figures { at_first, per_second, resident_bytes, peak_bytes: process::peak_bytes(leader) as f64 }
+}
+
+/// Waits until these nodes have done the compactions and snapshots that filling a state as fast as possible has left.
+async fn settle(nodes: &[u32]) {
+    let used = || nodes.iter().map(|node| process::cpu_time(*node)).sum::<Duration>();
+    for _ in 0..SETTLING_SECONDS_MAX {
+        let before = used();
+        sleep(Duration::from_secs(1)).await;
+        if used().saturating_sub(before) <= IDLE_TIME_MAX {
+            return;
+        }
+    }
+    say("the nodes are still busy, and are measured all the same");
 }
 
 fn print(dimension: &Dimension, figures: &[Figures]) {
-    let mut table = Table::new(dimension.title, &["", "commands a second", "memory, MB", "at most"]);
+    let mut table =
+        Table::new(dimension.title, &["", "commands a second", "in the first", "memory, MB", "at most"]);
     for (setting, figures) in dimension.settings.iter().zip(figures) {
         let megabytes: Vec<f64> = figures.resident_bytes.iter().map(|bytes| bytes / 1e6).collect();
         table.row([
             dimension.written(setting),
             spread(&figures.per_second, 0),
+            format!("{:.0}", figures.at_first),
             spread(&megabytes, 0),
             format!("{:.0}", figures.peak_bytes / 1e6),
         ]);

@@ -45,6 +45,7 @@ mod tests {
     #[test]
     fn every_setting_has_its_place_in_both_rows() {
         let figures = |number: usize| Figures {
+            at_first: 10.0,
             per_second: vec![30.0, 20_000.0 / (number + 1) as f64, 1e6],
             resident_bytes: vec![1e8],
             peak_bytes: 2e8,
