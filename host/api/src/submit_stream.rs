@@ -23,16 +23,15 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
 };
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-/// Answers go to the client's connection so many at a time, and so many more may wait for it.
+/// Answers that wait for the client's connection, which takes all of them at once.
 const WAITING_ANSWERS_MAX: usize = 256;
 
 /// What became of the command at a place of the stream, counted from 0.
 pub(super) type Outcome = (u64, Result<Submitted, ApiError>);
 type Answer = Result<v1::SubmitStreamResponse, Status>;
-type Answers = mpsc::Sender<Vec<Answer>>;
+type Answers = mpsc::Sender<Answer>;
 pub(super) type Responses = BoxStream<'static, Answer>;
 
 /// A command on its way to the group.
@@ -119,7 +118,7 @@ pub(super) fn start(
     requests: impl Stream<Item = Result<v1::SubmitStreamRequest, Status>> + Send + 'static,
 ) -> Result<Responses, ApiError> {
     let (inside, gate) = (gate.enter()?, gate.clone());
-    let (answers, receiver) = mpsc::channel(1);
+    let (answers, receiver) = mpsc::channel(WAITING_ANSWERS_MAX);
     tokio::spawn(async move {
         let _inside = inside;
         let closed = answers.clone();
@@ -134,7 +133,12 @@ pub(super) fn start(
             () = closed.closed() => {}
         }
     });
-    Ok(ReceiverStream::new(receiver).flat_map(stream::iter).boxed())
+    let waiting = stream::unfold(receiver, async |mut receiver| {
+        let mut waiting = Vec::new();
+        (receiver.recv_many(&mut waiting, WAITING_ANSWERS_MAX).await > 0)
+            .then(|| (stream::iter(waiting), receiver))
+    });
+    Ok(waiting.flatten().boxed())
 }
 
 /// Sends answers, and tells whether there was somebody to take them. Whoever reads nothing holds up no end.
@@ -145,7 +149,9 @@ async fn send(answers: &Answers, told: Vec<Answer>, gate: &Gate) -> bool {
     };
     tokio::select! {
         biased;
-        sent = answers.send(told) => sent.is_ok(),
+        room = answers.reserve_many(told.len()) => {
+            room.map(|room| room.zip(told).for_each(|(place, answer)| place.send(answer))).is_ok()
+        }
         () = unread => false,
     }
 }

@@ -312,8 +312,7 @@ async fn a_client_that_goes_ends_its_stream() {
     let mut client = Client::connect(10);
     client.send("hold a");
     client.until_handed_on(1).await;
-    client.answers.close();
-    while client.answers.next().await.is_some() {}
+    drop(client.answers);
     let requests = client.requests.take().expect("open");
     poll_fn(|context| {
         let mut closed = Box::pin(requests.closed());

@@ -7,7 +7,6 @@ use quorate_end_to_end::{
 };
 use serde_json::{Value, json};
 use std::{
-    fs,
     net::{IpAddr, Ipv4Addr},
     time::Duration,
 };
