@@ -4,6 +4,7 @@ use crate::StorageError;
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Write},
+    os::unix::fs::FileExt,
     path::Path,
 };
 
@@ -24,8 +25,7 @@ pub(crate) fn sync_data(file: &File) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Opens or creates a file whose writes pass by the system's cache, where its file system can do that. They must be whole
-/// blocks, in the file and in memory.
+/// Opens or creates a file whose writes pass by the system's cache, where its file system can do that.
 pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).open(path)?;
     #[cfg(target_os = "linux")]
@@ -33,6 +33,18 @@ pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
         tracing::debug!(path = %path.display(), %error, "a file is written through the system's cache");
     }
     Ok(file)
+}
+
+/// Writes to such a file. From the first write on that is not whole blocks of its disk, in the file and in memory, all go
+/// through the cache.
+pub(crate) fn write_direct(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    match file.write_all_at(bytes, offset) {
+        Err(error) if error.kind() == ErrorKind::InvalidInput => {
+            rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::empty())?;
+            file.write_all_at(bytes, offset)
+        }
+        written => written,
+    }
 }
 
 /// Reads a file without the pages that the system only takes for written, as it does after a [`sync`] that failed.
@@ -109,4 +121,17 @@ pub(crate) fn names(path: &Path) -> Result<Vec<String>, StorageError> {
     }
     names.sort();
     Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_with_larger_blocks_than_a_write_has_takes_it_all_the_same() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        write_direct(&open_direct(&path).unwrap(), b"odd", 1).unwrap();
+        assert_eq!(read_from_disk(&path).unwrap(), b"\0odd");
+    }
 }

@@ -82,11 +82,15 @@ impl RecentGroup {
         Some((log.first, log.places.range(log.before(first)..log.before(end.max(first))).cloned().collect()))
     }
 
-    /// The end of a log that begins behind this point, if the updates that were replayed say where it is.
-    pub(super) fn last(&self, truncated: LogPoint) -> Option<LogPoint> {
+    /// The index from which on entries of the database do not count.
+    pub(super) fn stored_end(&self) -> Option<u64> {
+        self.log.as_ref().map(|log| log.first)
+    }
+
+    /// The last entry, if it is in a segment.
+    pub(super) fn last(&self) -> Option<LogPoint> {
         let RecentLog { first, places, last_term } = self.log.as_ref()?;
-        let last = |before: usize| LogPoint { index: first + before as u64, term: *last_term };
-        Some(places.len().checked_sub(1).map_or(truncated, last))
+        Some(LogPoint { index: first + places.len().checked_sub(1)? as u64, term: *last_term })
     }
 
     fn update(&mut self, update: &Update, mut next_place: impl FnMut(u32) -> Place) {
@@ -121,7 +125,7 @@ impl RecentGroup {
     fn add_needed(&self, group: GroupId, segment: u64, Needed { entries, updates }: &mut Needed) {
         match &self.replica {
             Some(RecentReplica::Held(replica)) => {
-                updates.push(group, Update::Cut(ReplicaRecord::clone(replica)))
+                updates.push(group, Update::Cut(ReplicaRecord::clone(replica)));
             }
             Some(RecentReplica::Removed) => updates.push(group, Update::Removed(RemovedReplica {})),
             None => {}

@@ -4,7 +4,7 @@ use super::{
     database::RaftDatabase,
     entries::read_entry,
     keys,
-    recent::RecentReplica,
+    recent::{RecentGroup, RecentReplica},
     records::{ReplicaFacts, unseal_message},
 };
 use crate::{StorageError, damage::corruption};
@@ -58,8 +58,12 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
         };
     }
     let slot = |group, facts: ReplicaFacts| {
-        let last = recent.group(group).and_then(|recent| recent.last(facts.truncated));
-        match last.map_or_else(|| last_stored(database, group, facts.truncated), Ok) {
+        let recent = recent.group(group);
+        let end = recent.and_then(RecentGroup::stored_end).unwrap_or(u64::MAX);
+        match recent
+            .and_then(RecentGroup::last)
+            .map_or_else(|| last_stored(database, group, facts.truncated, end), Ok)
+        {
             Ok(last) => Slot::Held(Held { facts: Arc::new(facts), last }),
             Err(StorageError::Corruption { index, what, .. }) => {
                 Slot::Damaged { replica: Some(facts.replica), index, what }
@@ -76,15 +80,16 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Sl
     Ok(slots.collect())
 }
 
-/// The end of a log of which the database has all.
+/// The end of a log of which the database has all, before the index `end`.
 fn last_stored(
     database: &RaftDatabase,
     group: GroupId,
     truncated: LogPoint,
+    end: u64,
 ) -> Result<LogPoint, StorageError> {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(keys::entry(group, truncated.index.saturating_add(1)));
     let mut stored = database.db.raw_iterator_cf_opt(database.family(keys::LOG), options);
-    stored.seek_for_prev(keys::entry(group, u64::MAX));
+    stored.seek_for_prev(keys::entry(group, end.saturating_sub(1)));
     Ok(read_entry(database, &stored, group, None)?.map_or(truncated, |entry| entry.point()))
 }

@@ -72,19 +72,18 @@ fn brief_work_is_done_by_whoever_brings_it_but_overtakes_nothing() {
         }
         fn panicked(&mut self, _: String) {}
     }
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let done_here = |lies_there: &[u32], is_brief: bool| {
+        let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
         let (sender, done) = mpsc::channel();
         let mailbox = pool.mailbox("a", Telling(sender));
         lies_there.iter().for_each(|work| assert!(mailbox.push_without_waking(*work)));
         mailbox.work_here_or_push(2, |_| is_brief);
-        let done = done.iter().take(lies_there.len() + 1);
-        done.map(|(work, thread)| (work, thread == thread::current().id())).collect::<Vec<_>>()
+        pool.stop();
+        done.try_iter().map(|(work, thread)| (work, thread == thread::current().id())).collect::<Vec<_>>()
     };
     assert_eq!(done_here(&[], true), [(2, true)]);
     assert_eq!(done_here(&[], false), [(2, false)]);
     assert_eq!(done_here(&[1], true), [(1, false), (2, false)]);
-    pool.stop();
 }
 
 #[test]

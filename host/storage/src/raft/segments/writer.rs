@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{open_direct, sync, sync_data},
+    disk::{open_direct, sync, sync_data, write_direct},
     raft::{
         records::{entry_header, entry_record_bytes},
         updates::Updates,
@@ -15,7 +15,7 @@ use crate::{
 };
 use prost::Message;
 use quorate_proto::storage::v1::SegmentWrite;
-use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
+use std::{fs::File, sync::Arc};
 
 /// The sync of a file that has grown also waits for its new length and blocks to be recorded. So a small write that makes
 /// it longer brings so many zeros, over which the next ones go.
@@ -98,7 +98,7 @@ impl SegmentWriter {
             self.sectors.put(&entry_header(group, entry));
             self.sectors.put(&entry.data);
         }
-        let written = self.sectors.finish(|blocks| self.file.write_all_at(blocks, self.offset));
+        let written = self.sectors.finish(|blocks| write_direct(&self.file, blocks, self.offset));
         written
             .and_then(|()| sync_data(&self.file))
             .map_err(StorageError::io("write", &self.segment.path))?;

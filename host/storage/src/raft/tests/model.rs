@@ -111,7 +111,14 @@ fn random_histories_read_back_as_they_were_written() {
                 7 if round >= ROUNDS_OF_FORMAT_1 => purge_all(&raft),
                 _ => {}
             }
+            // As a start finds them, wherever the purge is by then.
+            let found = slots::read_slots(&raft.database).unwrap();
             for (group, plain) in &plains {
+                assert_eq!(
+                    found[group].held(*group).unwrap().last,
+                    plain.last(),
+                    "seed {seed}, round {round}"
+                );
                 assert_eq!(
                     raft.extent(*group).unwrap(),
                     (plain.truncated, plain.last()),

@@ -259,20 +259,34 @@ fn a_reader_meets_no_damage_while_entries_are_cut_and_purged_and_their_files_wri
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 let (truncated, last) = raft.extent(G).unwrap();
-                match raft.entries(G, truncated.index + 1, last.index, usize::MAX) {
+                match raft.entries(G, truncated.index + 1, last.index, 0) {
                     Ok(read) => assert!(read.iter().all(|entry| *entry == large(entry.index, 600))),
                     Err(StorageError::Compacted { .. }) => {}
                     Err(error) => assert_eq!(truncated, last, "{error}"),
                 }
             }
         });
-        for first in (2..1_500).step_by(25) {
+        append(&raft, G, (2..27).map(|index| large(index, 600)).collect()).unwrap();
+        for first in (27..1_500).step_by(25) {
             append(&raft, G, (first..first + 25).map(|index| large(index, 600)).collect()).unwrap();
             begin_segment(&raft);
-            cut(&raft, G, at(first, 2));
+            (first - 24..=first).for_each(|index| cut(&raft, G, at(index, 2)));
         }
         is_done.store(true, Ordering::Relaxed);
     });
+}
+
+#[test]
+fn a_start_finds_the_end_of_a_log_whose_entries_were_purged_before_its_hard_state() {
+    let disk = Disk::new();
+    let raft = created(&disk, &[G]);
+    append(&raft, G, vec![large(2, 1_500_000)]).unwrap();
+    begin_segment(&raft);
+    let mut batch = RaftBatch::new();
+    batch.set_hard_state(G, HardState { term: 2, vote: None, commit: 2 });
+    raft.write(batch).unwrap();
+    raft.segments.lock().unwrap().as_ref().unwrap().purge().all().unwrap();
+    assert_eq!(slots::read_slots(&raft.database).unwrap()[&G].held(G).unwrap().last, at(2, 2));
 }
 
 #[test]
