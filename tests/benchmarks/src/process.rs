@@ -1,5 +1,6 @@
 //! What the system says of a process.
 
+pub(crate) use quorate_end_to_end::memory::{peak_bytes, resident_bytes};
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 /// The kernel counts the time of processes in hundredths of a second.
@@ -70,23 +71,6 @@ pub(crate) fn written_bytes(process: u32) -> u64 {
     let told = fs::read_to_string(format!("/proc/{process}/io")).expect("the process runs");
     let written = told.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a line of that");
     written.parse().expect("a number")
-}
-
-/// Memory that it holds.
-pub(crate) fn resident_bytes(process: u32) -> u64 {
-    memory(process, "VmRSS:")
-}
-
-/// The most memory that it has held.
-pub(crate) fn peak_bytes(process: u32) -> u64 {
-    memory(process, "VmHWM:")
-}
-
-fn memory(process: u32, name: &str) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("the process runs");
-    let memory = status.lines().find_map(|line| line.strip_prefix(name)).expect("a line of its memory");
-    let kibibytes = memory.trim().trim_end_matches("kB").trim();
-    kibibytes.parse::<u64>().expect("a number of kibibytes") * 1024
 }
 
 #[cfg(test)]

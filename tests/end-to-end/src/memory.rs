@@ -20,6 +20,15 @@ pub fn anonymous_bytes(process: u32) -> u64 {
     status_bytes(process, "RssAnon:")
 }
 
+/// The most that it has held.
+///
+/// # Panics
+/// When it has ended.
+#[must_use]
+pub fn peak_bytes(process: u32) -> u64 {
+    status_bytes(process, "VmHWM:")
+}
+
 fn status_bytes(process: u32, field: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
     let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("Linux says it");
