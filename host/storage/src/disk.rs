@@ -25,7 +25,7 @@ pub(crate) fn sync_data(file: &File) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Opens or creates a file whose writes pass by the system's cache, where its file system can do that.
+/// Opens or creates a file whose writes bypass the system's cache, where its file system can do that.
 pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).open(path)?;
     #[cfg(target_os = "linux")]

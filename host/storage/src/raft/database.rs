@@ -35,7 +35,7 @@ impl RaftDatabase {
     }
 
     pub(super) fn family(&self, name: &str) -> &ColumnFamily {
-        keys::family(&self.db, name)
+        self.db.cf_handle(name).expect("the database was opened with this family")
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {

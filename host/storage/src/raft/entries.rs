@@ -2,6 +2,7 @@ use super::{
     RaftStore,
     database::RaftDatabase,
     keys,
+    recent::RecentGroup,
     records::unseal_entry,
     segments::{Place, RecordReader},
 };
@@ -87,9 +88,10 @@ impl RaftStore {
         let (database, end) = (&*self.database, last.saturating_add(1));
         // Until the database's iterator is made, so that both are of one moment.
         let recent = database.recent();
-        let in_segments = recent.group(group).and_then(|recent| recent.places(first, end));
-        let (stored_end, places) =
-            in_segments.map_or((end, Vec::new()), |(from, places)| (from.min(end), places));
+        let of_group = recent.group(group);
+        let places = of_group.map(|recent| recent.places(first, end)).unwrap_or_default();
+        let stored_end =
+            of_group.and_then(RecentGroup::stored_end).map_or(end, |stored_end| stored_end.min(end));
         let stored = (first < stored_end).then(|| {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(keys::entry(group, stored_end));

@@ -2,7 +2,6 @@
 //! they do.
 
 use quorate_types::{GroupId, PluginDigest, ReplicaId};
-use rocksdb::{ColumnFamily, DB};
 
 /// Entries: group, index.
 pub(super) const LOG: &str = "log";
@@ -22,10 +21,6 @@ pub(super) const PLUGIN: u8 = b'P';
 pub(super) const PURGED: &[u8] = b"S";
 
 const ENTRY_KEY_BYTES: usize = 16;
-
-pub(super) fn family<'a>(db: &'a DB, name: &str) -> &'a ColumnFamily {
-    db.cf_handle(name).expect("the database was opened with this family")
-}
 
 pub(super) fn entry(group: GroupId, index: u64) -> [u8; ENTRY_KEY_BYTES] {
     let mut key = [0; ENTRY_KEY_BYTES];

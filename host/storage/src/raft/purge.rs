@@ -1,6 +1,6 @@
 //! The thread that frees segments, the oldest first: what is still needed of one goes to the database.
 //!
-//! The log of a busy group is cut before that is due, so most entries are written once.
+//! Entries that are cut before that is due are written only once.
 
 use super::{
     database::RaftDatabase,
@@ -181,7 +181,7 @@ impl Shared {
             let write =
                 |batch| db.write_opt(batch, &options).map_err(StorageError::database("be written", path));
             let (log, mut reader, mut batch) =
-                (keys::family(db, keys::LOG), RecordReader::default(), WriteBatch::default());
+                (self.database.family(keys::LOG), RecordReader::default(), WriteBatch::default());
             for (group, index, place) in entries {
                 // Unchecked: an entry that is damaged stays so, and hurts only its group.
                 batch.put_cf(log, keys::entry(group, index), reader.read(&place)?);
@@ -192,7 +192,7 @@ impl Shared {
             write(batch)?;
             db.flush_cf(log).map_err(StorageError::database("be written", path))?;
         }
-        let mut batch = updates.for_database(db);
+        let mut batch = updates.for_database(&self.database);
         batch.put(keys::PURGED, seal_purged(segment));
         self.database.write_synced(batch)
     }

@@ -76,10 +76,10 @@ impl RecentLog {
 }
 
 impl RecentGroup {
-    /// The index from which on entries are in segments, if any are, and the places of those from `first` up to `end`.
-    pub(super) fn places(&self, first: u64, end: u64) -> Option<(u64, Vec<Place>)> {
-        let log = self.log.as_ref()?;
-        Some((log.first, log.places.range(log.before(first)..log.before(end.max(first))).cloned().collect()))
+    /// The places of those entries from `first` up to `end` that are in segments.
+    pub(super) fn places(&self, first: u64, end: u64) -> Vec<Place> {
+        let Some(log) = &self.log else { return Vec::new() };
+        log.places.range(log.before(first)..log.before(end.max(first))).cloned().collect()
     }
 
     /// The index from which on entries of the database do not count.

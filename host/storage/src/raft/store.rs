@@ -122,7 +122,7 @@ impl RaftStore {
         };
         let written = match &mut *segments {
             Some(segments) => Some(segments.write(&updates)?),
-            None => self.database.write_synced(updates.for_database(&self.database.db)).map(|()| None)?,
+            None => self.database.write_synced(updates.for_database(&self.database)).map(|()| None)?,
         };
         // Under this lock, so that whoever misses an entry that was cut sees the cut.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,7 @@
 //! What a batch comes to once it is checked, and how the database takes that.
 
 use super::{
+    database::RaftDatabase,
     keys,
     records::{entry_record_bytes, seal_entry, seal_message},
 };
@@ -8,7 +9,7 @@ use crate::record::seal;
 use quorate_consensus::LogEntry;
 use quorate_proto::storage::v1::{AppendedEntries, ReplicaUpdate, SegmentWrite, replica_update::Update};
 use quorate_types::{GroupId, ReplicaId};
-use rocksdb::{DB, ReadOptions, WriteBatch};
+use rocksdb::{ReadOptions, WriteBatch};
 use std::collections::BTreeMap;
 
 /// Updates in their order. Each sets something, whatever was there: so they may be made again over a database that
@@ -43,8 +44,8 @@ impl<'a> Updates<'a> {
     }
 
     /// The same as writes to this database.
-    pub(super) fn for_database(&self, db: &DB) -> WriteBatch {
-        let mut writes = DatabaseWrites { db, batch: WriteBatch::default(), highest: BTreeMap::new() };
+    pub(super) fn for_database(&self, database: &RaftDatabase) -> WriteBatch {
+        let mut writes = DatabaseWrites { database, batch: WriteBatch::default(), highest: BTreeMap::new() };
         let mut appended = self.appended.iter();
         for (group, update) in each_update(&self.write) {
             let entries = match update {
@@ -62,7 +63,7 @@ pub(super) fn each_update(write: &SegmentWrite) -> impl Iterator<Item = (GroupId
 }
 
 struct DatabaseWrites<'a> {
-    db: &'a DB,
+    database: &'a RaftDatabase,
     batch: WriteBatch,
     /// The last index that the batch has put of each group.
     highest: BTreeMap<GroupId, u64>,
@@ -84,7 +85,7 @@ impl DatabaseWrites<'_> {
                 self.remove_entries(group, appended.first, u64::MAX);
                 for entry in entries {
                     self.batch.put_cf(
-                        keys::family(self.db, keys::LOG),
+                        self.database.family(keys::LOG),
                         keys::entry(group, entry.index),
                         seal_entry(group, entry),
                     );
@@ -110,12 +111,12 @@ impl DatabaseWrites<'_> {
     /// Removes the entries from `first` up to `end`, if there may be any: all later reads near a removed range pay for it.
     fn remove_entries(&mut self, group: GroupId, first: u64, end: u64) {
         let (log, from, to) =
-            (keys::family(self.db, keys::LOG), keys::entry(group, first), keys::entry(group, end));
+            (self.database.family(keys::LOG), keys::entry(group, first), keys::entry(group, end));
         let is_stored = || {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             options.fill_cache(false);
-            let mut stored = self.db.raw_iterator_cf_opt(log, options);
+            let mut stored = self.database.db.raw_iterator_cf_opt(log, options);
             stored.seek(from);
             stored.valid() || stored.status().is_err()
         };
