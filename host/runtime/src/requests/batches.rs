@@ -178,7 +178,8 @@ impl Batches {
             let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
             // Of one that was late is told already.
             let Some(command) = batch.commands.get_mut(place).and_then(Option::take) else { continue };
-            let (first, group, begun) = (*first, batch.group, batch.begun);
+            let (first, group) = (*first, batch.group);
+            let took = batch.begun.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
             batch.unanswered -= 1;
             if batch.unanswered == 0 {
                 self.batches.remove(&first);
@@ -186,18 +187,10 @@ impl Batches {
             self.unanswered -= 1;
             self.unanswered_bytes -= command.bytes;
             let outcome = self.requests.submitted(group, command.bytes, answer);
-            match (&outcome, command.span) {
-                (Ok(_), _) => {
-                    if let Some((begun, now)) = begun.zip(now) {
-                        self.requests
-                            .services
-                            .metrics
-                            .commands_took
-                            .note(now.saturating_duration_since(begun));
-                    }
-                }
-                (Err(error), Some(mut span)) => span.fail(error.reason()),
-                (Err(_), None) => {}
+            match (&outcome, took, command.span) {
+                (Ok(_), Some(took), _) => self.requests.services.metrics.commands_took.note(took),
+                (Err(error), _, Some(mut span)) => span.fail(error.reason()),
+                (Ok(_), None, _) | (Err(_), _, None) => {}
             }
             outcomes.push((command.sequence, outcome));
         }
