@@ -1,7 +1,7 @@
 //! Compiles components, and gives back the memory that this took.
 
 use crate::{EngineConfig, check::FEATURES, settings};
-use wasmtime::{Engine, InstanceAllocationStrategy, Result, component::Component};
+use wasmtime::{Engine, Result, component::Component};
 
 /// Compiles a component for this engine, which was made with this configuration.
 ///
@@ -9,9 +9,7 @@ use wasmtime::{Engine, InstanceAllocationStrategy, Result, component::Component}
 /// compiles, which has no pool of instances, and goes.
 #[allow(unsafe_code)]
 pub(crate) fn compile(engine: &Engine, config: &EngineConfig, bytes: &[u8]) -> Result<Component> {
-    let mut settings = settings::config(config, FEATURES)?;
-    settings.allocation_strategy(InstanceAllocationStrategy::OnDemand);
-    let code = Engine::new(&settings)?.precompile_component(bytes);
+    let code = Engine::new(&settings::config(config, FEATURES)?)?.precompile_component(bytes);
     // SAFETY: the bytes are those that wasmtime has just made.
     let component = code.and_then(|code| unsafe { Component::deserialize(engine, code) });
     return_free_memory();

@@ -32,7 +32,8 @@ pub struct EngineConfig {
     pub memory_reservation_bytes: u64,
     /// The most elements one table may ever have, whatever its group's limits say.
     pub table_elements_max: u32,
-    /// Memory kept resident, and zeroed by hand, in each slot that an instance left.
+    /// How much of a store machine's memory, from its beginning, stays resident and is overwritten when its instance
+    /// ends. The rest goes back to the system, and costs the next instance a page fault for each page that it uses.
     pub memory_keep_resident_bytes: usize,
     /// Where compiled code is kept, if it is.
     pub code_cache: Option<CodeCacheConfig>,
@@ -63,7 +64,7 @@ impl Default for EngineConfig {
             instance_wait: Duration::from_secs(5),
             memory_reservation_bytes: 4 * GIB,
             table_elements_max: TABLE_ELEMENTS_MAX,
-            memory_keep_resident_bytes: 256 * KIB,
+            memory_keep_resident_bytes: 512 * KIB,
             code_cache: None,
             parallel_compilation: true,
             apply_ticks_max: 600,

@@ -8,7 +8,7 @@ use crate::{
     memory::MemoryByTenant,
     plugin::{CodeOrigin, Exports, Inner},
     settings,
-    state::State,
+    slots::SlotsByKind,
     text::shown,
 };
 use quorate_types::PluginDigest;
@@ -17,10 +17,7 @@ use std::{
     path::PathBuf,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
-use wasmtime::component::{Component, Linker};
-
-/// The least address space that is set aside for a memory: what a group allows that does not say.
-const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
+use wasmtime::component::Component;
 
 /// A node's engine: checks, compiles and runs plugins. Cheap to clone; every clone is the same engine.
 ///
@@ -36,8 +33,7 @@ pub struct Engine {
 }
 
 struct EngineInner {
-    engine: wasmtime::Engine,
-    linker: Linker<State>,
+    slots: SlotsByKind,
     config: Arc<EngineConfig>,
     fingerprint: EngineFingerprint,
     instance_pool: Arc<InstancePool>,
@@ -88,8 +84,7 @@ impl Engine {
     pub fn new(config: &EngineConfig) -> Result<Self, EngineError> {
         map_limit::check(config.instances_max)?;
         let refused = |error: wasmtime::Error| EngineError::Refused { reason: format!("{error:#}") };
-        let (engine, config) = start(config).map_err(refused)?;
-        let linker = imports::linker(&engine).map_err(refused)?;
+        let (slots, config) = SlotsByKind::reserve(config).map_err(refused)?;
         let fingerprint = settings::fingerprint(&config, FEATURES);
         let open = |cache: &CodeCacheConfig| {
             CodeCache::open(cache, &fingerprint)
@@ -98,8 +93,7 @@ impl Engine {
         let code_cache = config.code_cache.as_ref().map(open).transpose()?;
         Ok(Self {
             inner: Arc::new(EngineInner {
-                engine,
-                linker,
+                slots,
                 fingerprint,
                 instance_pool: Arc::new(InstancePool::new(&config)),
                 config: Arc::new(config),
@@ -132,7 +126,7 @@ impl Engine {
     /// Advances the watchdog's clock. To be called at a steady rate (every 100 ms for the default limits);
     /// without it no query, callback or command is ever ended by the watchdog.
     pub fn tick(&self) {
-        self.inner.engine.increment_epoch();
+        self.inner.slots.tick();
     }
 
     /// Checks bytes that are uploaded as a plugin, without compiling them.
@@ -166,7 +160,7 @@ impl Engine {
         let does_not_compile =
             |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: shown(&format!("{error:#}")) };
         let (component, origin) = self.component(bytes, &checked).map_err(does_not_compile)?;
-        let mut linker = self.inner.linker.clone();
+        let mut linker = self.inner.slots.of(checked.kind).linker.clone();
         imports::wasi::add(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
         let pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
         let exports = Exports::of(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
@@ -189,7 +183,8 @@ impl Engine {
     }
 
     fn component(&self, bytes: &[u8], checked: &CheckedPlugin) -> wasmtime::Result<(Component, CodeOrigin)> {
-        let EngineInner { engine, config, code_cache, .. } = self.inner.as_ref();
+        let EngineInner { slots, config, code_cache, .. } = self.inner.as_ref();
+        let engine = &slots.of(checked.kind).engine;
         let cached = || code_cache.as_ref()?.load(engine, checked.digest);
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
@@ -204,31 +199,6 @@ impl Engine {
             cache.keep(checked.digest, &component);
         }
         Ok((component, CodeOrigin::Compiled))
-    }
-}
-
-/// Starts wasmtime. Where there is not enough address space for all memories, less is set aside for each:
-/// plugins then run slower, and those of groups that allow more do not run here.
-fn start(config: &EngineConfig) -> wasmtime::Result<(wasmtime::Engine, EngineConfig)> {
-    let reserved = config.memory_reservation_bytes;
-    let mut less = config.clone();
-    loop {
-        let engine = settings::config(&less, FEATURES).and_then(|settings| wasmtime::Engine::new(&settings));
-        let is_least = less.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
-        match engine {
-            Err(_) if !is_least => less.memory_reservation_bytes /= 2,
-            engine => {
-                let engine = engine?;
-                if less.memory_reservation_bytes < reserved {
-                    let mebibytes = less.memory_reservation_bytes >> 20;
-                    tracing::warn!(
-                        mebibytes,
-                        "this process has little address space (`ulimit -v`): no plugin has more memory than this"
-                    );
-                }
-                return Ok((engine, less));
-            }
-        }
     }
 }
 

@@ -25,6 +25,7 @@ mod printed;
 mod random;
 mod refusal;
 mod settings;
+mod slots;
 mod state;
 mod text;
 

@@ -31,6 +31,7 @@ const INSTANCE_BYTES_MAX: usize = 8 << 20;
 /// Table memory kept resident in each slot that an instance left.
 const TABLE_KEEP_RESIDENT_BYTES: usize = 64 << 10;
 
+/// The settings of an engine that has no [`pool`] yet.
 pub(crate) fn config(config: &EngineConfig, features: WasmFeatures) -> Result<Config> {
     let mut settings = Config::new();
     if let Some(target) = TARGET {
@@ -48,13 +49,16 @@ pub(crate) fn config(config: &EngineConfig, features: WasmFeatures) -> Result<Co
         .memory_may_move(false)
         .parallel_compilation(config.parallel_compilation)
         .native_unwind_info(false)
-        .wasm_backtrace_max_frames(None)
-        .allocation_strategy(pool(config));
+        .wasm_backtrace_max_frames(None);
     Ok(settings)
 }
 
-fn pool(config: &EngineConfig) -> PoolingAllocationConfig {
-    let instances = config.instances_max;
+/// Slots for so many instances. So much of a memory is overwritten when its instance ends, and the rest given back.
+pub(crate) fn pool(
+    config: &EngineConfig,
+    instances: u32,
+    keep_resident_bytes: usize,
+) -> PoolingAllocationConfig {
     let plugin = &config.plugin;
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(instances)
@@ -73,9 +77,11 @@ fn pool(config: &EngineConfig) -> PoolingAllocationConfig {
         .max_component_instance_size(INSTANCE_BYTES_MAX)
         .max_memory_size(usize::try_from(config.memory_reservation_bytes).unwrap_or(usize::MAX))
         .table_elements(usize::try_from(config.table_elements_max).unwrap_or(usize::MAX))
-        .linear_memory_keep_resident(config.memory_keep_resident_bytes)
+        .linear_memory_keep_resident(keep_resident_bytes)
         .table_keep_resident(TABLE_KEEP_RESIDENT_BYTES)
-        .pagemap_scan(Enabled::Auto);
+        // The scan of this wasmtime misses pages that are swapped out, or that the system is moving to compact its
+        // memory. The next instance would find what the last one left there: its data, and the host's pointers in tables.
+        .pagemap_scan(Enabled::No);
     pool
 }
 

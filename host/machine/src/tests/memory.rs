@@ -1,4 +1,4 @@
-use super::kit::{Guest, Run as _, apply, engine, group, reply, trapped};
+use super::kit::{Guest, Run as _, apply, engine, reply, trapped};
 use crate::Engine;
 use quorate_replica::ports::{Call, GroupInfo, GroupLimits, Plugin, TrapKind};
 use quorate_types::GroupId;
@@ -107,19 +107,4 @@ fn a_trap_after_an_earlier_call_met_the_limit_is_an_ordinary_one() {
     let mut instance = guest.start_with(&limits);
     reply(apply(instance.as_mut(), b"grow"));
     assert_eq!(trapped(&apply(instance.as_mut(), b"")).0, TrapKind::Instruction);
-}
-
-#[test]
-fn a_slot_is_clean_for_the_next_instance() {
-    let guest = Guest::store().apply(
-        "(local.set $n (i64.load (i32.const 60000)))
-        (i64.store (i32.const 60000) (i64.const 99))
-        (call $ok_u64 (local.get $n))",
-    );
-    // An instance gets the slot that another one of its plugin left, if there is one.
-    let plugin = guest.compile();
-    for _ in 0..100 {
-        let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("the guest starts");
-        assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 0_u64.to_le_bytes());
-    }
 }

@@ -10,6 +10,7 @@ mod instance_pool;
 pub(crate) mod kit;
 mod lifecycle;
 mod memory;
+mod slots;
 mod snapshots;
 mod store;
 mod timers;

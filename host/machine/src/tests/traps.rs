@@ -187,14 +187,16 @@ fn the_same_trap_comes_every_time() {
 #[test]
 fn the_watchdog_ends_a_query_as_a_trap() {
     let engine = Engine::new(&small()).expect("starts");
-    let guest = Guest::store().query("(loop $again (br $again)) unreachable");
-    let plugin = engine.compile(&guest.bytes()).expect("compiles");
-    let limits = GroupLimits { fuel_per_query: u64::MAX >> 1, ..GroupLimits::default() };
-    let call = while_ticking(&engine, || {
-        let mut instance = plugin.start(&group(), &limits).expect("starts");
-        query(instance.as_mut(), b"")
-    });
-    assert_eq!(trapped(&call), (TrapKind::Watchdog, "it took longer than this node allows"));
+    for guest in [Guest::store(), Guest::memory()] {
+        let guest = guest.query("(loop $again (br $again)) unreachable");
+        let plugin = engine.compile(&guest.bytes()).expect("compiles");
+        let limits = GroupLimits { fuel_per_query: u64::MAX >> 1, ..GroupLimits::default() };
+        let call = while_ticking(&engine, || {
+            let mut instance = plugin.start(&group(), &limits).expect("starts");
+            query(instance.as_mut(), b"")
+        });
+        assert_eq!(trapped(&call), (TrapKind::Watchdog, "it took longer than this node allows"));
+    }
 }
 
 #[test]

@@ -1,0 +1,80 @@
+//! The slots in which instances live: those of each kind of machine on an engine of wasmtime, with its own way to
+//! reset them.
+//!
+//! A store machine has another instance for every entry, so its slot keeps its first pages, and they are overwritten.
+//! That writes also to pages that no instance has touched. The slots of memory machines are thousands, and are seldom
+//! left: they give all pages back to the system.
+
+use crate::{EngineConfig, check::FEATURES, imports, settings, state::State};
+use quorate_types::MachineKind;
+use wasmtime::{Engine, Result, component::Linker};
+
+/// The least address space that is set aside for a memory: what a group allows that does not say.
+const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
+/// Store machines have one slot for so many instances that may live: each of theirs needs a thread that runs it.
+const INSTANCES_PER_STORE_SLOT: u32 = 8;
+/// They have at least so many, if so many instances may live.
+const STORE_SLOTS_MIN: u32 = 256;
+
+/// An engine of wasmtime, and the host's functions for it.
+#[derive(Clone)]
+pub(crate) struct Slots {
+    pub(crate) engine: Engine,
+    pub(crate) linker: Linker<State>,
+}
+
+impl Slots {
+    fn new(config: &EngineConfig, slots: u32, keep_resident_bytes: usize) -> Result<Self> {
+        let mut settings = settings::config(config, FEATURES)?;
+        settings.allocation_strategy(settings::pool(config, slots, keep_resident_bytes));
+        let engine = Engine::new(&settings)?;
+        Ok(Self { linker: imports::linker(&engine)?, engine })
+    }
+}
+
+pub(crate) struct SlotsByKind {
+    memory: Slots,
+    /// None: address space is short, and store machines live in those of memory machines.
+    store: Option<Slots>,
+}
+
+impl SlotsByKind {
+    /// Sets address space aside, and gives the configuration for which there was enough. Where there is too little for
+    /// all memories, each gets less: plugins then run slower, and those of groups that allow more do not run here.
+    pub(crate) fn reserve(wanted: &EngineConfig) -> Result<(Self, EngineConfig)> {
+        let mut config = wanted.clone();
+        let memory = loop {
+            let is_least = config.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
+            match Slots::new(&config, config.instances_max, 0) {
+                Err(_) if !is_least => config.memory_reservation_bytes /= 2,
+                slots => break slots?,
+            }
+        };
+        if config.memory_reservation_bytes < wanted.memory_reservation_bytes {
+            let mebibytes = config.memory_reservation_bytes >> 20;
+            tracing::warn!(
+                mebibytes,
+                "this process has little address space (`ulimit -v`): no plugin has more memory than this"
+            );
+            return Ok((Self { memory, store: None }, config));
+        }
+        let instances = config.instances_max;
+        let slots = (instances / INSTANCES_PER_STORE_SLOT).max(STORE_SLOTS_MIN).min(instances);
+        let store = Slots::new(&config, slots, config.memory_keep_resident_bytes).ok();
+        Ok((Self { memory, store }, config))
+    }
+
+    pub(crate) fn of(&self, kind: MachineKind) -> &Slots {
+        match (kind, &self.store) {
+            (MachineKind::Store, Some(store)) => store,
+            _ => &self.memory,
+        }
+    }
+
+    /// Advances the watchdog's clock for the instances in all of them.
+    pub(crate) fn tick(&self) {
+        for slots in self.store.iter().chain([&self.memory]) {
+            slots.engine.increment_epoch();
+        }
+    }
+}

@@ -1,0 +1,42 @@
+use super::kit::{Guest, Run as _, apply, group, reply};
+use quorate_replica::ports::{GroupLimits, Plugin};
+
+/// Writes to each of 16 pages, and to a table; answers with how many of those places were not as they begin.
+const MARKS: &str = "
+    (drop (memory.grow (i32.const 16)))
+    (local.set $len (i32.const 60000))
+    (loop $pages
+        (local.set $n (i64.add (local.get $n) (i64.load (local.get $len))))
+        (i64.store (local.get $len) (i64.const 1))
+        (local.set $len (i32.add (local.get $len) (i32.const 65536)))
+        (br_if $pages (i32.lt_u (local.get $len) (i32.const 1048576))))
+    (local.set $n (i64.add (local.get $n)
+        (i64.extend_i32_u (i32.eqz (ref.is_null (table.get $marked (i32.const 9000)))))))
+    (table.set $marked (i32.const 9000) (ref.func $mark))
+    (call $ok_u64 (local.get $n))";
+
+#[test]
+fn an_instance_finds_nothing_of_the_one_before_it() {
+    for guest in [Guest::store(), Guest::memory()] {
+        let guest = guest.module("(table $marked 10000 funcref) (func $mark) (elem declare func $mark)");
+        // An instance gets the slot that another one of its plugin left, if there is one.
+        let plugin = guest.apply(MARKS).compile();
+        for _ in 0..20 {
+            let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("the guest starts");
+            assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 0_u64.to_le_bytes());
+            assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 17_u64.to_le_bytes());
+        }
+    }
+}
+
+/// No test can have the system move a page at the very moment at which a slot is reset.
+#[test]
+#[cfg(target_os = "linux")]
+fn no_slot_is_reset_by_what_the_page_tables_say() {
+    for guest in [Guest::store(), Guest::memory()] {
+        drop(guest.start());
+    }
+    let descriptors = std::fs::read_dir("/proc/self/fd").expect("a process sees its files");
+    let files: Vec<_> = descriptors.flatten().flat_map(|open| std::fs::read_link(open.path())).collect();
+    assert!(!files.is_empty() && !files.iter().any(|file| file.ends_with("pagemap")), "{files:?}");
+}
