@@ -60,6 +60,7 @@ pub(crate) enum PluginKindArgument {
 const MANIFEST: &str = include_str!("../../../../guest-sdk/rust/template/manifest.toml");
 const README: &str = include_str!("../../../../guest-sdk/rust/template/README.md");
 const IGNORED: &str = include_str!("../../../../guest-sdk/rust/template/gitignore");
+const CARGO_CONFIG: &str = include_str!("../../../../guest-sdk/rust/template/cargo-config.toml");
 const STORE_SOURCE: &str = include_str!("../../../../guest-sdk/rust/template/store/lib.rs");
 const MEMORY_SOURCE: &str = include_str!("../../../../guest-sdk/rust/template/memory/lib.rs");
 /// What every plugin of the SDK depends on, as the greeter was last built with it: so a new one is built with
@@ -271,14 +272,18 @@ fn rust_files(
         PluginKindArgument::Store => (STORE_SOURCE, "tea"),
         PluginKindArgument::Memory => (MEMORY_SOURCE, "5"),
     };
-    Ok(vec![
+    let mut files = vec![
         // The path comes last: it may have the word NAME in it.
         ("Cargo.toml", MANIFEST.replace(NAME, name).replace(SDK, &toml::Value::from(sdk_text).to_string())),
         ("Cargo.lock", LOCK.replace(LOCK_NAME, &format!("name = \"{name}\""))),
         ("src/lib.rs", source.to_owned()),
         ("README.md", README.replace(EXAMPLE, example).replace(NAME, name)),
         (".gitignore", IGNORED.to_owned()),
-    ])
+    ];
+    if matches!(arguments.kind, PluginKindArgument::Store) {
+        files.push((".cargo/config.toml", CARGO_CONFIG.to_owned()));
+    }
+    Ok(files)
 }
 
 /// A name that a cluster takes for a plugin and, where it matters, cargo for a package.

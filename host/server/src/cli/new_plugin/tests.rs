@@ -44,6 +44,7 @@ fn a_plugin_is_begun_in_a_folder_of_its_name() {
     assert!(readme.contains("me/ballot-box@1 ballot-box.wasm") && !readme.contains(NAME), "{readme}");
     assert!(readme.contains("submit me/first tea") && !readme.contains(EXAMPLE), "{readme}");
     assert!(read(&folder, ".gitignore").contains("target"));
+    assert!(read(&folder, ".cargo/config.toml").contains("stack-size"));
 }
 
 #[test]
