@@ -28,7 +28,7 @@ pub struct EngineConfig {
     pub instance_wait: Duration,
     /// Address space set aside for each linear memory, and the most a group may allow an instance. At 4 GiB
     /// no access needs a bounds check, which makes code up to 30% faster. It is address space, not memory: of
-    /// 128 TiB that a process has, 2,000 instances take 10.
+    /// 128 TiB that a process has, the slots of 2,000 instances take 9, for each kind of machine.
     pub memory_reservation_bytes: u64,
     /// The most elements one table may ever have, whatever its group's limits say.
     pub table_elements_max: u32,

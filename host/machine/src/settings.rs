@@ -53,12 +53,9 @@ pub(crate) fn config(config: &EngineConfig, features: WasmFeatures) -> Result<Co
     Ok(settings)
 }
 
-/// Slots for so many instances. So much of a memory is overwritten when its instance ends, and the rest given back.
-pub(crate) fn pool(
-    config: &EngineConfig,
-    instances: u32,
-    keep_resident_bytes: usize,
-) -> PoolingAllocationConfig {
+/// Slots for all instances. So much of a memory is overwritten when its instance ends, and the rest given back.
+pub(crate) fn pool(config: &EngineConfig, keep_resident_bytes: usize) -> PoolingAllocationConfig {
+    let instances = config.instances_max;
     let plugin = &config.plugin;
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(instances)

@@ -11,10 +11,6 @@ use wasmtime::{Engine, Result, component::Linker};
 
 /// The least address space that is set aside for a memory: what a group allows that does not say.
 const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
-/// Store machines have one slot for so many instances that may live: each of theirs needs a thread that runs it.
-const INSTANCES_PER_STORE_SLOT: u32 = 8;
-/// They have at least so many, if so many instances may live.
-const STORE_SLOTS_MIN: u32 = 256;
 
 /// An engine of wasmtime, and the host's functions for it.
 #[derive(Clone)]
@@ -24,9 +20,9 @@ pub(crate) struct Slots {
 }
 
 impl Slots {
-    fn new(config: &EngineConfig, slots: u32, keep_resident_bytes: usize) -> Result<Self> {
+    fn new(config: &EngineConfig, keep_resident_bytes: usize) -> Result<Self> {
         let mut settings = settings::config(config, FEATURES)?;
-        settings.allocation_strategy(settings::pool(config, slots, keep_resident_bytes));
+        settings.allocation_strategy(settings::pool(config, keep_resident_bytes));
         let engine = Engine::new(&settings)?;
         Ok(Self { linker: imports::linker(&engine)?, engine })
     }
@@ -45,7 +41,7 @@ impl SlotsByKind {
         let mut config = wanted.clone();
         let memory = loop {
             let is_least = config.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
-            match Slots::new(&config, config.instances_max, 0) {
+            match Slots::new(&config, 0) {
                 Err(_) if !is_least => config.memory_reservation_bytes /= 2,
                 slots => break slots?,
             }
@@ -58,9 +54,12 @@ impl SlotsByKind {
             );
             return Ok((Self { memory, store: None }, config));
         }
-        let instances = config.instances_max;
-        let slots = (instances / INSTANCES_PER_STORE_SLOT).max(STORE_SLOTS_MIN).min(instances);
-        let store = Slots::new(&config, slots, config.memory_keep_resident_bytes).ok();
+        let store = Slots::new(&config, config.memory_keep_resident_bytes).inspect_err(|_| {
+            tracing::info!(
+                "this process has no address space for slots of store machines, whose entries take longer"
+            );
+        });
+        let store = store.ok();
         Ok((Self { memory, store }, config))
     }
 

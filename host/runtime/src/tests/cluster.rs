@@ -108,6 +108,8 @@ impl Cluster {
             NodeConfig::new("test", node, self.seats[number - 1].folder.path().join("data"), founders);
         config.election_timeout = Duration::from_millis(400);
         config.heartbeat_interval = Duration::from_millis(50);
+        // All nodes of all tests share the address space of one process.
+        config.plugin_instances_max = 256;
         (self.tune)(&mut config);
         config
     }
