@@ -46,7 +46,7 @@ pub(crate) fn sync_may_fail(file: &File) -> io::Result<()> {
     }
     let disk = disk.clone();
     failing.remove(&disk);
-    Err(io::Error::other("a test has this sync fail"))
+    Err(io::Error::new(io::ErrorKind::StorageFull, "a test has this sync fail"))
 }
 
 /// A place for a data folder, removed at the end of the test.
@@ -76,6 +76,11 @@ impl Disk {
     pub(crate) fn fail_sync(&self, succeed: u32) {
         let disk = self.root.path().to_owned();
         FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(disk, succeed);
+    }
+
+    /// Has the next sync of this file fail.
+    pub(crate) fn fail_sync_of(file: PathBuf) {
+        FAILING_SYNCS.lock().unwrap_or_else(PoisonError::into_inner).insert(file, 0);
     }
 
     /// The disk as a process that is killed now would leave it.

@@ -15,6 +15,7 @@ mod plugins;
 mod purge;
 mod recent;
 mod records;
+mod release;
 mod segmented_log;
 mod segments;
 mod slots;

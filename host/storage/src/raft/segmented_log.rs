@@ -10,11 +10,17 @@ use super::{
 };
 use crate::{
     StorageError,
-    disk::{create_folder, sync_folder},
+    disk::{create_folder, sync, sync_folder},
 };
 use quorate_proto::storage::v1::replica_update::Update;
 use rocksdb::WriteBatch;
-use std::{collections::VecDeque, fs, path::PathBuf, sync::Arc};
+use std::{
+    collections::VecDeque,
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::PathBuf,
+    sync::Arc,
+};
 
 /// The folder of the segments, in that of the database.
 const FOLDER: &str = "segments";
@@ -23,8 +29,9 @@ pub(super) struct SegmentedLog {
     folder: PathBuf,
     newest: SegmentWriter,
     purge: Purge,
-    /// A write has failed, so it is not known what the newest segment holds.
-    has_failed: bool,
+    /// How a write has failed, after which it is not known what the newest segment holds. Every writer is told: a node
+    /// goes on by itself only after a full disk.
+    failure: Option<ErrorKind>,
 }
 
 impl SegmentedLog {
@@ -59,10 +66,15 @@ impl SegmentedLog {
                 return Err(newest.damaged(format!("byte {offset}: its end is missing")));
             }
         }
+        if let Some(last) = ended.back() {
+            // The process that wrote its end may have ended before the sync, and writes behind it rest on that end.
+            let synced = File::open(&last.path).and_then(|file| sync(&file));
+            synced.map_err(StorageError::io("sync", &last.path))?;
+        }
         others.iter().try_for_each(Segment::remove)?;
         sync_folder(&folder)?;
         let newest = SegmentWriter::resume(newest, offset)?;
-        Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, has_failed: false })
+        Ok(Self { folder, newest, purge: Purge::start(database.clone(), ended)?, failure: None })
     }
 
     /// Writes and syncs. Gives the segment, and the offset of the first entry's record in it.
@@ -70,18 +82,26 @@ impl SegmentedLog {
     /// # Errors
     /// When the disk fails, or has before.
     pub(super) fn write(&mut self, updates: &Updates<'_>) -> Result<(&Arc<Segment>, u32), StorageError> {
-        if self.has_failed {
-            let (path, message) = (self.folder.clone(), "an earlier write has failed".to_owned());
-            return Err(StorageError::Database { path, action: "be written", message });
+        if let Some(kind) = self.failure {
+            let cause = io::Error::new(kind, format!("an earlier write has failed ({kind})"));
+            return Err(StorageError::io("write", &self.folder)(cause));
         }
-        self.has_failed = true;
+        // Before, in case it panics.
+        self.failure = Some(ErrorKind::Other);
+        let written = self.write_next(updates);
+        let kind = |error: &StorageError| {
+            if error.is_disk_full() { ErrorKind::StorageFull } else { ErrorKind::Other }
+        };
+        self.failure = written.as_ref().err().map(kind);
+        Ok((self.newest.segment(), written?))
+    }
+
+    fn write_next(&mut self, updates: &Updates<'_>) -> Result<u32, StorageError> {
         self.purge.check()?;
         if self.newest.is_full() {
             self.begin_next()?;
         }
-        let entries = self.newest.write(updates)?;
-        self.has_failed = false;
-        Ok((self.newest.segment(), entries))
+        self.newest.write(updates)
     }
 
     /// Has segments purged that these updates, which readers see by now, have left with little in them.

@@ -5,6 +5,7 @@ use super::{
     plugins::read_plugins,
     recent::RecentReplica,
     records::{hard_state_of, unseal_message},
+    release::release,
     segmented_log::SegmentedLog,
     slots::{Held, Slot, read_slots},
     staging::Staging,
@@ -138,6 +139,10 @@ impl RaftStore {
         drop(replicas);
         if let Some(segments) = &*segments {
             segments.purge_after(&updates);
+            if let Err(error) = release(&self.database, &updates) {
+                // The batch is written all the same.
+                tracing::warn!(%error, "the room of a log is not freed before the next purge");
+            }
         }
         Ok(refused)
     }

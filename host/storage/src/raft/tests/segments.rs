@@ -7,6 +7,7 @@ use crate::{
     testing::{clear, files, flip},
 };
 use quorate_consensus::{Configuration, HardState};
+use rocksdb::IteratorMode;
 use std::{
     fs::{self, File},
     os::unix::fs::{FileExt, MetadataExt},
@@ -204,7 +205,8 @@ fn a_sync_that_fails_ends_all_writes_and_loses_none_before_it() {
         append(&raft, G, kept.clone()).unwrap();
         disk.fail_sync(succeed);
         for _ in ["the write", "the next one"] {
-            assert!(append(&raft, G, entries([3], 2)).is_err(), "{succeed}");
+            let error = append(&raft, G, entries([3], 2)).unwrap_err();
+            assert!(error.is_disk_full(), "{succeed}: {error}");
         }
         drop(raft);
         let raft = disk.open().raft();
@@ -212,6 +214,46 @@ fn a_sync_that_fails_ends_all_writes_and_loses_none_before_it() {
         append(&raft, G, entries([3, 4], 2)).unwrap();
         assert_eq!(disk.crash().open().raft().extent(G).unwrap().1, at(4, 2), "{succeed}");
     }
+}
+
+#[test]
+fn a_start_syncs_what_a_killed_process_may_have_written_last() {
+    let disk = Disk::new();
+    let _raft = three_segments(&disk);
+    for last in [1, 2] {
+        let killed = disk.crash();
+        Disk::fail_sync_of(segments(&killed).remove(last));
+        assert!(killed.try_open().is_err(), "segment {last} is not synced");
+    }
+}
+
+#[test]
+fn a_large_log_that_is_cut_or_removed_leaves_the_database_without_a_purge() {
+    let disk = Disk::new();
+    let raft = created(&disk, &[G, OTHER]);
+    // The database compresses what repeats.
+    let random = |index| LogEntry {
+        index,
+        term: 2,
+        data: [vec![1, 1], Numbers(index).bytes(1 << 20)].concat().into(),
+    };
+    let log: Vec<_> = (2..14).map(random).collect();
+    for group in [G, OTHER] {
+        append(&raft, group, log.clone()).unwrap();
+    }
+    purge_all(&raft);
+    let stored =
+        || raft.database.db.iterator_cf(raft.database.family(keys::LOG), IteratorMode::Start).count();
+    assert_eq!(stored(), 24);
+    cut(&raft, G, at(11, 2));
+    assert_eq!(stored(), 14);
+    let mut batch = RaftBatch::new();
+    batch.remove(OTHER, R);
+    raft.write(batch).unwrap();
+    assert_eq!(stored(), 2);
+    let restarted = disk.crash();
+    let raft = restarted.open().raft();
+    assert!(all(&raft, G) == log[10..] && raft.replica(OTHER).unwrap().is_none());
 }
 
 #[test]
