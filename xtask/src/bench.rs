@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo},
-    place, plugins, prometheus, setup,
+    place, plugins, prometheus, release, setup,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -28,10 +28,14 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let components = plugins::build()?;
     // What is measured is what is released. A picture takes no more than the build that tests have, too.
     let is_measured = arguments.first().is_none_or(|first| first != DASHBOARD);
-    let (profile, binary, program): (&[&str], _, _) = if is_measured {
-        (&["--release"], place::released_binary("quorate")?, place::released_benchmarks()?)
+    let (profile, binary, program) = if is_measured {
+        (
+            [&["--release"], &release::WITH_LINES[..]].concat(),
+            place::released_binary("quorate")?,
+            place::released_benchmarks()?,
+        )
     } else {
-        (&[], place::binary()?, place::benchmarks()?)
+        (Vec::new(), place::binary()?, place::benchmarks()?)
     };
     cargo::run(cargo("build", &BUILT)?.args(profile))?;
     let mut program = Command::new(program);

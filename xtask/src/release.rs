@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use std::{fs, process::Command};
 
 /// What panics and profilers need to name lines. Others who build a release have no use for them.
-const WITH_LINES: [&str; 2] = ["--config", "profile.release.debug='line-tables-only'"];
+pub(crate) const WITH_LINES: [&str; 2] = ["--config", "profile.release.debug='line-tables-only'"];
 
 const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
