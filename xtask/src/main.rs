@@ -8,6 +8,7 @@ mod cargo;
 mod check;
 mod cores;
 mod demo;
+mod failed_tests;
 mod fix;
 mod go;
 mod languages;

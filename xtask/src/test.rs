@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
-    place, plugins, prometheus, setup, sim,
+    failed_tests, place, plugins, prometheus, setup, sim,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -34,7 +34,7 @@ pub(crate) fn run() -> Result<()> {
     if let Err(why) = prometheus::give(&mut tests) {
         say(&format!("SKIPPED: what promtool says of metrics and alerts: {why:#}"));
     }
-    cargo::run(&mut tests)?;
+    failed_tests::run(tests)?;
     sim::test()?;
     plugins::say_what_was_skipped();
     Ok(())
