@@ -13,7 +13,6 @@ use wasmtime::{Engine, Result, component::Linker};
 const MEMORY_RESERVATION_BYTES_MIN: u64 = 256 << 20;
 
 /// An engine of wasmtime, and the host's functions for it.
-#[derive(Clone)]
 pub(crate) struct Slots {
     pub(crate) engine: Engine,
     pub(crate) linker: Linker<State>,
