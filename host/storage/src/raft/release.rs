@@ -6,10 +6,9 @@ use super::{
     database::RaftDatabase,
     keys,
     segments::SEGMENT_BYTES,
-    updates::{Updates, each_update},
+    updates::{Updates, each_update, removed_before},
 };
 use crate::StorageError;
-use quorate_proto::storage::v1::replica_update::Update;
 use rocksdb::{FlushOptions, Range, WriteBatch};
 
 /// Less waits for the next purge: each release costs a flush.
@@ -19,11 +18,7 @@ const RELEASED_BYTES_MIN: u64 = SEGMENT_BYTES;
 pub(super) fn release(database: &RaftDatabase, updates: &Updates<'_>) -> Result<(), StorageError> {
     let (RaftDatabase { db, path, .. }, log) = (database, database.family(keys::LOG));
     for (group, update) in each_update(&updates.write) {
-        let end = match update {
-            Update::Cut(replica) => replica.truncated_index.saturating_add(1),
-            Update::Begun(_) | Update::Removed(_) => u64::MAX,
-            _ => continue,
-        };
+        let Some(end) = removed_before(update) else { continue };
         let (from, to) = (keys::entry(group, 0), keys::entry(group, end));
         let bytes: u64 = db.get_approximate_sizes_cf(log, &[Range::new(&from, &to)]).into_iter().sum();
         if bytes >= RELEASED_BYTES_MIN {

@@ -6,13 +6,12 @@ use super::{
     purge::Purge,
     records::{seal_purged, unseal_purged},
     segments::{Replayed, Segment, SegmentWriter, replay},
-    updates::{Updates, each_update},
+    updates::{Updates, each_update, removed_before},
 };
 use crate::{
     StorageError,
     disk::{create_folder, sync, sync_folder},
 };
-use quorate_proto::storage::v1::replica_update::Update;
 use rocksdb::WriteBatch;
 use std::{
     collections::VecDeque,
@@ -106,8 +105,7 @@ impl SegmentedLog {
 
     /// Has segments purged that these updates, which readers see by now, have left with little in them.
     pub(super) fn purge_after(&self, updates: &Updates<'_>) {
-        let frees = |(_, update)| matches!(update, &(Update::Begun(_) | Update::Cut(_) | Update::Removed(_)));
-        if each_update(&updates.write).any(frees) {
+        if each_update(&updates.write).any(|(_, update)| removed_before(update).is_some()) {
             self.purge.look();
         }
     }

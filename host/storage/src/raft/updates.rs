@@ -62,6 +62,15 @@ pub(super) fn each_update(write: &SegmentWrite) -> impl Iterator<Item = (GroupId
     write.updates.iter().filter_map(|update| Some((GroupId(update.group), update.update.as_ref()?)))
 }
 
+/// The index before which an update removes the entries of its log, if it removes their beginning.
+pub(super) fn removed_before(update: &Update) -> Option<u64> {
+    match update {
+        Update::Cut(replica) => Some(replica.truncated_index.saturating_add(1)),
+        Update::Begun(_) | Update::Removed(_) => Some(u64::MAX),
+        Update::HardState(_) | Update::Appended(_) | Update::Tombstone(_) => None,
+    }
+}
+
 struct DatabaseWrites<'a> {
     database: &'a RaftDatabase,
     batch: WriteBatch,
@@ -71,15 +80,11 @@ struct DatabaseWrites<'a> {
 
 impl DatabaseWrites<'_> {
     fn add(&mut self, group: GroupId, update: &Update, entries: &[LogEntry]) {
+        if let Some(end) = removed_before(update) {
+            self.remove_entries(group, 0, end);
+        }
         match update {
-            Update::Begun(replica) => {
-                self.remove_entries(group, 0, u64::MAX);
-                self.put(&keys::replica(group), replica);
-            }
-            Update::Cut(replica) => {
-                self.remove_entries(group, 0, replica.truncated_index.saturating_add(1));
-                self.put(&keys::replica(group), replica);
-            }
+            Update::Begun(replica) | Update::Cut(replica) => self.put(&keys::replica(group), replica),
             Update::HardState(hard_state) => self.put(&keys::hard_state(group), hard_state),
             Update::Appended(appended) => {
                 self.remove_entries(group, appended.first, u64::MAX);
@@ -93,7 +98,6 @@ impl DatabaseWrites<'_> {
                 }
             }
             Update::Removed(_) => {
-                self.remove_entries(group, 0, u64::MAX);
                 self.batch.delete(keys::replica(group));
                 self.batch.delete(keys::hard_state(group));
             }
