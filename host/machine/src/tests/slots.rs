@@ -21,7 +21,7 @@ fn an_instance_finds_nothing_of_the_one_before_it() {
         let guest = guest.module("(table $marked 10000 funcref) (func $mark) (elem declare func $mark)");
         // An instance gets the slot that another one of its plugin left, if there is one.
         let plugin = guest.apply(MARKS).compile();
-        for _ in 0..20 {
+        for _ in 0..100 {
             let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("the guest starts");
             assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 0_u64.to_le_bytes());
             assert_eq!(reply(apply(instance.as_mut(), b"")).as_ref(), 17_u64.to_le_bytes());
