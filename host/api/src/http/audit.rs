@@ -6,7 +6,7 @@ use super::{
     caller::Caller,
     events::{event, last_seen, streamed},
     leaders::Repeat,
-    methods::Methods,
+    methods::METHODS,
     query_string,
     raw::Callee,
     refused::Refused,
@@ -14,7 +14,6 @@ use super::{
 use bytes::Bytes;
 use prost::{DecodeError, Message};
 use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_response};
-use std::sync::Arc;
 use tonic::codegen::http::{StatusCode, request::Parts, uri::PathAndQuery};
 
 /// A change as the id of its event says it: its entry in the log of the catalog, and its place there.
@@ -24,22 +23,20 @@ fn change(id: &str) -> Option<(u64, u32)> {
 }
 
 /// What the stream tells.
-fn of_audit(methods: Arc<Methods>) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
-    move |message| {
-        Ok(match WatchAuditResponse::decode(message)?.message {
-            Some(watch_audit_response::Message::Change(record)) => {
-                let id = format!("{}.{}", record.index, record.ordinal);
-                event("change", Some(id), &methods.json("quorate.v1.AuditRecord", &record))
-            }
-            Some(watch_audit_response::Message::Refusal(refusal)) => {
-                event("refusal", None, &methods.json("quorate.v1.Refusal", &refusal))
-            }
-            Some(watch_audit_response::Message::Missed(missed)) => {
-                event("missed", None, &methods.json("quorate.v1.EventsMissed", &missed))
-            }
-            None => ": the watch has begun\n\n".to_owned(),
-        })
-    }
+fn of_audit(message: Bytes) -> Result<String, DecodeError> {
+    Ok(match WatchAuditResponse::decode(message)?.message {
+        Some(watch_audit_response::Message::Change(record)) => {
+            let id = format!("{}.{}", record.index, record.ordinal);
+            event("change", Some(id), &METHODS.json("quorate.v1.AuditRecord", &record))
+        }
+        Some(watch_audit_response::Message::Refusal(refusal)) => {
+            event("refusal", None, &METHODS.json("quorate.v1.Refusal", &refusal))
+        }
+        Some(watch_audit_response::Message::Missed(missed)) => {
+            event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
+        }
+        None => ": the watch has begun\n\n".to_owned(),
+    })
 }
 
 impl Http {
@@ -61,6 +58,6 @@ impl Http {
         let path = PathAndQuery::from_static("/quorate.v1.Access/WatchAudit");
         let watch = |callee: Callee, request| callee.watch(request, path.clone());
         let messages = self.follow(&caller, Repeat::Harmless, message.into(), watch).await?;
-        Ok(streamed(messages, of_audit(self.methods.clone())))
+        Ok(streamed(messages, of_audit))
     }
 }

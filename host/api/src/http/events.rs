@@ -1,7 +1,7 @@
 //! Streams of events, as a browser's `EventSource` and `curl --no-buffer` read them, and those of groups.
 
 use super::{
-    Http, answer::Answer, caller::Caller, leaders::Repeat, methods::Methods, query_string, raw::Callee,
+    Http, answer::Answer, caller::Caller, leaders::Repeat, methods::METHODS, query_string, raw::Callee,
     refused::Refused,
 };
 use crate::watch::Seen;
@@ -13,7 +13,7 @@ use prost::{DecodeError, Message};
 use quorate_proto::v1::{WatchRequest, WatchResponse, watch_response};
 use quorate_types::Position;
 use serde_json::Value;
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, time::Duration};
 use tokio::time::timeout;
 use tonic::{
     Request, Status, Streaming,
@@ -102,10 +102,7 @@ pub(super) fn last_seen<T>(
 }
 
 /// What a watch of a group tells.
-fn of_group(
-    methods: Arc<Methods>,
-    mut seen: Option<Seen>,
-) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
+fn of_group(mut seen: Option<Seen>) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
     move |message| {
         Ok(match WatchResponse::decode(message)?.message {
             Some(watch_response::Message::Event(emitted)) => {
@@ -114,10 +111,10 @@ fn of_group(
                     Position { index: place.index, ordinal: place.ordinal, time_ms: place.time_ms };
                 let id = Seen::next(seen, position);
                 seen = Some(id);
-                event("message", Some(id.to_string()), &methods.json("quorate.v1.Event", &emitted))
+                event("message", Some(id.to_string()), &METHODS.json("quorate.v1.Event", &emitted))
             }
             Some(watch_response::Message::Missed(missed)) => {
-                event("missed", None, &methods.json("quorate.v1.EventsMissed", &missed))
+                event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
             }
             Some(watch_response::Message::Started(_)) | None => ": the watch has begun\n\n".to_owned(),
         })
@@ -144,6 +141,6 @@ impl Http {
             callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
         };
         let messages = self.follow(&caller, Repeat::Harmless, message.into(), watch).await?;
-        Ok(streamed(messages, of_group(self.methods.clone(), seen)))
+        Ok(streamed(messages, of_group(seen)))
     }
 }

@@ -15,7 +15,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDes
 use quorate_proto::v1;
 use quorate_types::BYTE_ORDER_MARK;
 use serde_json::{Deserializer, Value};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 use tonic::{
     body::Body,
     codegen::http::{StatusCode, header::CONTENT_TYPE, request::Parts, uri::PathAndQuery},
@@ -31,8 +31,11 @@ pub(crate) struct Methods {
     by_path: BTreeMap<String, MethodDescriptor>,
 }
 
-impl Default for Methods {
-    fn default() -> Self {
+/// Read when they are first needed: they take more than a mebibyte, and many nodes are asked for none over HTTP.
+pub(crate) static METHODS: LazyLock<Methods> = LazyLock::new(Methods::read);
+
+impl Methods {
+    fn read() -> Self {
         let pool =
             DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).expect("they were compiled into the binary");
         let methods: Vec<MethodDescriptor> =
@@ -41,14 +44,7 @@ impl Default for Methods {
             |method: &MethodDescriptor| format!("/{}/{}", method.parent_service().full_name(), method.name());
         Self { by_path: methods.into_iter().map(|method| (path(&method), method)).collect(), pool }
     }
-}
 
-/// Whether a method takes one message and gives one.
-pub(crate) fn is_unary(method: &MethodDescriptor) -> bool {
-    !method.is_client_streaming() && !method.is_server_streaming()
-}
-
-impl Methods {
     pub(super) fn get(&self, path: &str) -> Option<&MethodDescriptor> {
         self.by_path.get(path)
     }
@@ -64,6 +60,11 @@ impl Methods {
         let bytes = Bytes::from(message.encode_to_vec());
         descriptor.and_then(|descriptor| to_json(descriptor, bytes).ok()).unwrap_or_default()
     }
+}
+
+/// Whether a method takes one message and gives one.
+pub(crate) fn is_unary(method: &MethodDescriptor) -> bool {
+    !method.is_client_streaming() && !method.is_server_streaming()
 }
 
 fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<Value, String> {

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use caller::Caller;
 use counted::Counted;
 use leaders::Leaders;
-use methods::Methods;
+use methods::METHODS;
 use percent_encoding::percent_decode_str;
 use quorate_catalog::Act;
 use quorate_runtime::{NodeHandle, Span};
@@ -56,7 +56,6 @@ pub(super) struct Http {
     api: Api,
     grpc: Counted,
     leaders: Leaders,
-    methods: Arc<Methods>,
     /// The description of all this, once somebody has asked for it: of a cluster that does without tokens,
     /// and of one that asks for them.
     documents: [OnceLock<Bytes>; 2],
@@ -74,7 +73,6 @@ impl Http {
             api,
             grpc,
             leaders: Leaders::default(),
-            methods: Arc::default(),
             documents: Default::default(),
             health,
             connections,
@@ -116,7 +114,7 @@ impl Http {
 
     async fn answer_or_refuse(&self, parts: &mut Parts, body: Body) -> Result<Answer, Refused> {
         check_size(&parts.headers)?;
-        let resource = Resource::of(&parts.uri, &self.methods);
+        let resource = Resource::of(&parts.uri);
         if !resource.as_ref().is_some_and(Resource::is_for_watchers) {
             self.check_origin(&parts.uri, &parts.headers)?;
         }
@@ -150,7 +148,7 @@ impl Http {
     }
 
     /// Begins the part of a trace that a request is, and has all that it causes belong to it.
-    fn begin(&self, resource: &Resource<'_>, parts: &mut Parts) -> Option<Span> {
+    fn begin(&self, resource: &Resource, parts: &mut Parts) -> Option<Span> {
         if resource.is_for_watchers() {
             return None;
         }
@@ -160,14 +158,14 @@ impl Http {
         Some(span)
     }
 
-    async fn answer_for(&self, resource: Resource<'_>, parts: &Parts, body: Body) -> Result<Answer, Refused> {
+    async fn answer_for(&self, resource: Resource, parts: &Parts, body: Body) -> Result<Answer, Refused> {
         match resource {
             Resource::Alive => Ok(told(self.node.nodes.is_alive())),
             Resource::Ready => Ok(told(self.health.is_ready())),
             Resource::Metrics => self.scrape(parts).await,
             Resource::Description => {
                 let asks_for_tokens = self.asks_for_tokens();
-                let document = || openapi::document(&self.methods, asks_for_tokens).to_string().into();
+                let document = || openapi::document(&METHODS, asks_for_tokens).to_string().into();
                 let document = self.documents[usize::from(asks_for_tokens)].get_or_init(document);
                 Ok(answer(StatusCode::OK, JSON, document.clone()))
             }

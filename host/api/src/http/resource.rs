@@ -1,6 +1,6 @@
 //! What a path names.
 
-use super::methods::Methods;
+use super::methods::METHODS;
 use percent_encoding::percent_decode_str;
 use prost_reflect::MethodDescriptor;
 use quorate_catalog::Act;
@@ -8,7 +8,7 @@ use tonic::codegen::http::{Method, Uri};
 
 /// What can be asked for.
 #[derive(Debug)]
-pub(super) enum Resource<'a> {
+pub(super) enum Resource {
     Alive,
     Ready,
     Metrics,
@@ -20,14 +20,11 @@ pub(super) enum Resource<'a> {
     Sessions { group: String },
     Session { group: String, id: String },
     Plugin { reference: String },
-    Method(&'a MethodDescriptor),
+    Method(&'static MethodDescriptor),
 }
 
-impl<'a> Resource<'a> {
-    pub(super) fn of(uri: &Uri, methods: &'a Methods) -> Option<Self> {
-        if let Some(method) = methods.get(uri.path()) {
-            return Some(Self::Method(method));
-        }
+impl Resource {
+    pub(super) fn of(uri: &Uri) -> Option<Self> {
         let segments: Vec<String> = uri
             .path()
             .split('/')
@@ -55,7 +52,7 @@ impl<'a> Resource<'a> {
                 Self::Session { group: format!("{tenant}/{name}"), id: id.to_owned() }
             }
             ["v1", "plugins", tenant, name] => Self::Plugin { reference: format!("{tenant}/{name}") },
-            _ => return None,
+            _ => Self::Method(METHODS.get(uri.path())?),
         })
     }
 

@@ -4,6 +4,7 @@ use super::{
     Http,
     answer::{Answer, json},
     caller::Caller,
+    methods::METHODS,
     raw,
     refused::Refused,
 };
@@ -65,6 +66,6 @@ impl Http {
         let answered = raw::send(self.grpc.clone(), caller.call(messages), path).await?;
         let published = UploadPluginResponse::decode(answered)
             .map_err(|error| ApiError::from(RequestError::Internal { why: error.to_string() }))?;
-        Ok(json(StatusCode::OK, &self.methods.json("quorate.v1.UploadPluginResponse", &published)))
+        Ok(json(StatusCode::OK, &METHODS.json("quorate.v1.UploadPluginResponse", &published)))
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     MESSAGE_BYTES_MAX,
     http::{
         HEADER_BYTES_MAX,
-        methods::{JSON_BYTES_MAX, Methods, is_unary},
+        methods::{JSON_BYTES_MAX, METHODS, is_unary},
     },
 };
 use quorate_end_to_end::plain_http::{Told, ask};
@@ -108,8 +108,7 @@ async fn every_method_of_grpc_can_be_called_with_json() {
     let (_, submitted) = call(&served, "Commands/Submit", command).await;
     assert_eq!(submitted["outcome"]["reply"], "YWRk");
 
-    let methods = Methods::default();
-    for (path, method) in methods.all() {
+    for (path, method) in METHODS.all() {
         let told = ask(&served.address, &format!("POST {path}"), JSON, b"{}").await;
         let is_known = ![405, 415, 501].contains(&told.status);
         assert_eq!(is_known, is_unary(method), "{path}: {told:?}");

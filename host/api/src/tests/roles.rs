@@ -1,7 +1,7 @@
 //! Every method, tried over the wire with every role.
 
 use super::rights::{Secured, reason_of, with_token};
-use crate::http::methods::{Methods, is_unary};
+use crate::http::methods::{METHODS, is_unary};
 use bytes::Buf;
 use prost::Message;
 use prost_types::FileDescriptorSet;
@@ -106,7 +106,7 @@ impl Secured {
         }
         let denied = self.denied_over_grpc(method, token).await;
         let path = format!("/{method}");
-        if Methods::default().all().any(|(known, method)| *known == path && is_unary(method)) {
+        if METHODS.all().any(|(known, method)| *known == path && is_unary(method)) {
             let over_http = self.denied_over_http(&format!("POST {path}"), token).await;
             assert_eq!(over_http, denied, "left: {method} over HTTP, right: over gRPC");
         }

@@ -77,16 +77,17 @@ pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::methods::METHODS;
     use crate::http::resource::Resource;
 
     #[test]
     fn the_document_has_every_path_that_there_is_and_no_other() {
-        let methods = Methods::default();
-        let document = document(&methods, false);
+        let methods = &*METHODS;
+        let document = document(methods, false);
         let paths = document["paths"].as_object().expect("paths");
         for (path, operations) in paths {
             let uri = path.replace(['{', '}'], "").parse().expect("a path");
-            let resource = Resource::of(&uri, &methods).unwrap_or_else(|| panic!("{path} leads nowhere"));
+            let resource = Resource::of(&uri).unwrap_or_else(|| panic!("{path} leads nowhere"));
             assert_eq!(resource.path(), *path);
             let method = resource.method().as_str().to_lowercase();
             let told: Vec<&String> = operations.as_object().expect("operations").keys().collect();
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn every_schema_that_is_named_is_there() {
-        let text = document(&Methods::default(), true).to_string();
+        let text = document(&METHODS, true).to_string();
         let document: Value = serde_json::from_str(&text).expect("it is JSON");
         for named in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
             assert!(document.pointer(named).is_some(), "{named}");
