@@ -14,9 +14,10 @@ use std::{
     ptr,
 };
 
-/// How much most entries need: a few commands and answers. What is not touched costs nothing.
+/// How much most commands need. The host overwrites all of it behind each entry of a store machine, touched or not; with
+/// a plugin's constants it is about one page of its memory.
 #[cfg(target_arch = "wasm32")]
-const ARENA_BYTES: usize = 256 * 1024;
+const ARENA_BYTES: usize = 48 * 1024;
 
 /// What the arena is aligned to; what needs more does not come from it.
 const ALIGN_MAX: usize = 16;
