@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// A table of figures.
 pub(crate) struct Table {
-    title: &'static str,
+    title: String,
     head: Vec<&'static str>,
     rows: Vec<Vec<String>>,
     missed: usize,
@@ -24,8 +24,8 @@ pub(crate) enum Goal {
 }
 
 impl Table {
-    pub(crate) fn new(title: &'static str, head: &[&'static str]) -> Self {
-        Self { title, head: head.to_vec(), rows: Vec::new(), missed: 0 }
+    pub(crate) fn new(title: &str, head: &[&'static str]) -> Self {
+        Self { title: title.to_owned(), head: head.to_vec(), rows: Vec::new(), missed: 0 }
     }
 
     /// A row that no goal is set for.

@@ -5,11 +5,13 @@ use quorate_charts::Unit;
 /// States that a group has beforehand, in bytes. The last is measured only when it is asked for.
 const STATES: [u64; 4] = [10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000];
 /// What everything has that does not grow.
-const STEADY: Setting = Setting { callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
+const STEADY: Setting = Setting { nodes: 3, callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
 
 /// A cluster and its load.
 #[derive(Clone, Copy)]
 pub(super) struct Setting {
+    /// Each holds a replica of every group.
+    pub(super) nodes: u64,
     /// Each of them waits for its answer before it goes on.
     pub(super) callers: usize,
     /// They share the callers.
@@ -22,7 +24,7 @@ pub(super) struct Setting {
 
 /// One thing that grows while the others stay.
 pub(super) struct Dimension {
-    pub(super) title: &'static str,
+    pub(super) title: String,
     pub(super) unit: Unit,
     /// How much of it a setting has.
     pub(super) of: fn(&Setting) -> f64,
@@ -37,39 +39,51 @@ impl Dimension {
     }
 }
 
-pub(super) fn all(with_largest_state: bool) -> [Dimension; 4] {
-    let states = if with_largest_state { &STATES[..] } else { &STATES[..STATES.len() - 1] };
+/// Up to the largest state, on so many nodes.
+pub(super) fn largest_state(nodes: u64) -> Dimension {
+    let title = if nodes == 1 {
+        "Size of the state, one node".into()
+    } else {
+        format!("Size of the state, {nodes} nodes")
+    };
+    states(title, &STATES, nodes)
+}
+
+fn states(title: String, states: &[u64], nodes: u64) -> Dimension {
+    let settings = states.iter().map(|state_bytes| Setting { nodes, state_bytes: *state_bytes, ..STEADY });
+    Dimension {
+        title,
+        unit: Unit::Bytes,
+        of: |setting| setting.state_bytes as f64,
+        settings: settings.collect(),
+    }
+}
+
+/// Those that are always measured.
+pub(super) fn usual() -> [Dimension; 4] {
     [
         Dimension {
-            title: "Callers",
+            title: "Callers".into(),
             unit: Unit::Pieces,
             of: |setting| setting.callers as f64,
             settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..STEADY }).to_vec(),
         },
         Dimension {
-            title: "Busy groups, 1,000 callers",
+            title: "Busy groups, 1,000 callers".into(),
             unit: Unit::Pieces,
             of: |setting| setting.groups as f64,
             // So many callers keep all groups busy.
             settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..STEADY }).to_vec(),
         },
         Dimension {
-            title: "Size of a value",
+            title: "Size of a value".into(),
             unit: Unit::Bytes,
             of: |setting| setting.value_bytes as f64,
             settings: [25, 250, 2_500, 25_000, 250_000]
                 .map(|value_bytes| Setting { value_bytes, ..STEADY })
                 .to_vec(),
         },
-        Dimension {
-            title: "Size of the state",
-            unit: Unit::Bytes,
-            of: |setting| setting.state_bytes as f64,
-            settings: states
-                .iter()
-                .map(|state_bytes| Setting { state_bytes: *state_bytes, ..STEADY })
-                .collect(),
-        },
+        states("Size of the state".into(), &STATES[..STATES.len() - 1], STEADY.nodes),
     ]
 }
 
@@ -79,7 +93,7 @@ mod tests {
 
     #[test]
     fn one_thing_grows_tenfold_while_the_others_stay() {
-        let all = all(true);
+        let all = usual();
         for (grows, dimension) in all.iter().enumerate() {
             for pair in dimension.settings.windows(2) {
                 for (place, other) in all.iter().enumerate() {

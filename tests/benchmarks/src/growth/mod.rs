@@ -15,7 +15,7 @@ use crate::{
 };
 use clap::Args;
 use dimension::{Dimension, Setting};
-use quorate_end_to_end::Node;
+use quorate_end_to_end::{Node, Settings};
 use rustix::fs::{statvfs, sync};
 use std::{env, fs, path::Path, process::ExitCode, time::Duration};
 use tokio::time::sleep;
@@ -26,9 +26,9 @@ const IDLE_TIME_MAX: Duration = Duration::from_millis(50);
 const SETTLING_SECONDS_MAX: u32 = 900;
 /// The time of a round that the curves leave out.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How much of the disk a cluster may take, in states: each of three nodes has one, a snapshot that is being
-/// written, the snapshots before that one, and the log since those.
-const STATES_ON_DISK: u64 = 12;
+/// How much of the disk a node may take, in states: it has one, a snapshot that is being written, the snapshots before
+/// that one, and the log since those.
+const STATES_ON_DISK: u64 = 4;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -38,9 +38,10 @@ pub(crate) struct Arguments {
     /// How long a round takes, in seconds
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// Have the state grow to 10 GB, which takes up to 120 GB of the disk for some minutes
-    #[arg(long)]
-    largest_state: bool,
+    /// Have a state grow to 10 GB as well, on so many nodes, each of which takes up to 40 GB of the disk for some minutes
+    #[arg(long, value_name = "NODES", num_args = 0..=1, default_missing_value = "3")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3))]
+    largest_state: Option<u64>,
 }
 
 /// What came of a setting.
@@ -56,7 +57,8 @@ struct Figures {
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
-    let dimensions = dimension::all(arguments.largest_state);
+    let mut dimensions = Vec::from(dimension::usual());
+    dimensions.extend(arguments.largest_state.map(dimension::largest_state));
     if let Err(why) = check_room(&dimensions) {
         say(&why);
         return ExitCode::FAILURE;
@@ -81,8 +83,8 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
 
 /// Says what to do when the largest state does not fit on the disk where clusters are.
 fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
-    let states =
-        dimensions.iter().flat_map(|dimension| &dimension.settings).map(|setting| setting.state_bytes);
+    let settings = dimensions.iter().flat_map(|dimension| &dimension.settings);
+    let states = settings.map(|setting| setting.nodes * setting.state_bytes);
     let needed = STATES_ON_DISK * states.max().unwrap_or_default();
     let folder = env::temp_dir();
     let disk = statvfs(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -101,7 +103,8 @@ fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
 
 async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
     let shape = Shape { clients: 1, groups: setting.groups, value_bytes: setting.value_bytes };
-    let (cluster, mut subject) = load::start(&shape, false).await;
+    let (cluster, mut subject) =
+        load::start_with(&shape, Settings { nodes: setting.nodes, ..Settings::default() }).await;
     // Commands write the same keys over and over: the state does not grow with them.
     subject.keys = 1;
     let first = &subject.groups[0];
@@ -138,7 +141,7 @@ async fn settle(nodes: &[u32]) {
 
 fn print(dimension: &Dimension, figures: &[Figures]) {
     let mut table =
-        Table::new(dimension.title, &["", "commands a second", "in the first", "memory, MB", "at most"]);
+        Table::new(&dimension.title, &["", "commands a second", "in the first", "memory, MB", "at most"]);
     for (setting, figures) in dimension.settings.iter().zip(figures) {
         let megabytes: Vec<f64> = figures.resident_bytes.iter().map(|bytes| bytes / 1e6).collect();
         table.row([

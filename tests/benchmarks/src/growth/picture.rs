@@ -26,7 +26,7 @@ pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
             let x = dimension.settings.iter().map(dimension.of);
             let points = x.zip(figures.iter().map(of)).collect();
             let chart = Chart {
-                title: dimension.title.to_owned(),
+                title: dimension.title.clone(),
                 x: Axis { unit: dimension.unit, is_logarithmic: true, ..Axis::default() },
                 y: y.clone(),
                 curves: vec![Curve { points, is_marked: true, ..Curve::default() }],
@@ -50,7 +50,8 @@ mod tests {
             resident_bytes: vec![1e8],
             peak_bytes: 2e8,
         };
-        let measured = dimension::all(true).map(|dimension| {
+        let [callers, groups, values, _] = dimension::usual();
+        let measured = [callers, groups, values, dimension::largest_state(1)].map(|dimension| {
             let figures: Vec<Figures> = (0..dimension.settings.len()).map(figures).collect();
             (dimension, figures)
         });
@@ -58,7 +59,7 @@ mod tests {
         let settings: usize = measured.iter().map(|(_, figures)| figures.len()).sum();
         assert_eq!(svg.matches("<circle").count(), 2 * settings, "{svg}");
         for (dimension, _) in &measured {
-            assert_eq!(svg.matches(dimension.title).count(), 2, "{}: {svg}", dimension.title);
+            assert_eq!(svg.matches(&dimension.title).count(), 2, "{}: {svg}", dimension.title);
         }
         for text in ["commands a second", "10 k", "100 MB", "10 GB"] {
             assert!(svg.contains(text), "{text:?} is missing: {svg}");

@@ -80,7 +80,12 @@ pub(crate) async fn run(arguments: &Arguments) {
 
 /// A cluster with its groups and clients.
 pub(crate) async fn start(shape: &Shape, encrypted: bool) -> (Cluster, Subject) {
-    let cluster = Cluster::start_with(Settings { encrypted, ..Settings::default() }).await;
+    start_with(shape, Settings { encrypted, ..Settings::default() }).await
+}
+
+/// The same of a cluster that differs from the default in other ways.
+pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, Subject) {
+    let cluster = Cluster::start_with(settings).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = || cluster.client(config).expect("addresses");
     let (owner, plugin) = (client(), "test/kv@1");

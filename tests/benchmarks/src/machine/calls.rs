@@ -23,6 +23,7 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
         (&subjects.memory, 1024, 100, memory_goal),
         (&subjects.memory, 64, 1, Goal::None),
         (&subjects.store, 64, 100, Goal::MicrosecondsAtMost(0.6)),
+        (&subjects.floor, 64, 100, Goal::None),
         (&subjects.store, 1024, 100, Goal::None),
         (&subjects.store, 64, 1, Goal::MicrosecondsAtMost(8.0)),
         (&subjects.store, 1024, 1, Goal::None),
@@ -40,7 +41,7 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
         }
         let [native, component] = best.map(microseconds);
         let over = component - native;
-        let what = format!("{} machine, {bytes} B, {in_entry} in an entry", subject.kind);
+        let what = format!("{}, {bytes} B, {in_entry} in an entry", subject.name);
         table.row_with([what, shown(native), shown(component)], over, shown(over), goal);
     }
     table

@@ -8,7 +8,7 @@ use quorate_api::{ApiServer, bind};
 use quorate_client::{Client, ClientConfig, CreateGroupRequest};
 use quorate_replica::ports::Plugin;
 use quorate_runtime::{NodeConfig, PluginLoader, RunningNode};
-use quorate_types::{MachineKind, NodeId, PluginDigest};
+use quorate_types::{NodeId, PluginDigest};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -30,7 +30,7 @@ const ROUNDS_MAX: usize = 40;
 /// The first rounds, in which the nodes warm up, do not count.
 const ROUNDS_FIRST: usize = 2;
 
-/// Runs native code in the place of the two plugins.
+/// Runs native code in the place of the plugins.
 struct NativeLoader(Vec<(PluginDigest, Arc<dyn Plugin>)>);
 
 impl PluginLoader for NativeLoader {
@@ -70,22 +70,19 @@ impl Served {
     }
 
     async fn create(&self, subject: &Subject) {
-        let reference = format!("bench/tally-{}@1", subject.kind);
+        let reference = format!("{}@1", name(subject));
         let uploaded = self.client.upload_plugin(&reference, subject.bytes.clone(), |_| {}).await;
         uploaded.expect("it is published");
-        let request = CreateGroupRequest {
-            name: name(subject.kind),
-            plugin: reference,
-            ..CreateGroupRequest::default()
-        };
+        let request =
+            CreateGroupRequest { name: name(subject), plugin: reference, ..CreateGroupRequest::default() };
         self.client.create_group(request).await.expect("a group");
     }
 
     /// Commands that are answered in a second.
-    async fn throughput(&self, kind: MachineKind, time: Duration) -> f64 {
+    async fn throughput(&self, subject: &Subject, time: Duration) -> f64 {
         let commands = commands(1_000, COMMAND_BYTES);
         let mut next = commands.iter().cycle();
-        let mut pipeline = self.client.pipeline(&name(kind));
+        let mut pipeline = self.client.pipeline(&name(subject));
         let mut waiting = FuturesUnordered::new();
         let (begun, mut answered) = (Instant::now(), 0_u32);
         while begun.elapsed() < time {
@@ -117,22 +114,27 @@ impl Served {
     }
 }
 
-fn name(kind: MachineKind) -> String {
-    format!("bench/{kind}")
+/// Of its plugin and its group.
+fn name(subject: &Subject) -> String {
+    format!("bench/{}", subject.name.replace(' ', "-"))
 }
 
 pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> Table {
-    let natives = [&subjects.memory, &subjects.store]
-        .map(|subject| (subject.component.digest(), subject.native.clone()))
-        .to_vec();
+    let cases = [
+        (&subjects.memory, Goal::RatioAtLeast(0.9)),
+        (&subjects.store, Goal::RatioAtLeast(0.95)),
+        (&subjects.floor, Goal::None),
+    ];
+    let natives = cases.map(|(subject, _)| (subject.component.digest(), subject.native.clone())).to_vec();
     let nodes = [Served::start(Some(Arc::new(NativeLoader(natives)))).await, Served::start(None).await];
     for node in &nodes {
-        node.create(&subjects.memory).await;
-        node.create(&subjects.store).await;
+        for (subject, _) in cases {
+            node.create(subject).await;
+        }
     }
     let head = ["commands in a second", "native", "component", "of native", "goal"];
     let mut table = Table::new("From a client through a group of one node, its log on disk", &head);
-    for kind in [MachineKind::Memory, MachineKind::Store] {
+    for (subject, goal) in cases {
         let mut ratios = Vec::new();
         let mut best = [0.0_f64; 2];
         for number in 0..ROUNDS_FIRST + (rounds as usize * ROUNDS_PER_ROUND).clamp(1, ROUNDS_MAX) {
@@ -140,7 +142,7 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
             // In turns, each first as often as the other.
             for turn in 0..2 {
                 let which = (number + turn) % 2;
-                round[which] = nodes[which].throughput(kind, Duration::from_millis(load_ms)).await;
+                round[which] = nodes[which].throughput(subject, Duration::from_millis(load_ms)).await;
             }
             if number < ROUNDS_FIRST {
                 continue;
@@ -150,14 +152,9 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         }
         ratios.sort_by(f64::total_cmp);
         let ratio = ratios[ratios.len() / 2];
-        let what = format!("{kind} machine, {COMMAND_BYTES} B, {IN_FLIGHT} on their way");
+        let what = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} on their way", subject.name);
         let shown = format!("{ratio:.2}");
-        table.row_with(
-            [what, format!("{:.0}", best[0]), format!("{:.0}", best[1])],
-            ratio,
-            shown,
-            Goal::RatioAtLeast(0.9),
-        );
+        table.row_with([what, format!("{:.0}", best[0]), format!("{:.0}", best[1])], ratio, shown, goal);
     }
     for node in nodes {
         node.stop().await;

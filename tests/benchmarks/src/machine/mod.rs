@@ -3,6 +3,7 @@
 mod calls;
 mod driver;
 mod end_to_end;
+mod floor;
 mod instances;
 mod languages;
 mod native;
@@ -46,14 +47,17 @@ enum Part {
     EndToEnd,
 }
 
-/// The two plugins, each as a component and as native code.
+/// The plugins, each as a component and as native code.
 struct Subjects {
     engine: Engine,
     memory: Subject,
     store: Subject,
+    floor: Subject,
 }
 
 struct Subject {
+    /// What tables call it.
+    name: &'static str,
     kind: MachineKind,
     bytes: Vec<u8>,
     component: Arc<CompiledPlugin>,
@@ -63,13 +67,14 @@ struct Subject {
 impl Subjects {
     fn new() -> Self {
         let engine = Engine::new(&config()).expect("the engine starts");
-        let subject = |kind: MachineKind| {
-            let bytes = component(&format!("tally-{kind}"));
+        let subject = |name, kind, bytes: Vec<u8>| {
             let component = engine.compile(&bytes).expect("it compiles");
-            Subject { kind, bytes, component, native: native::plugin(kind) }
+            Subject { name, kind, bytes, component, native: native::plugin(kind) }
         };
-        let (memory, store) = (subject(MachineKind::Memory), subject(MachineKind::Store));
-        Self { engine, memory, store }
+        let memory = subject("memory machine", MachineKind::Memory, component("tally-memory"));
+        let store = subject("store machine", MachineKind::Store, component("tally-store"));
+        let floor = subject("floor of a store machine", MachineKind::Store, floor::component());
+        Self { engine, memory, store, floor }
     }
 }
 
