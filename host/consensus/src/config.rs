@@ -25,6 +25,9 @@ pub struct ShardConfig {
     pub hibernate_after: Option<Duration>,
     /// Groups that wake in one tick because the node of their leader is dead, or another has come back.
     pub wakes_per_tick_max: usize,
+    /// When more replicas are awake than this, they are ticked in turns, and leaders send fewer heartbeats: down to
+    /// three in an election timeout.
+    pub replicas_per_tick: usize,
     /// An entry into which commands are packed is at most this large, in bytes. A larger command has an entry
     /// of its own.
     pub entry_bytes_max: usize,
@@ -54,8 +57,8 @@ pub struct ShardConfig {
     /// Bytes of committed entries handed to apply and not yet applied, of one group. Beyond, entries stay in
     /// the log.
     pub applying_bytes_max: usize,
-    /// Bytes of entries that one replica keeps in memory though apply and the followers have got them; older ones are
-    /// fetched from disk when they are needed. Every busy group holds that much.
+    /// Bytes of entries that a leader keeps in memory for members that may lack them, though apply has got them and
+    /// they were sent; older ones are fetched from disk when they are needed.
     pub log_cache_bytes_max: usize,
     /// Entries kept in the log behind a snapshot, so that a slow follower needs no snapshot.
     pub log_margin_entries: u64,
@@ -79,6 +82,7 @@ impl ShardConfig {
             disk_patience: Duration::from_secs(10),
             hibernate_after: Some(Duration::from_secs(10)),
             wakes_per_tick_max: 128,
+            replicas_per_tick: 128,
             entry_bytes_max: MIB,
             command_bytes_max: 16 * MIB,
             entry_commands_max: 1_024,
@@ -128,6 +132,7 @@ impl ShardConfig {
         for (field, value) in [
             ("entry_bytes_max", self.entry_bytes_max),
             ("wakes_per_tick_max", self.wakes_per_tick_max),
+            ("replicas_per_tick", self.replicas_per_tick),
             ("command_bytes_max", self.command_bytes_max),
             ("entry_commands_max", self.entry_commands_max),
             ("append_bytes_max", self.append_bytes_max),

@@ -25,12 +25,14 @@
 //!   [`lease_margin`](ShardConfig::lease_margin) an election timeout;
 //! - a message of type `Beat`, which is of no group, is handed in like any other.
 //!
-//! Heartbeats of all groups are coalesced into one message a node pair a tick. A group in which nothing
-//! happens [hibernates](ShardConfig::hibernate_after) and costs nothing, on any node, until something comes
+//! Heartbeats of all groups are coalesced into one message a node pair a tick, and many groups [take
+//! turns](ShardConfig::replicas_per_tick) with them. A group in which nothing happens
+//! [hibernates](ShardConfig::hibernate_after) and costs nothing, on any node, until something comes
 //! for it; meanwhile coalesced heartbeats show that its nodes live, and a node that falls silent wakes only
 //! the groups that it led.
 
 mod admission;
+mod awake;
 mod clock_reading;
 mod clocks;
 mod coalesced_heartbeats;
@@ -66,7 +68,7 @@ pub use quorate_proto::entry::{
 pub use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 pub use raft_state::{HardState, RaftState};
 pub use refusal::Refusal;
-pub use replica::answer_for_stopped;
+pub use replica::{LARGE_ENTRY_COMMANDS, answer_for_stopped};
 pub use shard::{Shard, ShardWork};
 pub use status::{MemberProgress, ReplicaLag, ReplicaStatus, Role};
 

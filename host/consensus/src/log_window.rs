@@ -217,7 +217,7 @@ impl LogWindow {
         self.base = self.configuration_at(through).clone();
         self.index.cut_through(through);
         self.truncated = LogPoint { index: through, term };
-        self.evict_while(|entry, _| entry.index <= through);
+        self.evict_through(through);
         Some(self.truncated)
     }
 
@@ -234,6 +234,11 @@ impl LogWindow {
             entry.index <= persisted
                 && bytes > if entry.index <= handed { bytes_max } else { bytes_max.max(unapplied_bytes_max) }
         });
+    }
+
+    /// Lets go of the entries up to this one, which are on disk.
+    pub(crate) fn evict_through(&mut self, through: u64) {
+        self.evict_while(|entry, _| entry.index <= through);
     }
 
     fn evict_while(&mut self, condition: impl Fn(&Entry, usize) -> bool) {

@@ -2,6 +2,7 @@ use crate::{
     ConfigError, Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, Refusal,
     ReplicaLag, ReplicaStatus, ShardConfig,
     admission::{Admission, Admitted},
+    awake::Awake,
     clocks::Clocks,
     coalesced_heartbeats,
     peers::Peers,
@@ -20,12 +21,14 @@ use std::{
 pub struct Shard {
     config: Arc<ShardConfig>,
     slots: BTreeMap<GroupId, Slot>,
-    /// The groups whose replicas run and do not hibernate.
-    awake: BTreeSet<GroupId>,
+    /// The replicas that run and do not hibernate.
+    awake: Awake,
     peers: Peers,
     admission: Admission,
     /// The time at which the timers were last advanced; none before the first step.
     ticked: Option<Duration>,
+    /// The ticks so far.
+    tick_number: u64,
     clocks: Clocks,
     /// The ticks since the log's disk has finished anything.
     unfinished_ticks: usize,
@@ -41,7 +44,7 @@ pub struct ShardWork {
     pub awake: usize,
     /// Replicas that hibernate.
     pub hibernating: usize,
-    /// Ticks of single replicas, since the shard began.
+    /// The times that a replica was given its ticks, since the shard began.
     pub replica_ticks: u64,
     /// Replicas looked through for something to do, since the shard began.
     pub replica_settles: u64,
@@ -55,7 +58,7 @@ impl Shard {
     pub fn new(config: ShardConfig) -> Result<Self, ConfigError> {
         config.check()?;
         let peers = Peers::new(&config);
-        let (slots, awake, work) = (BTreeMap::new(), BTreeSet::new(), ShardWork::default());
+        let (slots, awake, work) = (BTreeMap::new(), Awake::default(), ShardWork::default());
         let clocks = Clocks::default();
         Ok(Self {
             config: Arc::new(config),
@@ -64,6 +67,7 @@ impl Shard {
             peers,
             admission: Admission::default(),
             ticked: None,
+            tick_number: 0,
             clocks,
             unfinished_ticks: 0,
             is_disk_stalled: false,
@@ -176,15 +180,17 @@ impl Shard {
         }
         self.admission.forget_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
         let mut unwritten_ticks = 0;
-        for group in &self.awake {
-            let Some(slot) = self.slots.get_mut(group) else { continue };
-            touched.insert(*group);
+        self.tick_number += 1;
+        for (group, ticks) in self.awake.tick(self.tick_number, &self.config) {
+            let Some(slot) = self.slots.get_mut(&group) else { continue };
+            touched.insert(group);
             self.work.replica_ticks += 1;
-            let peers = &self.peers;
-            run(*group, slot, effects, |replica, effects| {
-                unwritten_ticks = unwritten_ticks.max(replica.tick_disk());
+            run(group, slot, effects, |replica, effects| {
                 replica.set_now(now);
-                replica.tick(peers, effects)
+                replica.tick(ticks.take(), &self.peers, effects)?;
+                unwritten_ticks = unwritten_ticks.max(replica.unwritten_ticks());
+                ticks.is_steady = replica.is_steady();
+                Ok(())
             });
         }
         // Behind much of others a write may wait for long, while the disk does what it can.
@@ -226,7 +232,7 @@ impl Shard {
         };
         match hibernated {
             Some(hibernated) => {
-                if self.awake.remove(&group) || !self.peers.is_hibernating(group) {
+                if self.awake.remove(group) || !self.peers.is_hibernating(group) {
                     if let Some(Slot::Running(replica)) = self.slots.get_mut(&group) {
                         replica.shrink_to_fit();
                     }
@@ -239,7 +245,7 @@ impl Shard {
                 if is_running {
                     self.awake.insert(group);
                 } else {
-                    self.awake.remove(&group);
+                    self.awake.remove(group);
                 }
             }
         }
@@ -380,10 +386,10 @@ impl Shard {
 
     fn unreachable(&mut self, node: NodeId, touched: &mut BTreeSet<GroupId>, effects: &mut Vec<Effect>) {
         // A replica that hibernates sends nothing that could be lost.
-        for group in &self.awake {
-            let Some(slot) = self.slots.get_mut(group) else { continue };
-            touched.insert(*group);
-            run(*group, slot, effects, |replica, _| {
+        for group in self.awake.groups() {
+            let Some(slot) = self.slots.get_mut(&group) else { continue };
+            touched.insert(group);
+            run(group, slot, effects, |replica, _| {
                 replica.unreachable(node);
                 Ok(())
             });
@@ -399,7 +405,7 @@ impl Shard {
     /// The replicas that are behind, lead one that is, or lack a leader, in the order of their groups. Those
     /// that hibernate are not looked at, so that this costs little however many there are.
     pub fn lags(&self) -> impl Iterator<Item = ReplicaLag> {
-        let awake = self.awake.iter().filter_map(|group| match self.slots.get(group) {
+        let awake = self.awake.groups().filter_map(|group| match self.slots.get(&group) {
             Some(Slot::Running(replica)) => Some(replica.lags()),
             _ => None,
         });

@@ -61,6 +61,8 @@ impl Plan {
             shard.hibernate_after = Some(shard.election_timeout.max(Duration::from_millis(500)));
         }
         shard.wakes_per_tick_max = bytes(random.between(1, 4));
+        shard.replicas_per_tick =
+            bytes(Random::new(mix(&[seed, 82]), crate::random::Stream::Plan).between(1, 4));
         shard.promotion_lag_entries_max = random.between(1, 30);
         shard.entry_commands_max = bytes(random.between(1, 8));
         shard.entry_bytes_max = 512;

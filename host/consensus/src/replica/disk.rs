@@ -49,14 +49,18 @@ impl Disk {
         self.outstanding.is_empty() && self.held.is_empty()
     }
 
-    /// Time passes. Gives the ticks for which no write has been finished, though there was one.
-    pub(crate) fn tick(&mut self) -> usize {
+    /// So many ticks have passed.
+    pub(crate) fn tick(&mut self, passed: usize) {
         let (number, ticks) = self.oldest;
         self.oldest = match self.outstanding.front() {
-            Some(write) if write.number == number => (number, ticks.saturating_add(1)),
+            Some(write) if write.number == number => (number, ticks.saturating_add(passed)),
             Some(write) => (write.number, 0),
             None => (0, 0),
         };
+    }
+
+    /// The ticks for which no write has been finished, though there was one.
+    pub(crate) fn unwritten_ticks(&self) -> usize {
         self.oldest.1
     }
 

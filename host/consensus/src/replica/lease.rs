@@ -63,6 +63,11 @@ impl Lease {
         now < self.promised_until
     }
 
+    /// For how long this replica has not heard its leader; none once its promise, of this length, is over.
+    pub(super) fn silence(&self, now: Duration, promise: Duration) -> Option<Duration> {
+        self.promised_until.checked_sub(now).map(|left| promise.saturating_sub(left))
+    }
+
     /// Whether this voter has answered a heartbeat that was sent less than so long ago.
     pub(super) fn answers(&self, voter: ReplicaId, now: Duration, within: Duration) -> bool {
         self.answered.get(voter).is_some_and(|answered| now < answered.sent + within)

@@ -22,7 +22,7 @@ impl Replica {
         let persisted = raft.raft_log.persisted;
         let handed = self.applying.handed;
         let log = self.raw.mut_store();
-        log.evict(0, persisted, handed, 0);
+        log.evict_through(persisted.min(handed));
         log.shrink_to_fit();
     }
 }

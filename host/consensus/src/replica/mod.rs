@@ -22,6 +22,7 @@ mod ready;
 mod receive;
 mod recovery;
 mod snapshots;
+mod ticks;
 mod transfer;
 mod witness;
 
@@ -30,6 +31,7 @@ use crate::{
     RequestId, Role, ShardConfig, log_window::LogWindow, peers::Peers,
 };
 pub(crate) use hibernation::{HibernatedGroup, saturated, wakes};
+pub use proposals::LARGE_ENTRY_COMMANDS;
 pub(crate) use proposals::refuse;
 #[cfg(test)]
 pub(crate) use recovery::TERMS_SKIPPED;
@@ -232,11 +234,6 @@ impl Replica {
         }
     }
 
-    /// Time passes. Gives the ticks for which the disk has finished nothing for this replica.
-    pub(crate) fn tick_disk(&mut self) -> usize {
-        self.disk.tick()
-    }
-
     fn refuse_unless(&self, request: RequestId, taken: Result<(), Refusal>, effects: &mut Vec<Effect>) {
         if let Err(reason) = taken {
             refuse(self.group, [request], &reason, effects);
@@ -269,59 +266,6 @@ impl Replica {
             || (!self.is_leader()
                 && raft.prs().is_singleton()
                 && raft.raft_log.persisted < raft.raft_log.last_index())
-    }
-
-    pub(crate) fn tick(&mut self, peers: &Peers, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
-        self.tick_commit_notices();
-        self.applying.tick();
-        self.tick_recovery(effects)?;
-        self.tick_timers(peers, effects);
-        Ok(())
-    }
-
-    fn tick_timers(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        let election_ticks = election_ticks(&self.config);
-        let has_leader = self.raw.raft.leader_id != raft::INVALID_ID;
-        self.reads.tick(self.group, has_leader, election_ticks, effects);
-        self.tick_transfer(effects);
-        self.tick_promotion(effects);
-        self.tick_witnesses();
-        self.prefer_better();
-        self.tick_hibernation(peers, effects);
-        self.tick_time(peers, effects);
-        if let Some((_, ticks)) = &mut self.snapshot_wanted {
-            *ticks += 1;
-            if *ticks > election_ticks {
-                self.snapshot_wanted = None;
-            }
-        }
-        if self.must_wait() {
-            return;
-        }
-        // raft draws timeouts of its own from a source without a seed; set before every tick, they never
-        // count.
-        let timeout = self.election.timeout_ticks(self.raw.raft.term);
-        self.raw.raft.set_randomized_election_timeout(timeout);
-        let would_campaign = !self.is_leader() && self.raw.raft.election_elapsed + 1 >= timeout;
-        if would_campaign && self.lease.forbids_vote(self.now) {
-            // By ticks it is time, and by the clock it is not: the shard was kept from running.
-            return;
-        }
-        if has_leader && !would_campaign {
-            self.election.expect_priority(self.configuration.highest_priority());
-        } else if would_campaign && (self.is_witness || !self.election.may_campaign(self.own_priority())) {
-            // raft's own count stands still meanwhile, where this voter grants its vote to others.
-            let raft = &mut self.raw.raft;
-            raft.election_elapsed = raft.election_elapsed.max(election_ticks);
-            return;
-        }
-        self.raw.tick();
-        if !self.is_leader() && self.raw.raft.election_elapsed == 0 {
-            self.election.campaigned();
-        }
-        if self.election.is_early(self.raw.raft.term, has_leader) && !self.lease.forbids_vote(self.now) {
-            self.campaign();
-        }
     }
 
     fn campaign(&mut self) {

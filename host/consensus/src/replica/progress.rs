@@ -27,6 +27,12 @@ impl Replica {
         following.map(|(_, progress)| progress.next_idx - 1).min().unwrap_or(u64::MAX)
     }
 
+    /// The last entry that every member is known to have, if this replica leads.
+    pub(super) fn matched_by_all(&self) -> u64 {
+        let matched = self.raw.raft.prs().iter().map(|(_, progress)| progress.matched);
+        if self.is_leader() { matched.min().unwrap_or(u64::MAX) } else { u64::MAX }
+    }
+
     /// How far this replica is behind, and those that it leads.
     pub(crate) fn lags(&self) -> ReplicaLag {
         let raft = &self.raw.raft;

@@ -12,6 +12,10 @@ const WAITING_ORDERS_MAX: usize = 64;
 /// The size of an order, where refusals count bytes.
 const ORDER_BYTES: usize = 64;
 
+/// While an entry with so many commands is applied, fewer than it has wait for more: they would only queue up behind
+/// it. The host [tells](crate::GroupInput::Applied) at once when such an entry is done.
+pub const LARGE_ENTRY_COMMANDS: usize = 64;
+
 /// Entries of the host's own that may wait at a time.
 const OWN_ENTRIES_MAX: usize = 16;
 
@@ -49,6 +53,8 @@ pub(crate) struct Packed {
 pub(crate) struct Proposals {
     waiting: VecDeque<Waiting>,
     appended: VecDeque<Appended>,
+    /// Large entries that were handed to apply since the last tick and are not applied, with their numbers of commands.
+    unapplied: VecDeque<(u64, usize)>,
     /// The cost of what waits and of what is appended.
     bytes: usize,
     checkpoint_waits: bool,
@@ -76,6 +82,7 @@ impl Proposals {
     pub(crate) fn shrink_to_fit(&mut self) {
         self.waiting.shrink_to_fit();
         self.appended.shrink_to_fit();
+        self.unapplied.shrink_to_fit();
         self.orders.shrink_to_fit();
         self.own.shrink_to_fit();
     }
@@ -173,14 +180,15 @@ impl Proposals {
         if packs_commands { self.pack_commands(config, time_ms) } else { None }
     }
 
-    /// Whether the commands that wait are to be packed: nothing is in flight, or at least as many wait as are,
-    /// or they fill an entry. So a lone caller waits for nobody, and many callers share a few large entries:
-    /// what an entry costs hardly depends on its size.
+    /// Whether the commands that wait are to be packed: at least as many wait as are in flight and in large
+    /// entries that are being applied, or they fill an entry. So a lone caller waits for nobody, and many callers share
+    /// a few large entries: what an entry costs hardly depends on its size.
     pub(crate) fn are_worth_an_entry(&self, config: &ShardConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
         let appended_bytes: usize = self.appended.iter().map(|entry| entry.bytes).sum();
-        self.waiting.len() >= in_flight
+        let unapplied: usize = self.unapplied.iter().map(|(_, commands)| commands).sum();
+        self.waiting.len() >= in_flight + unapplied
             || self.waiting.len() >= config.entry_commands_max
             || self.bytes - appended_bytes >= config.entry_bytes_max
     }
@@ -274,11 +282,24 @@ impl Proposals {
             let Some(entry) = self.appended.pop_front() else { break };
             self.bytes -= entry.bytes;
             if entry.index == index && entry.term == term {
+                if entry.requests.len() >= LARGE_ENTRY_COMMANDS {
+                    self.unapplied.push_back((index, entry.requests.len()));
+                }
                 return entry.requests;
             }
             refuse(group, entry.requests, &Refusal::Lost, effects);
         }
         Vec::new()
+    }
+
+    /// The machine has applied the log up to here.
+    pub(crate) fn applied(&mut self, index: u64) {
+        while self.unapplied.pop_front_if(|(handed, _)| *handed <= index).is_some() {}
+    }
+
+    /// Time passes: commands wait no longer for a machine that is slow.
+    pub(crate) fn tick(&mut self) {
+        self.unapplied.clear();
     }
 
     /// Entries are about to be replaced: `term` tells the term of the new entry at an index, if there is one.

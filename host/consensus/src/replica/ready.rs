@@ -359,6 +359,9 @@ impl Replica {
         // would hold up both of them.
         let handed = self.applying.handed.min(self.sent_to_all_that_follow());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
-        self.raw.mut_store().evict(bytes_max, persisted, handed, unapplied_max);
+        let needless = handed.min(persisted).min(self.matched_by_all());
+        let log = self.raw.mut_store();
+        log.evict_through(needless);
+        log.evict(bytes_max, persisted, handed, unapplied_max);
     }
 }

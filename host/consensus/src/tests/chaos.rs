@@ -32,6 +32,7 @@ impl Chaos {
             config.log_margin_entries = 8;
             config.hibernate_after = Some(std::time::Duration::from_millis(200));
             config.wakes_per_tick_max = 1;
+            config.replicas_per_tick = if seed.is_multiple_of(3) { 1 } else { 2 };
         });
         cluster.create(OTHER, &voters(1..=3));
         cluster.sends_live = seed % 2 == 1;

@@ -150,7 +150,7 @@ fn idle_groups_cost_a_beat_a_node_pair_and_nothing_else() {
 
 #[test]
 fn a_node_that_begins_anew_does_not_wake_everything_at_once() {
-    let mut cluster = Instant::new(3_000);
+    let mut cluster = Instant::new(4_000);
     cluster.hibernate();
     let terms = |cluster: &Instant| -> Vec<u64> {
         cluster.shards.iter().flat_map(Shard::statuses).map(|status| status.term).collect()

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{Lone, applied, commands, config, kinds, message, sent},
+    lone::{Lone, applied, commands, config, kinds, message, persists, sent},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogIndex, RaftMessage, RaftMessageType,
@@ -98,6 +98,24 @@ fn a_slow_follower_gets_entries_from_disk() {
         .any(|(node, effect)| *node == NodeId(leader) && matches!(effect, Effect::Fetch { .. }));
     assert!(fetched);
     assert_eq!(cluster.machine(slow), cluster.machine(leader));
+}
+
+#[test]
+fn an_entry_that_is_applied_stays_in_memory_only_while_a_follower_lacks_it() {
+    let mut lone = Lone::closed(config());
+    lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
+    lone.lead();
+    let term = lone.status().term;
+    let propose = Request::Propose(Command::new(vec![1; 100]));
+    let effects = lone.step_and_persist(vec![Input::request(GROUP, RequestId(1), propose)]);
+    let entry = persists(&effects).last().and_then(|write| write.entries.last()).expect("an entry").clone();
+    drop(effects);
+    let acknowledged =
+        |from| RaftMessage { index: entry.index, ..message(RaftMessageType::AppendResponse, from, term) };
+    lone.receive(acknowledged(2));
+    assert!(!entry.data.is_unique());
+    lone.receive(acknowledged(3));
+    assert!(entry.data.is_unique());
 }
 
 #[test]

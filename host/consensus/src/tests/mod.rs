@@ -27,5 +27,6 @@ mod recovery;
 mod rules;
 mod snapshots;
 mod transfer;
+mod turns;
 mod wire;
 mod witnesses;

@@ -1,11 +1,11 @@
 //! What was applied, and the shard was not told of at once.
 //!
 //! The shard hands over no more than so many bytes before it hears that some of them are applied. As long as
-//! it is far from that, nothing waits for the news, and to wake a thread for it costs about as much as a
-//! small entry.
+//! it is far from that and entries are small, nothing waits for the news, and to wake a thread for it costs
+//! about as much as a small entry.
 
 use super::ApplyEffect;
-use quorate_consensus::{CommittedEntry, EntryBody, GroupInput, RequestId};
+use quorate_consensus::{CommittedEntry, EntryBody, GroupInput, LARGE_ENTRY_COMMANDS, RequestId};
 
 /// What a command counts beside its bytes.
 const COMMAND_FRAME_BYTES: usize = 32;
@@ -13,16 +13,19 @@ const COMMAND_FRAME_BYTES: usize = 32;
 pub(super) struct Untold {
     bytes: usize,
     bytes_max: usize,
+    /// Whether further commands may wait for the news.
+    is_awaited: bool,
 }
 
 impl Untold {
     pub(super) fn new(bytes_max: usize) -> Self {
-        Self { bytes: 0, bytes_max }
+        Self { bytes: 0, bytes_max, is_awaited: false }
     }
 
     /// These entries are to be applied.
     pub(super) fn add(&mut self, entries: &[(CommittedEntry, Vec<RequestId>)]) {
-        for (entry, _) in entries {
+        for (entry, requests) in entries {
+            self.is_awaited |= requests.len() >= LARGE_ENTRY_COMMANDS;
             if let EntryBody::Commands { commands, .. } = &entry.body {
                 self.bytes +=
                     commands.iter().map(|command| COMMAND_FRAME_BYTES + command.size()).sum::<usize>();
@@ -33,10 +36,10 @@ impl Untold {
     /// All entries up to this one are applied.
     pub(super) fn tell<W>(&mut self, index: u64) -> ApplyEffect<W> {
         let news = GroupInput::Applied { index };
-        if self.bytes < self.bytes_max {
+        if self.bytes < self.bytes_max && !self.is_awaited {
             return ApplyEffect::TellAside(news);
         }
-        self.bytes = 0;
+        (self.bytes, self.is_awaited) = (0, false);
         ApplyEffect::Tell(news)
     }
 }
@@ -59,5 +62,15 @@ mod tests {
             matches!(untold.tell::<()>(1), ApplyEffect::Tell(GroupInput::Applied { index: 1 }))
         });
         assert_eq!(is_told, [false, false, true, false]);
+    }
+
+    #[test]
+    fn the_shard_is_told_at_once_of_an_entry_with_many_callers() {
+        let mut untold = Untold::new(usize::MAX);
+        let is_told = [LARGE_ENTRY_COMMANDS - 1, LARGE_ENTRY_COMMANDS, 0].map(|callers| {
+            untold.add(&[(entry(1).0, vec![RequestId(1); callers])]);
+            matches!(untold.tell::<()>(1), ApplyEffect::Tell(_))
+        });
+        assert_eq!(is_told, [false, true, false]);
     }
 }

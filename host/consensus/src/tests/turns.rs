@@ -1,0 +1,110 @@
+//! Many groups that are awake are ticked in turns.
+
+use super::cluster::{Cluster, voters};
+use crate::{Effect, RaftMessage, RaftMessageType, ShardConfig};
+use quorate_types::{GroupId, NodeId};
+use std::time::Duration;
+
+const GROUPS: u64 = 12;
+const LEADER: NodeId = NodeId(1);
+
+fn groups() -> impl Iterator<Item = GroupId> {
+    (1..=GROUPS).map(GroupId)
+}
+
+/// Groups that one node leads and that stay awake, of which so many are ticked at a time.
+fn cluster(replicas_per_tick: usize, seed: u64, change: impl FnOnce(&mut ShardConfig)) -> Cluster {
+    let mut cluster = Cluster::empty(3, seed);
+    cluster.config = ShardConfig {
+        replicas_per_tick,
+        hibernate_after: Some(Duration::from_secs(3_600)),
+        ..cluster.config.clone()
+    };
+    change(&mut cluster.config);
+    for node in (1..=3).map(NodeId) {
+        cluster.crash(node);
+        cluster.start(node);
+    }
+    groups().for_each(|group| cluster.create(group, &voters(1..=3)));
+    cluster.until("leaders", |cluster| groups().all(|group| cluster.leader_of(group) == Some(LEADER)));
+    cluster.run_ms(1_000);
+    cluster.records = true;
+    cluster
+}
+
+fn sent(cluster: &Cluster) -> impl Iterator<Item = &RaftMessage> {
+    let messages = cluster.effects.iter().filter_map(|(_, effect)| match effect {
+        Effect::Send(message) => Some(message),
+        _ => None,
+    });
+    messages.flat_map(|message| message.merged.iter().chain([message]))
+}
+
+fn count(cluster: &Cluster, kind: RaftMessageType) -> u64 {
+    sent(cluster).filter(|message| message.r#type() == kind).map(|_| 1).sum()
+}
+
+#[test]
+fn the_more_groups_are_awake_the_fewer_heartbeats_each_has_down_to_three_in_an_election_timeout() {
+    for (replicas_per_tick, period) in [(12, 1), (6, 2), (4, 3), (1, 3)] {
+        let mut cluster = cluster(replicas_per_tick, 1, |_| {});
+        cluster.run(cluster.config.heartbeat_interval * 60);
+        let each = count(&cluster, RaftMessageType::Heartbeat) / (2 * GROUPS);
+        assert!(each.abs_diff(60 / period) <= 1, "{each} of 60 with {replicas_per_tick} at a time");
+        let at_once = sent(&cluster).map(|message| message.merged.len() as u64).max();
+        assert_eq!(at_once, Some(GROUPS / period), "each tick has its part of them");
+    }
+}
+
+#[test]
+fn no_follower_misses_a_leader_that_takes_turns() {
+    for (seed, election_ticks) in (0..).zip([9, 10, 12, 30].repeat(5)) {
+        let mut cluster =
+            cluster(1, seed, |config| config.election_timeout = config.heartbeat_interval * election_ticks);
+        // Heartbeats come now before and now behind the turn of a follower.
+        cluster.faults.message_delay_us_max = 90_000;
+        cluster.run_ms(20_000);
+        let doubts =
+            [RaftMessageType::Wake, RaftMessageType::RequestPreVote].map(|kind| count(&cluster, kind));
+        assert_eq!(doubts, [0, 0], "an election timeout of {election_ticks} ticks");
+    }
+}
+
+#[test]
+fn a_dead_leader_is_replaced_as_soon_as_without_turns() {
+    // The median, since a vote is split now and then.
+    let [without, with] = [12, 1].map(|replicas_per_tick| {
+        let mut took = Vec::new();
+        for seed in 0..20 {
+            let mut cluster = cluster(replicas_per_tick, seed, |_| {});
+            cluster.crash(LEADER);
+            let (crashed, mut leaderless) = (cluster.now, groups().collect::<Vec<_>>());
+            while !leaderless.is_empty() {
+                cluster.run_ms(10);
+                let led = leaderless.extract_if(.., |group| cluster.leader_of(*group).is_some());
+                took.extend(led.map(|_| cluster.now - crashed));
+            }
+        }
+        took.sort_unstable();
+        took[took.len() / 2]
+    });
+    assert!(with <= without, "{with:?} beside {without:?}");
+}
+
+#[test]
+fn groups_that_take_turns_hibernate_in_time() {
+    let mut cluster = cluster(1, 2, |config| config.hibernate_after = Some(Duration::from_secs(5)));
+    cluster.run_ms(5_000);
+    let hibernates = |group| cluster.status_of(LEADER, group).is_some_and(|status| status.is_hibernating);
+    assert!(groups().all(hibernates));
+}
+
+#[test]
+fn a_disk_that_hangs_is_noticed_and_stays_so_between_turns() {
+    let mut cluster = cluster(1, 3, |config| config.disk_patience = Duration::from_millis(300));
+    cluster.stuck_disks.insert(NodeId(2));
+    cluster.propose_to(LEADER, GroupId(1), b"never written");
+    cluster.run_ms(3_000);
+    let told = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
+    assert!(matches!(told.collect::<Vec<_>>()[..], [(NodeId(2), Effect::DiskStalled(true))]));
+}
