@@ -6,7 +6,7 @@
 
 use crate::{ShardConfig, replica::election_ticks};
 use quorate_types::GroupId;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem};
 
 /// So many turns and a tick are within an election timeout: a leader that misses one is not taken for dead, and one whose
 /// heartbeat is late is not called.
@@ -14,18 +14,11 @@ const TURNS_PER_ELECTION_MIN: usize = 3;
 
 /// How the ticks of one replica stand.
 #[derive(Default)]
-pub(crate) struct Ticks {
+struct Ticks {
     /// The ticks that have passed and that it has not been given.
     owed: usize,
     /// Whether it may wait for its turn.
-    pub(crate) is_steady: bool,
-}
-
-impl Ticks {
-    /// Those that it is owed, which it is given now.
-    pub(crate) fn take(&mut self) -> usize {
-        std::mem::take(&mut self.owed)
-    }
+    is_steady: bool,
 }
 
 #[derive(Default)]
@@ -42,8 +35,9 @@ impl Awake {
         self.replicas.keys().copied()
     }
 
-    pub(crate) fn insert(&mut self, group: GroupId) {
-        self.replicas.entry(group).or_default();
+    /// This replica is awake. Only one that is steady waits for its turn.
+    pub(crate) fn note(&mut self, group: GroupId, is_steady: bool) {
+        self.replicas.entry(group).or_default().is_steady = is_steady;
     }
 
     /// Whether it was awake.
@@ -51,19 +45,24 @@ impl Awake {
         self.replicas.remove(&group).is_some()
     }
 
-    /// The tick of this number passes: the replicas that are to be given their ticks now.
+    /// Forgets the ticks that any replica is owed beyond so many.
+    pub(crate) fn limit_owed(&mut self, owed_max: usize) {
+        self.replicas.values_mut().for_each(|ticks| ticks.owed = ticks.owed.min(owed_max));
+    }
+
+    /// The tick of this number passes: the replicas that are to be given ticks now, and how many.
     pub(crate) fn tick(
         &mut self,
         number: u64,
         config: &ShardConfig,
-    ) -> impl Iterator<Item = (GroupId, &mut Ticks)> {
+    ) -> impl Iterator<Item = (GroupId, usize)> {
         let period_max = ((election_ticks(config) - 1) / TURNS_PER_ELECTION_MIN).max(1);
         let period = self.len().div_ceil(config.replicas_per_tick).clamp(1, period_max);
         self.replicas.iter_mut().filter_map(move |(group, ticks)| {
             ticks.owed += 1;
             // Groups that were made or woken together have different turns. The period may have changed since the last.
             let has_turn = number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.owed >= period;
-            (has_turn || !ticks.is_steady).then_some((*group, ticks))
+            (has_turn || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.owed)))
         })
     }
 }

@@ -187,9 +187,8 @@ impl Shard {
             self.work.replica_ticks += 1;
             run(group, slot, effects, |replica, effects| {
                 replica.set_now(now);
-                replica.tick(ticks.take(), &self.peers, effects)?;
+                replica.tick(ticks, &self.peers, effects)?;
                 unwritten_ticks = unwritten_ticks.max(replica.unwritten_ticks());
-                ticks.is_steady = replica.is_steady();
                 Ok(())
             });
         }
@@ -226,11 +225,11 @@ impl Shard {
 
     /// Keeps account of which replicas hibernate.
     fn note_hibernation(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
-        let (is_running, hibernated) = match self.slots.get(&group) {
-            Some(Slot::Running(replica)) => (true, replica.hibernated()),
-            _ => (false, None),
+        let running = match self.slots.get(&group) {
+            Some(Slot::Running(replica)) => Some(replica),
+            _ => None,
         };
-        match hibernated {
+        match running.and_then(|replica| replica.hibernated()) {
             Some(hibernated) => {
                 if self.awake.remove(group) || !self.peers.is_hibernating(group) {
                     if let Some(Slot::Running(replica)) = self.slots.get_mut(&group) {
@@ -242,8 +241,8 @@ impl Shard {
             }
             None => {
                 self.peers.wake(group);
-                if is_running {
-                    self.awake.insert(group);
+                if let Some(replica) = running {
+                    self.awake.note(group, replica.is_steady());
                 } else {
                     self.awake.remove(group);
                 }
@@ -257,14 +256,15 @@ impl Shard {
         let ticked = *self.ticked.get_or_insert(now.monotonic.saturating_sub(self.config.tick_phase));
         let passed = now.monotonic.saturating_sub(ticked).as_nanos() / interval.as_nanos().max(1);
         let passed = u32::try_from(passed).unwrap_or(u32::MAX);
-        // However long this shard was kept from running, that alone must not make a follower campaign.
+        // However long this shard was kept from running, that alone must not make a follower campaign or a leader
+        // step down.
         let at_once_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
-        if passed > at_once_max {
-            self.ticked = Some(now.monotonic);
-            return at_once_max;
+        self.ticked = Some(if passed > at_once_max { now.monotonic } else { ticked + interval * passed });
+        let ticks = passed.min(at_once_max);
+        if ticks > 1 {
+            self.awake.limit_owed(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
         }
-        self.ticked = Some(ticked + interval * passed);
-        passed
+        ticks
     }
 
     fn take_in(

@@ -112,7 +112,7 @@ node_config! {
     [timeouts]
     /// Another leader is elected after so long without word of one; at least 3 times `heartbeat_ms`.
     election_ms = 1_000 in 100..=60_000 => election_timeout: Duration;
-    /// How often a leader says that it is there; less often while over 128 groups of its node are awake.
+    /// How often a leader says that it is there; less often if very many groups are awake.
     heartbeat_ms = 100 in 10..=10_000 => heartbeat_interval: Duration;
     /// How far clocks may drift apart in `election_ms`; less than that, or 0: a tenth of it.
     lease_margin_ms = 0 => lease_margin: Option<Duration>;

@@ -21,6 +21,10 @@ impl<T> ByReplica<T> {
         self.place(replica).ok().and_then(|place| self.0.get(place)).map(|(_, value)| value)
     }
 
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().map(|(_, value)| value)
+    }
+
     pub(super) fn contains(&self, replica: ReplicaId) -> bool {
         self.place(replica).is_ok()
     }

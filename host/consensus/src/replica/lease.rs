@@ -73,6 +73,13 @@ impl Lease {
         self.answered.get(voter).is_some_and(|answered| now < answered.sent + within)
     }
 
+    /// Whether all members that have answered this leader vote for nobody for so long after a heartbeat.
+    pub(super) fn all_promise(&self, promise_ms: u64) -> bool {
+        self.answered
+            .values()
+            .all(|answered| answered.until >= answered.sent + Duration::from_millis(promise_ms))
+    }
+
     /// What to put on a heartbeat that leaves now. 0 stands for none.
     pub(super) fn stamp(now: Duration) -> u64 {
         u64::try_from(now.as_micros()).unwrap_or(u64::MAX - 1) + 1

@@ -53,8 +53,10 @@ pub(crate) struct Packed {
 pub(crate) struct Proposals {
     waiting: VecDeque<Waiting>,
     appended: VecDeque<Appended>,
-    /// Large entries that were handed to apply since the last tick and are not applied, with their numbers of commands.
+    /// Large entries that were committed since the last tick and are not applied, with their numbers of commands.
     unapplied: VecDeque<(u64, usize)>,
+    /// How far the log was committed when that was last looked at.
+    noted_commit: u64,
     /// The cost of what waits and of what is appended.
     bytes: usize,
     checkpoint_waits: bool,
@@ -282,9 +284,6 @@ impl Proposals {
             let Some(entry) = self.appended.pop_front() else { break };
             self.bytes -= entry.bytes;
             if entry.index == index && entry.term == term {
-                if entry.requests.len() >= LARGE_ENTRY_COMMANDS {
-                    self.unapplied.push_back((index, entry.requests.len()));
-                }
                 return entry.requests;
             }
             refuse(group, entry.requests, &Refusal::Lost, effects);
@@ -292,9 +291,23 @@ impl Proposals {
         Vec::new()
     }
 
+    /// The log is committed up to here.
+    pub(crate) fn note_commit(&mut self, committed: u64) {
+        let new = mem::replace(&mut self.noted_commit, committed) + 1..=committed;
+        let entries = self.appended.iter().map(|entry| (entry.index, entry.requests.len()));
+        self.unapplied.extend(
+            entries.filter(|(index, commands)| new.contains(index) && *commands >= LARGE_ENTRY_COMMANDS),
+        );
+    }
+
     /// The machine has applied the log up to here.
     pub(crate) fn applied(&mut self, index: u64) {
-        while self.unapplied.pop_front_if(|(handed, _)| *handed <= index).is_some() {}
+        while self.unapplied.pop_front_if(|(large, _)| *large <= index).is_some() {}
+    }
+
+    /// Whether commands may be waiting for the machine.
+    pub(crate) fn wait_for_apply(&self) -> bool {
+        !self.waiting.is_empty() && !self.unapplied.is_empty()
     }
 
     /// Time passes: commands wait no longer for a machine that is slow.

@@ -55,6 +55,7 @@ impl Replica {
     fn append_waiting(&mut self, admitted: &mut Admitted, peers: &Peers) -> bool {
         let mut moved = false;
         let committed = self.raw.raft.raft_log.committed;
+        self.proposals.note_commit(committed);
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
             let time_ms = self.stamp_ms(peers);

@@ -52,6 +52,9 @@ impl Replica {
             && !self.group.is_catalog()
             && self.unwritten_ticks() == 0
             && self.reads.is_empty()
+            && !self.proposals.wait_for_apply()
+            // While an operator changes the election timeout, a follower may have a shorter one.
+            && self.lease.all_promise(self.promise_ms())
             && self.transfer.is_none()
             && self.promotion.is_none()
             && self.recovery.is_none()

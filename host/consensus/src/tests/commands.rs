@@ -116,8 +116,10 @@ fn commands_wait_for_others_while_a_large_entry_is_applied_but_not_beyond_a_tick
     let large = u64::try_from(crate::LARGE_ENTRY_COMMANDS).expect("small");
     let applying = |commands: u64| {
         let mut lone = leader(|_| {});
-        lone.step_and_persist((1..=commands).map(|request| propose(request, 10)).collect());
-        let effects = lone.step(vec![propose(1_000, 10)]);
+        let effects = lone.step((1..=commands).map(|request| propose(request, 10)).collect());
+        let number = persists(&effects).last().expect("a write").number;
+        let effects =
+            lone.step(vec![propose(1_000, 10), Input::group(GROUP, GroupInput::Persisted { number })]);
         (lone, packed(&effects))
     };
     assert_eq!(applying(large - 1).1, [1], "a small one holds up nobody");

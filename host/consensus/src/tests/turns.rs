@@ -1,7 +1,9 @@
 //! Many groups that are awake are ticked in turns.
 
 use super::cluster::{Cluster, voters};
-use crate::{Effect, RaftMessage, RaftMessageType, ShardConfig};
+use crate::{
+    Command, Effect, GroupInput, Input, LARGE_ENTRY_COMMANDS, RaftMessage, RaftMessageType, ShardConfig,
+};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
@@ -44,6 +46,11 @@ fn count(cluster: &Cluster, kind: RaftMessageType) -> u64 {
     sent(cluster).filter(|message| message.r#type() == kind).map(|_| 1).sum()
 }
 
+/// How often followers have called their leaders, and have begun to campaign.
+fn doubts(cluster: &Cluster) -> [u64; 2] {
+    [RaftMessageType::Wake, RaftMessageType::RequestPreVote].map(|kind| count(cluster, kind))
+}
+
 #[test]
 fn the_more_groups_are_awake_the_fewer_heartbeats_each_has_down_to_three_in_an_election_timeout() {
     for (replicas_per_tick, period) in [(12, 1), (6, 2), (4, 3), (1, 3)] {
@@ -64,10 +71,58 @@ fn no_follower_misses_a_leader_that_takes_turns() {
         // Heartbeats come now before and now behind the turn of a follower.
         cluster.faults.message_delay_us_max = 90_000;
         cluster.run_ms(20_000);
-        let doubts =
-            [RaftMessageType::Wake, RaftMessageType::RequestPreVote].map(|kind| count(&cluster, kind));
-        assert_eq!(doubts, [0, 0], "an election timeout of {election_ticks} ticks");
+        assert_eq!(doubts(&cluster), [0, 0], "an election timeout of {election_ticks} ticks");
     }
+}
+
+#[test]
+fn a_leader_takes_no_turns_while_a_follower_has_a_shorter_election_timeout() {
+    let mut cluster = cluster(1, 4, |config| config.election_timeout = Duration::from_secs(5));
+    cluster.config.election_timeout = Duration::from_millis(500);
+    cluster.crash(NodeId(3));
+    cluster.start(NodeId(3));
+    cluster.run_ms(3_000);
+    cluster.effects.clear();
+    cluster.run_ms(10_000);
+    assert_eq!(doubts(&cluster), [0, 0]);
+}
+
+#[test]
+fn a_shard_that_was_kept_from_running_gives_no_replica_a_whole_election_timeout_in_two_steps() {
+    for ticks_before in 0..30 {
+        let mut cluster = cluster(1, 5, |_| {});
+        cluster.run(cluster.config.heartbeat_interval * ticks_before);
+        for _ in 0..2 {
+            cluster.now += cluster.config.election_timeout / 2;
+            cluster.step(LEADER, Vec::new());
+        }
+        assert!(groups().all(|group| cluster.leader_of(group) == Some(LEADER)), "after {ticks_before} ticks");
+    }
+}
+
+#[test]
+fn commands_wait_for_a_slow_machine_no_longer_than_a_tick_whatever_the_turn() {
+    let mut cluster = cluster(1, 6, |config| config.election_timeout = Duration::from_secs(5));
+    cluster.stuck_machines.insert(LEADER);
+    for group in groups() {
+        let requests: Vec<_> = (0..LARGE_ENTRY_COMMANDS).map(|_| cluster.request(LEADER, group)).collect();
+        cluster.checks.commands.extend(requests.iter().map(|request| (*request, "many".into())));
+        let commands = vec![Command::new("many"); requests.len()];
+        cluster.input(LEADER, Input::group(group, GroupInput::Commands { first: requests[0], commands }));
+    }
+    cluster.run_ms(30);
+    let lasts = |cluster: &Cluster| -> Vec<u64> {
+        groups()
+            .filter_map(|group| cluster.status_of(LEADER, group))
+            .map(|status| status.last.index)
+            .collect()
+    };
+    let appended: Vec<u64> = lasts(&cluster).iter().map(|last| last + 1).collect();
+    for group in groups() {
+        cluster.propose_to(LEADER, group, b"behind");
+    }
+    cluster.run_ms(110);
+    assert_eq!(lasts(&cluster), appended);
 }
 
 #[test]
