@@ -161,3 +161,17 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
     }
     table
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_takes_the_floor_and_answers_its_commands() {
+        let (floor, node) = (Subjects::new().floor, Served::start(None).await);
+        node.create(&floor).await;
+        let submitted = node.client.submit(&name(&floor), commands(1, COMMAND_BYTES).remove(0)).await;
+        assert_eq!(submitted.expect("answered").outcome, quorate_client::Outcome::Reply(vec![0; 8].into()));
+        node.stop().await;
+    }
+}
