@@ -166,7 +166,8 @@ impl Shard {
                 replica.set_clocks(report.clone());
             }
         }
-        if report.is_wrong(self.config.node) {
+        // Leaders whose disk has stalled may have a successor now.
+        if report.is_wrong(self.config.node) || self.is_disk_stalled {
             self.peers.wake_led();
         }
         effects.push(Effect::ClocksJudged(report.as_ref().clone()));

@@ -69,3 +69,29 @@ fn where_no_majority_of_clocks_agrees_everybody_is_told_and_nobody_gives_way() {
         assert!(report.is_undecided && report.off_ms.contains_key(&NodeId(leader)), "{node}: {report:?}");
     }
 }
+
+#[test]
+fn a_hibernating_leader_whose_disk_has_stalled_hands_over_once_a_clock_is_right_again() {
+    let mut cluster = Cluster::new(3, 4);
+    let leader = cluster.leader();
+    let (never, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);
+    cluster.wall_offset_ms.insert(NodeId(wrong), HOUR_MS);
+    cluster.run_ms(5_000);
+    let priorities = [(ReplicaId(never), 0)].into();
+    let id = cluster.request(NodeId(leader), GROUP);
+    cluster.input(
+        NodeId(leader),
+        crate::Input::request(GROUP, id, crate::Request::ChangePriorities(priorities)),
+    );
+    cluster.answer(id);
+    cluster.run_ms(1_000);
+    // Another group finds out that the disk has stalled.
+    cluster.stuck_disks.insert(NodeId(leader));
+    cluster.create(quorate_types::GroupId(99), &super::cluster::voters([leader]));
+    cluster.run_ms(30_000);
+    assert_eq!(cluster.leader(), leader, "nobody else may lead");
+    assert!(cluster.status(leader).is_hibernating, "{:?}", cluster.status(leader));
+    cluster.wall_offset_ms.clear();
+    cluster.run_ms(15_000);
+    assert_eq!(cluster.leader(), wrong);
+}
