@@ -17,6 +17,10 @@ use std::{
 /// Lines of a trace that are printed unless all are asked for.
 const TRACE_LINES: usize = 60;
 
+/// A planted bug is looked for in at least so many seeds. The rarest show in one of 500, and any change to what nodes do
+/// moves which.
+const PLANTED_SEEDS_MIN: u64 = 3_000;
+
 #[derive(Parser)]
 #[command(name = "simulation", about = "Whole clusters on one thread, each from one seed")]
 struct Arguments {
@@ -127,7 +131,7 @@ fn planted(arguments: &Arguments) -> bool {
     let work = || {
         while let Some(bug) = next() {
             show(&format!("planting {bug}"));
-            let result = catch(bug, arguments.first, arguments.seeds.max(500), arguments.steps);
+            let result = catch(bug, arguments.first, arguments.seeds.max(PLANTED_SEEDS_MIN), arguments.steps);
             if let Ok(mut caught) = caught.lock() {
                 caught.push(result);
             }
