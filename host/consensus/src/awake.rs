@@ -24,6 +24,8 @@ struct Ticks {
 #[derive(Default)]
 pub(crate) struct Awake {
     replicas: BTreeMap<GroupId, Ticks>,
+    /// The ticks so far, which decide whose turn it is.
+    passed: u64,
 }
 
 impl Awake {
@@ -50,12 +52,10 @@ impl Awake {
         self.replicas.values_mut().for_each(|ticks| ticks.owed = ticks.owed.min(owed_max));
     }
 
-    /// The tick of this number passes: the replicas that are to be given ticks now, and how many.
-    pub(crate) fn tick(
-        &mut self,
-        number: u64,
-        config: &ShardConfig,
-    ) -> impl Iterator<Item = (GroupId, usize)> {
+    /// A tick passes: the replicas that are to be given ticks now, and how many.
+    pub(crate) fn tick(&mut self, config: &ShardConfig) -> impl Iterator<Item = (GroupId, usize)> {
+        self.passed += 1;
+        let number = self.passed;
         let period_max = ((election_ticks(config) - 1) / TURNS_PER_ELECTION_MIN).max(1);
         let period = self.len().div_ceil(config.replicas_per_tick).clamp(1, period_max);
         self.replicas.iter_mut().filter_map(move |(group, ticks)| {

@@ -27,8 +27,6 @@ pub struct Shard {
     admission: Admission,
     /// The time at which the timers were last advanced; none before the first step.
     ticked: Option<Duration>,
-    /// The ticks so far.
-    tick_number: u64,
     clocks: Clocks,
     /// The ticks since the log's disk has finished anything.
     unfinished_ticks: usize,
@@ -67,7 +65,6 @@ impl Shard {
             peers,
             admission: Admission::default(),
             ticked: None,
-            tick_number: 0,
             clocks,
             unfinished_ticks: 0,
             is_disk_stalled: false,
@@ -181,8 +178,7 @@ impl Shard {
         }
         self.admission.forget_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
         let mut unwritten_ticks = 0;
-        self.tick_number += 1;
-        for (group, ticks) in self.awake.tick(self.tick_number, &self.config) {
+        for (group, ticks) in self.awake.tick(&self.config) {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
             touched.insert(group);
             self.work.replica_ticks += 1;
