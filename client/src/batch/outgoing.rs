@@ -46,6 +46,7 @@ impl Outgoing {
         loop {
             if self.waiting.is_empty() {
                 self.waiting.push_back(self.requests.recv().await?);
+                self.unanswered.tell_the_rest();
                 // To let nobody go first would wake the runtime's other threads all the same.
                 if !self.unanswered.take_was_alone() || !self.requests.is_empty() {
                     self.let_others_go_first().await;
@@ -177,11 +178,18 @@ impl Groups {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::{FutureExt, StreamExt};
+    use quorate_proto::v1::BatchedAnswer;
+    use std::{
+        sync::Mutex,
+        task::{Context, Wake},
+    };
+    use tokio::sync::oneshot;
 
     /// What a message holds that asks something of each of these groups.
     fn message(outgoing: &mut Outgoing, groups: std::ops::Range<usize>) -> BatchRequest {
         for group in groups {
-            let (reply, answer) = tokio::sync::oneshot::channel();
+            let (reply, answer) = oneshot::channel();
             let asked = SubmitRequest { group: group.to_string(), ..SubmitRequest::default() };
             let (asked, timeout) = (Asked::Submit(asked), Duration::ZERO);
             outgoing.waiting.push_back(Waiting { asked, trace: None, timeout, told: Told::new(reply) });
@@ -189,6 +197,34 @@ mod tests {
             std::mem::forget(answer);
         }
         outgoing.message().0
+    }
+
+    /// A waker that takes the core from whoever wakes it, as another thread of the runtime may.
+    struct Preempting(Mutex<Option<Box<dyn FnOnce() + Send>>>);
+
+    impl Wake for Preempting {
+        fn wake(self: Arc<Self>) {
+            self.0.lock().expect("no panic").take().expect("it is woken once")();
+        }
+    }
+
+    #[test]
+    fn all_callers_that_a_message_answers_are_told_before_the_first_sends_again() {
+        let ((ask, requests), unanswered) = (mpsc::unbounded_channel(), Arc::<Unanswered>::default());
+        let mut messages = Box::pin(messages(requests, unanswered.clone()));
+        let [(first, mut first_answer), (second, mut second_answer)] = [(); 2].map(|()| oneshot::channel());
+        assert!(unanswered.sent(vec![(1, Told::new(first)), (2, Told::new(second))]));
+        let (tell, is_second_told) = std::sync::mpsc::channel();
+        let asks_again = move || {
+            let (asked, told) = (Asked::Query(QueryRequest::default()), Told::new(oneshot::channel().0));
+            ask.send(Waiting { asked, trace: None, timeout: Duration::ZERO, told }).expect("it is open");
+            messages.next().now_or_never();
+            tell.send(second_answer.try_recv().is_ok()).expect("the test listens");
+        };
+        let waker = Arc::new(Preempting(Mutex::new(Some(Box::new(asks_again))))).into();
+        assert!(first_answer.poll_unpin(&mut Context::from_waker(&waker)).is_pending());
+        unanswered.tell([1, 2].map(|sequence| BatchedAnswer { sequence, result: None }).into());
+        assert_eq!(is_second_told.try_recv(), Ok(true));
     }
 
     #[test]

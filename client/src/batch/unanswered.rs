@@ -3,9 +3,12 @@
 use crate::failed::Failed;
 use quorate_proto::v1::{BatchedAnswer, batched_answer};
 use rustc_hash::FxHashMap;
-use std::sync::{
-    Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    vec,
 };
 use tokio::sync::oneshot;
 
@@ -57,13 +60,16 @@ impl Drop for Told {
 pub(super) struct Unanswered {
     /// By the number of the request; none once the stream has ended.
     callers: Mutex<Option<FxHashMap<u64, Told>>>,
+    /// The callers that the last message has answered, and that are yet to be told.
+    answered: Mutex<vec::IntoIter<(Told, Option<batched_answer::Result>)>>,
     /// Whether the last answer was the only one that anybody waited for.
     was_alone: AtomicBool,
 }
 
 impl Default for Unanswered {
     fn default() -> Self {
-        Self { callers: Mutex::new(Some(FxHashMap::default())), was_alone: AtomicBool::new(false) }
+        let callers = Mutex::new(Some(FxHashMap::default()));
+        Self { callers, answered: Mutex::default(), was_alone: AtomicBool::new(false) }
     }
 }
 
@@ -88,6 +94,7 @@ impl Unanswered {
         self.was_alone.swap(false, Ordering::Relaxed)
     }
 
+    /// Tells callers their answers. One task alone calls it.
     pub(super) fn tell(&self, answers: Vec<BatchedAnswer>) {
         let mut told = Vec::with_capacity(answers.len());
         if let Some(callers) = self.lock().as_mut() {
@@ -95,7 +102,15 @@ impl Unanswered {
             told.extend(answers.into_iter().filter_map(waits));
             self.was_alone.store(told.len() == 1 && callers.is_empty(), Ordering::Relaxed);
         }
-        for (caller, result) in told {
+        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = told.into_iter();
+        self.tell_the_rest();
+    }
+
+    /// Tells those whom [`tell`](Self::tell) has not come to yet. The thread that is woken for the first caller may take
+    /// the core from it, and would send that caller's next request alone, and so on for each of them.
+    pub(super) fn tell_the_rest(&self) {
+        let next = || self.answered.lock().unwrap_or_else(PoisonError::into_inner).next();
+        while let Some((caller, result)) = next() {
             // A result that this version does not know says as little as none.
             caller.tell(result.ok_or(NotAnswered::Lost));
         }
