@@ -204,13 +204,13 @@ pub(super) fn watch(shared: &Arc<Shared>) {
             lasted = Some(Instant::now());
         }
         // Those that were kept back may have had less by now.
-        let wakes = ready.wakes_one(shared.turns_max);
+        let sleeper = ready.take_sleeper(shared.turns_max);
         let ends = ready.stopped && ready.mailboxes.is_empty();
         let lacks = !ends && ready.threads < shared.threads() + ready.slots.long().min(SPARE_THREADS_MAX);
         let is_free = ready.has_free_thread();
         drop(ready);
-        if wakes {
-            shared.filled.notify_one();
+        if let Some(sleeper) = sleeper {
+            sleeper.notify_one();
         }
         if lacks
             && let Err(error) = start_thread(shared)

@@ -50,10 +50,8 @@ struct Ready {
     tenants: BTreeMap<String, Arc<usize>>,
     /// Also of tenants without mailboxes: a job has one only until it is done.
     weights: BTreeMap<String, u32>,
-    /// Threads that wait for a mailbox.
-    sleeping: usize,
-    /// Threads that did, and were woken for one.
-    woken: usize,
+    /// What each thread sleeps on that waits for a mailbox, in the order in which they fell asleep.
+    sleeping: Vec<Arc<Condvar>>,
     /// Threads that there are, or that are being started.
     threads: usize,
     /// What each of them does.
@@ -73,27 +71,23 @@ impl Ready {
         number
     }
 
-    /// Whether a thread is to be woken: one sleeps, and a mailbox waits whose tenant may have another turn.
-    fn wakes_one(&mut self, turns_max: usize) -> bool {
+    /// The thread that is to be woken, if one sleeps and a mailbox waits whose tenant may have another turn. It is the
+    /// one that worked last: its stack and its free memory are still in the processor's caches.
+    fn take_sleeper(&mut self, turns_max: usize) -> Option<Arc<Condvar>> {
         let slots = &self.slots;
-        let wakes =
-            self.sleeping > 0 && self.mailboxes.peek(|tenant| slots.turns_of(tenant) < turns_max).is_some();
-        if wakes {
-            self.sleeping -= 1;
-            self.woken += 1;
-        }
-        wakes
+        let is_wanted = !self.sleeping.is_empty()
+            && self.mailboxes.peek(|tenant| slots.turns_of(tenant) < turns_max).is_some();
+        self.sleeping.pop_if(|_| is_wanted)
     }
 
     /// Whether nothing waits that would be kept back until turns are over.
     fn has_free_thread(&self) -> bool {
-        self.sleeping > 0 && self.mailboxes.is_empty()
+        !self.sleeping.is_empty() && self.mailboxes.is_empty()
     }
 
-    /// A thread sleeps no more, whether it was woken or not.
-    fn awake(&mut self) {
-        let awake = if self.woken > 0 { &mut self.woken } else { &mut self.sleeping };
-        *awake -= 1;
+    /// Has all threads look whether there is something for them.
+    fn wake_all(&mut self) {
+        self.sleeping.drain(..).for_each(|thread| thread.notify_one());
     }
 }
 
@@ -104,7 +98,6 @@ struct Shared {
     /// That of its threads, unless a turn lasts.
     priority: Priority,
     ready: Mutex<Ready>,
-    filled: Condvar,
     /// A thread has ended.
     ended: Condvar,
     long_turns: LongTurns,
@@ -127,10 +120,10 @@ impl Queue {
         ready.mailboxes.push(*self.tenant, mailbox);
         // A thread that is awake looks before it sleeps. To wake nobody would cost a call of the system all
         // the same.
-        let wakes = ready.wakes_one(shared.turns_max);
+        let sleeper = ready.take_sleeper(shared.turns_max);
         drop(ready);
-        if wakes {
-            shared.filled.notify_one();
+        if let Some(sleeper) = sleeper {
+            sleeper.notify_one();
         } else if shared.long_turns.is_asleep() {
             shared.long_turns.wake();
         }
@@ -152,6 +145,7 @@ impl Shared {
         } else if thread.is_some() {
             lower_priority(thread, self.priority);
         }
+        let filled = Arc::new(Condvar::new());
         let mut ready = lock(&self.ready);
         let slot = ready.slots.enter(thread, self.priority);
         loop {
@@ -161,11 +155,11 @@ impl Shared {
                 if ready.stopped && ready.mailboxes.is_empty() {
                     break;
                 }
-                ready.sleeping += 1;
-                let waited = self.filled.wait_timeout(ready, IDLE_MAX);
+                ready.sleeping.push(filled.clone());
+                let waited = filled.wait_timeout(ready, IDLE_MAX);
                 let (woken, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
                 ready = woken;
-                ready.awake();
+                ready.sleeping.retain(|sleeper| !Arc::ptr_eq(sleeper, &filled));
                 if timeout.timed_out() && ready.threads > self.threads() + ready.slots.long() {
                     break;
                 }
@@ -175,10 +169,10 @@ impl Shared {
             slots.begin(slot, tenant, mailbox.load(), begun);
             let wakes_watch = !ready.has_free_thread() && self.long_turns.is_asleep();
             // Nobody was woken for what came while its tenant had as many turns as it may.
-            let wakes = ready.wakes_one(self.turns_max);
+            let sleeper = ready.take_sleeper(self.turns_max);
             drop(ready);
-            if wakes {
-                self.filled.notify_one();
+            if let Some(sleeper) = sleeper {
+                sleeper.notify_one();
             }
             if wakes_watch {
                 self.long_turns.wake();
@@ -198,9 +192,13 @@ impl Shared {
         }
         ready.slots.leave(slot);
         ready.threads -= 1;
-        drop(ready);
         // For what this one was woken for, or leaves behind.
-        self.filled.notify_one();
+        if ready.stopped {
+            ready.wake_all();
+        } else if let Some(sleeper) = ready.take_sleeper(self.turns_max) {
+            sleeper.notify_one();
+        }
+        drop(ready);
         self.ended.notify_all();
     }
 }
@@ -219,7 +217,6 @@ impl Pool {
             turns_max: turns_max.max(1),
             priority,
             ready: Mutex::new(Ready { mailboxes: FairQueue::with_credit(), ..Ready::default() }),
-            filled: Condvar::new(),
             ended: Condvar::new(),
             long_turns: LongTurns::default(),
         });
@@ -261,7 +258,7 @@ impl Pool {
     fn stop(&self) {
         let mut ready = lock(&self.shared.ready);
         ready.stopped = true;
-        self.shared.filled.notify_all();
+        ready.wake_all();
         while ready.threads > 0 {
             ready = self.shared.ended.wait(ready).unwrap_or_else(PoisonError::into_inner);
         }

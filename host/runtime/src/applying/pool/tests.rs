@@ -48,6 +48,24 @@ fn work_of_one_mailbox_is_done_in_order_whatever_the_number_of_threads() {
 }
 
 #[test]
+fn the_thread_that_worked_last_is_woken_first() {
+    let pool = Pool::start("test", 4, Priority::Usual).expect("threads");
+    let (tell, told) = mpsc::channel();
+    let worker = |()| {
+        while lock(&pool.shared.ready).sleeping.len() < pool.shared.threads() {
+            thread::yield_now();
+        }
+        let tell = tell.clone();
+        pool.spawn("acme", move || tell.send(thread::current().id()).expect("the test listens"));
+        told.recv().expect("it is done")
+    };
+    // Now and then the watch for long turns wakes a second thread.
+    let is_one_thread = (0..100).map(|_| [(); 5].map(worker)).any(|threads| threads == [threads[0]; 5]);
+    pool.stop();
+    assert!(is_one_thread);
+}
+
+#[test]
 fn work_that_wakes_nobody_lies_until_more_comes_or_the_mailbox_is_woken() {
     let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
     let (seen, order) = mpsc::channel();
