@@ -60,7 +60,7 @@ fn states(title: String, states: &[u64], nodes: u64) -> Dimension {
 }
 
 /// Those that are always measured.
-pub(super) fn usual() -> [Dimension; 4] {
+pub(super) fn usual() -> [Dimension; 5] {
     [
         Dimension {
             title: "Callers".into(),
@@ -69,10 +69,18 @@ pub(super) fn usual() -> [Dimension; 4] {
             settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..STEADY }).to_vec(),
         },
         Dimension {
-            title: "Busy groups, 1,000 callers".into(),
+            title: "Groups, a caller each".into(),
             unit: Unit::Pieces,
             of: |setting| setting.groups as f64,
-            // So many callers keep all groups busy.
+            settings: [1, 10, 100, 1_000]
+                .map(|groups| Setting { callers: groups, groups, ..STEADY })
+                .to_vec(),
+        },
+        Dimension {
+            title: "Groups, 1,000 callers".into(),
+            unit: Unit::Pieces,
+            of: |setting| setting.groups as f64,
+            // So many callers keep all groups busy. Each group has a tenth of them at every step.
             settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..STEADY }).to_vec(),
         },
         Dimension {
@@ -92,13 +100,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_thing_grows_tenfold_while_the_others_stay() {
-        let all = usual();
-        for (grows, dimension) in all.iter().enumerate() {
+    fn one_thing_grows_tenfold_while_the_others_stay_but_callers_that_come_with_their_groups() {
+        let sizes = |setting: &Setting| {
+            [
+                setting.callers as f64,
+                setting.groups as f64,
+                setting.value_bytes as f64,
+                setting.state_bytes as f64,
+            ]
+        };
+        let times = [[10, 1, 1, 1], [10, 10, 1, 1], [1, 10, 1, 1], [1, 1, 10, 1], [1, 1, 1, 10]];
+        for (dimension, times) in usual().iter().zip(times) {
             for pair in dimension.settings.windows(2) {
-                for (place, other) in all.iter().enumerate() {
-                    let times = if place == grows { 10.0 } else { 1.0 };
-                    assert_eq!((other.of)(&pair[1]), (other.of)(&pair[0]) * times, "{}", other.title);
+                assert_eq!((dimension.of)(&pair[1]), (dimension.of)(&pair[0]) * 10.0, "{}", dimension.title);
+                for ((before, after), times) in sizes(&pair[0]).into_iter().zip(sizes(&pair[1])).zip(times) {
+                    assert_eq!(after, before * f64::from(times), "{}", dimension.title);
                 }
             }
         }

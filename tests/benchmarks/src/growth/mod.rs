@@ -7,7 +7,7 @@ mod dimension;
 mod picture;
 
 use crate::{
-    figures::{line, say, spread},
+    figures::{line, median, say, spread},
     large_state,
     load::{self, Loop, Shape},
     process,
@@ -50,6 +50,8 @@ struct Figures {
     at_first: f64,
     /// Commands, in each round.
     per_second: Vec<f64>,
+    /// Commands in an entry of the log, in each round.
+    per_entry: Vec<f64>,
     /// Memory of the node that leads, at the end of each round.
     resident_bytes: Vec<f64>,
     /// The most that it held since its start.
@@ -117,13 +119,21 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> Figures {
     }
     let leader = cluster.leader(first.trim_start_matches("test/")).await;
     let leader = cluster.node(leader).process().expect("it runs");
-    let (mut per_second, mut resident_bytes) = (Vec::new(), Vec::new());
+    let (mut per_second, mut per_entry, mut resident_bytes) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..arguments.rounds.max(1) {
         let time = Duration::from_secs(arguments.seconds.max(1));
-        per_second.push(subject.round(load, true, time).await.per_second);
+        let round = subject.round(load, true, time).await;
+        per_second.push(round.per_second);
+        per_entry.push(round.per_entry);
         resident_bytes.push(process::resident_bytes(leader) as f64);
     }
-    Figures { at_first, per_second, resident_bytes, peak_bytes: process::peak_bytes(leader) as f64 }
+    Figures {
+        at_first,
+        per_second,
+        per_entry,
+        resident_bytes,
+        peak_bytes: process::peak_bytes(leader) as f64,
+    }
 }
 
 /// Waits until these nodes have done the compactions and snapshots that filling a state as fast as possible has left.
@@ -140,14 +150,15 @@ async fn settle(nodes: &[u32]) {
 }
 
 fn print(dimension: &Dimension, figures: &[Figures]) {
-    let mut table =
-        Table::new(&dimension.title, &["", "commands a second", "in the first", "memory, MB", "at most"]);
+    let columns = ["", "commands a second", "in the first", "in an entry", "memory, MB", "at most"];
+    let mut table = Table::new(&dimension.title, &columns);
     for (setting, figures) in dimension.settings.iter().zip(figures) {
         let megabytes: Vec<f64> = figures.resident_bytes.iter().map(|bytes| bytes / 1e6).collect();
         table.row([
             dimension.written(setting),
             spread(&figures.per_second, 0),
             format!("{:.0}", figures.at_first),
+            format!("{:.1}", median(&figures.per_entry)),
             spread(&megabytes, 0),
             format!("{:.0}", figures.peak_bytes / 1e6),
         ]);

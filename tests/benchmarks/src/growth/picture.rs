@@ -7,6 +7,8 @@ use quorate_charts::{Axis, Chart, Curve, Place, Unit};
 /// The size of a chart, in pixels.
 const WIDTH: i32 = 250;
 const HEIGHT: i32 = 210;
+/// More columns would be too small to read on a page: further ones begin below.
+const COLUMNS_MAX: i32 = 3;
 
 /// The figure that a row shows.
 type Shown = fn(&Figures) -> f64;
@@ -19,10 +21,11 @@ pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
         [(speed, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
     let mut charts = Vec::new();
     for (row, (mut y, of)) in (0..).zip(rows) {
-        // All charts of a row have the same axis, so that they can be compared.
+        // All charts of a figure have the same axis, so that they can be compared.
         y.shows.extend(measured.iter().flat_map(|(_, figures)| figures).map(of));
         for (column, (dimension, figures)) in (0..).zip(measured) {
-            let place = Place { left: column * WIDTH, top: row * HEIGHT, width: WIDTH, height: HEIGHT };
+            let (left, top) = (column % COLUMNS_MAX * WIDTH, (column / COLUMNS_MAX * 2 + row) * HEIGHT);
+            let place = Place { left, top, width: WIDTH, height: HEIGHT };
             let x = dimension.settings.iter().map(dimension.of);
             let points = x.zip(figures.iter().map(of)).collect();
             let chart = Chart {
@@ -47,10 +50,11 @@ mod tests {
         let figures = |number: usize| Figures {
             at_first: 10.0,
             per_second: vec![30.0, 20_000.0 / (number + 1) as f64, 1e6],
+            per_entry: vec![1.0],
             resident_bytes: vec![1e8],
             peak_bytes: 2e8,
         };
-        let [callers, groups, values, _] = dimension::usual();
+        let [callers, groups, _, values, _] = dimension::usual();
         let measured = [callers, groups, values, dimension::largest_state(1)].map(|dimension| {
             let figures: Vec<Figures> = (0..dimension.settings.len()).map(figures).collect();
             (dimension, figures)
