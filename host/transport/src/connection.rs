@@ -1,11 +1,13 @@
 //! Opens connections. Every lane and every transfer has its own, since streams that share one also share its
 //! flow control, and would wait for each other.
 
-use crate::{AddressError, CallError, HelloRefused, PeersConfig, hello::refusal_in};
+use crate::{AddressError, CallError, HelloRefused, InlineTask, PeersConfig, hello::refusal_in};
+use hyper::rt::Executor;
 use quorate_proto::peer::v1::peer_client::PeerClient;
 use quorate_tls::{Connector, OtherNode};
 use quorate_types::{Admission, Greeting, NodeId};
 use std::error::Error;
+use tokio::runtime::Handle;
 use tonic::{
     Status,
     transport::{Channel, Endpoint, Uri},
@@ -32,6 +34,16 @@ pub fn check_address(address: &str) -> Result<(), AddressError> {
     Ok(())
 }
 
+/// Starts the tasks of a connection, so that whoever has a small message can write it at once.
+#[derive(Clone)]
+struct Inline(Handle);
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Inline {
+    fn execute(&self, task: F) {
+        self.0.spawn(InlineTask::new(self.0.clone(), task));
+    }
+}
+
 /// A node and where it was last known to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
@@ -44,6 +56,7 @@ impl Target {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address))
             .map_err(|error| self.unreachable(&error))?
             .connect_timeout(config.connect_timeout)
+            .executor(Inline(Handle::current()))
             .tcp_nodelay(true)
             .http2_keep_alive_interval(config.keep_alive_interval)
             .keep_alive_timeout(config.keep_alive_timeout)

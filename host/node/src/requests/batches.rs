@@ -34,6 +34,12 @@ impl<T> PendingBatches<T> {
         self.waiting.values().map(|(count, _)| count).sum()
     }
 
+    /// For how many batches somebody waits.
+    #[must_use]
+    pub fn batches(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Whoever waited for the requests from `first` on, and does no longer.
     pub fn take(&mut self, first: RequestId) -> Option<T> {
         self.waiting.remove(&first).map(|(_, who)| who)

@@ -7,16 +7,23 @@ use crate::{
     replicas::{ReplicaShared, write_snapshot},
     requests::ReadFailure,
     shard::StorageFailure,
+    thread_priority::has_usual_priority,
     traces::Span,
     view::{GroupEvent, ReplicaState},
 };
 use bytes::Bytes;
-use quorate_consensus::{EntryBody, Input};
+use quorate_consensus::{EntryBody, Input, RequestId};
 use quorate_node::{
-    applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
+    applying::{
+        Answer, AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Submitted, Wake,
+    },
     control::{BrokenReplica, ControlInput},
 };
-use quorate_replica::{BackgroundCheckpoint, Replica, ReplicaFault, ports::HostFault};
+use quorate_replica::{
+    BackgroundCheckpoint, Replica, ReplicaFault,
+    ports::{HostFault, Outcome},
+};
+use quorate_transport::{INLINE_BYTES_MAX, run_woken};
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, atomic::Ordering},
@@ -155,7 +162,22 @@ impl ApplyWorker {
         });
         self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
-        self.shared.services.waiters.answer(answers);
+        self.answer(answers);
+    }
+
+    /// Has the reply to a lone command written on this thread. Those of many are better written together, beside it.
+    fn answer(&self, answers: Vec<(RequestId, Answer)>) {
+        let waiters = &self.shared.services.waiters;
+        let is_small = matches!(
+            &answers[..],
+            [(_, Answer::Submitted(Submitted { outcome: Outcome::Reply(reply), .. }))] if reply.len() <= INLINE_BYTES_MAX
+        );
+        // Who has changed the catalog goes on with more than a reply.
+        if is_small && !self.shared.group.is_catalog() && waiters.is_one() && has_usual_priority() {
+            run_woken(|| waiters.answer(answers));
+        } else {
+            waiters.answer(answers);
+        }
     }
 
     fn wake_after(&mut self, wake: Wake, after: Duration) {

@@ -2,7 +2,7 @@
 
 use crate::thread_priority::{Priority, lower_own_priority};
 use quorate_tls::ConnectionInfo;
-use quorate_transport::Background;
+use quorate_transport::{Background, InlineTask};
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 use tokio::runtime::Handle;
 
@@ -14,7 +14,7 @@ pub(super) fn lowest() -> Background {
 }
 
 /// Starts tasks for a connection. While that [gives way](ConnectionInfo::gives_way) they run on a thread of the lowest
-/// priority, where nobody else waits for them.
+/// priority, where nobody else waits for them. Otherwise they are [inline tasks](InlineTask).
 #[derive(Clone)]
 pub struct ConnectionTasks {
     usual: Handle,
@@ -44,7 +44,8 @@ impl ConnectionTasks {
     fn place(self, mut task: Task) {
         let lowest = self.lowest().map(Background::handle);
         let gives_way = lowest.is_some();
-        lowest.unwrap_or_else(|| self.usual.clone()).spawn(async move {
+        let usual = self.usual.clone();
+        let task = async move {
             let has_ended = poll_fn(|context| {
                 if self.lowest().is_some() != gives_way {
                     return Poll::Ready(false);
@@ -56,7 +57,11 @@ impl ConnectionTasks {
             if !has_ended.await {
                 self.place(task);
             }
-        });
+        };
+        match lowest {
+            Some(lowest) => lowest.spawn(task),
+            None => usual.spawn(InlineTask::new(usual.clone(), task)),
+        };
     }
 }
 

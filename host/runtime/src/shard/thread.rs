@@ -272,7 +272,12 @@ impl Stepped {
         {
             thread.services.metrics.majority.note(took);
         }
-        // Messages first, and all at once: other nodes write while this one does, and each lane is woken once.
+        // Writes first, since to send takes this thread a while: a leader applies nothing that its own disk lacks.
+        let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CutLog { .. });
+        for write in effects.extract_if(.., is_write) {
+            thread.carry_out(write, &mut self.deferred, now.monotonic);
+        }
+        // Messages next, and all at once: other nodes write while this one does, and each lane is woken once.
         let sends = effects.extract_if(.., |effect| matches!(effect, Effect::Send(_)));
         thread.outbound.send(sends.filter_map(|effect| match effect {
             Effect::Send(message) => Some(message),

@@ -1,5 +1,5 @@
 use super::turns::Turns;
-use crate::PeersConfig;
+use crate::{INLINE_BYTES_MAX, PeersConfig, run_woken};
 use futures::Stream;
 use prost::Message;
 use quorate_proto::peer::v1::{Envelope, RaftMessage};
@@ -143,11 +143,15 @@ impl LaneQueue {
         Pushed::Queued
     }
 
-    /// Has the connection take what waits.
+    /// Has the connection take what waits: on this thread, if that is little.
     pub(crate) fn wake(&self) {
-        let waker = self.state().waker.take();
-        if let Some(waker) = waker {
-            waker.wake();
+        let mut state = self.state();
+        let (waker, bytes) = (state.waker.take(), state.bytes);
+        drop(state);
+        match waker {
+            Some(waker) if bytes <= INLINE_BYTES_MAX => run_woken(|| waker.wake()),
+            Some(waker) => waker.wake(),
+            None => {}
         }
     }
 

@@ -52,6 +52,23 @@ async fn messages_may_be_sent_from_a_thread_that_knows_nothing_of_tokio() {
     sender.join().expect("no panic");
 }
 
+#[test]
+fn a_small_message_is_written_by_the_thread_that_sends_it() {
+    // The sender's runtime runs only while this thread blocks on it.
+    let sending = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let receiving = tokio::runtime::Runtime::new().expect("a runtime");
+    let mut two = Recorder::new();
+    let server = receiving.block_on(TestServer::start(config(), &two));
+    let (peers, _one) = sending.block_on(async {
+        let (peers, one) = peers(config(), &server.address);
+        peers.send(TWO, Lane::Control, message(1, 1));
+        two.next_message().await;
+        (peers, one)
+    });
+    peers.send(TWO, Lane::Control, message(1, 2));
+    assert_eq!(receiving.block_on(two.next_message()).2.index, 2);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_lane_that_nobody_reads_fills_up_and_leaves_the_control_lane_alone() {
     const BYTES_MAX: usize = 1024 * 1024;

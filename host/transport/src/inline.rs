@@ -1,0 +1,288 @@
+//! Tasks that the thread which wakes them may poll itself.
+//!
+//! To send one small message over HTTP/2 takes two tasks. Woken from outside of the runtime, they have one of its
+//! threads woken, which wakes another to look for more: that takes longer than the message does.
+
+use futures::task::AtomicWaker;
+use std::{
+    cell::RefCell,
+    collections::VecDeque,
+    mem,
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Context, Poll, Wake, Waker},
+};
+use tokio::runtime::Handle;
+
+/// The largest message that is worth a [`run_woken`]: to encode and copy more takes longer than to wake another thread.
+pub const INLINE_BYTES_MAX: usize = 16 << 10;
+
+/// A thread polls so often in one [`run_woken`], and leaves the rest to the runtime: enough for a stream and its
+/// connection, twice.
+const POLLS_MAX: usize = 4;
+
+type BoxedFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+thread_local! {
+    /// The tasks that this thread has woken, while it is within [`run_woken`].
+    static WOKEN: RefCell<Option<VecDeque<Arc<Shared>>>> = const { RefCell::new(None) };
+}
+
+/// Calls `wake`, and then polls the [inline tasks](InlineTask) that it has woken, and those that they wake, on this
+/// thread, for a moment. The caller must hold no lock that they take, and must not have a low priority: others would
+/// wait for it.
+pub fn run_woken(wake: impl FnOnce()) {
+    let _scope = Scope { outer: WOKEN.replace(Some(VecDeque::new())) };
+    wake();
+    for _ in 0..POLLS_MAX {
+        let Some(task) = WOKEN.with_borrow_mut(|woken| woken.as_mut()?.pop_front()) else { break };
+        if Handle::try_current().is_ok() {
+            let _runtime = task.runtime.enter();
+            task.poll();
+        } else {
+            // Nothing blocks. It gives the task the budget by which tokio ends a poll that always finds more to read.
+            task.runtime.block_on(async { task.poll() });
+        }
+    }
+}
+
+/// Gives the runtime what a [`run_woken`] has left, also if that panics.
+struct Scope {
+    outer: Option<VecDeque<Arc<Shared>>>,
+}
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        WOKEN.replace(self.outer.take()).into_iter().flatten().for_each(|task| task.spawned.wake());
+    }
+}
+
+/// A future to be spawned, which is also polled by whoever wakes it within [`run_woken`]. It ends when that panics, as
+/// a task does.
+pub struct InlineTask(Arc<Shared>);
+
+struct Shared {
+    state: Mutex<State>,
+    /// Wakes the task of the runtime that owns the future.
+    spawned: AtomicWaker,
+    /// Has the timers and tasks that the future starts.
+    runtime: Handle,
+}
+
+enum State {
+    Idle(BoxedFuture),
+    /// Some thread has the future.
+    Polled {
+        is_woken: bool,
+    },
+    Ended,
+}
+
+impl InlineTask {
+    /// Wraps a future that is to be spawned on this runtime.
+    pub fn new(runtime: Handle, future: impl Future<Output = ()> + Send + 'static) -> Self {
+        let state = Mutex::new(State::Idle(Box::pin(future)));
+        Self(Arc::new(Shared { state, spawned: AtomicWaker::new(), runtime }))
+    }
+}
+
+impl Future for InlineTask {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        self.0.spawned.register(context.waker());
+        if self.0.poll() { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+impl Drop for InlineTask {
+    fn drop(&mut self) {
+        // The future holds its own waker, and would live for ever.
+        let state = mem::replace(&mut *self.0.state(), State::Ended);
+        drop(state);
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        // The future is neither polled nor dropped under the lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Polls the future, or has the thread that does so poll it again. Whether it has ended.
+    fn poll(self: &Arc<Self>) -> bool {
+        let mut state = self.state();
+        let mut future = match mem::replace(&mut *state, State::Polled { is_woken: false }) {
+            State::Idle(future) => future,
+            State::Polled { .. } => {
+                *state = State::Polled { is_woken: true };
+                return false;
+            }
+            State::Ended => {
+                *state = State::Ended;
+                return true;
+            }
+        };
+        drop(state);
+        let waker = Waker::from(self.clone());
+        let polled =
+            catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut Context::from_waker(&waker))));
+        let mut state = self.state();
+        if let (Ok(Poll::Pending), &State::Polled { is_woken }) = (&polled, &*state) {
+            *state = State::Idle(future);
+            drop(state);
+            if is_woken {
+                waker.wake();
+            }
+            return false;
+        }
+        *state = State::Ended;
+        drop(state);
+        // A panic of its destructors is no more the caller's than one of its poll.
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
+        self.spawned.wake();
+        true
+    }
+}
+
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        let gather = |woken: &mut VecDeque<Arc<Self>>| {
+            if !woken.iter().any(|known| Arc::ptr_eq(known, self)) {
+                woken.push_back(self.clone());
+            }
+        };
+        // A thread that ends has no list any more.
+        let gathered = WOKEN.try_with(|woken| woken.borrow_mut().as_mut().map(gather));
+        if !matches!(gathered, Ok(Some(()))) {
+            self.spawned.wake();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{
+        future::{pending, poll_fn},
+        sync::{
+            atomic::{AtomicUsize, Ordering},
+            mpsc,
+        },
+        thread,
+        time::Duration,
+    };
+    use tokio::{
+        runtime::{Builder, Runtime},
+        sync::{mpsc::unbounded_channel, oneshot},
+        task::{JoinHandle, yield_now},
+        time::{sleep, timeout},
+    };
+
+    /// A task that nobody wakes is waited for so long.
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// A task that has been polled once, on a runtime that runs only while the test blocks on it.
+    fn spawned(future: impl Future<Output = ()> + Send + 'static) -> (Runtime, JoinHandle<()>) {
+        let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let task = runtime.spawn(InlineTask::new(runtime.handle().clone(), future));
+        runtime.block_on(yield_now());
+        (runtime, task)
+    }
+
+    fn end(runtime: &Runtime, task: JoinHandle<()>) {
+        runtime.block_on(async { timeout(PATIENCE, task).await }).expect("it ends").expect("it is whole");
+    }
+
+    #[test]
+    fn a_task_is_polled_by_who_wakes_it_only_if_that_asks_for_it() {
+        let ((ask, mut questions), (tell, told)) = (unbounded_channel(), mpsc::channel());
+        let (runtime, task) = spawned(async move {
+            while let Some(number) = questions.recv().await {
+                tell.send(number).expect("the test listens");
+            }
+        });
+        run_woken(|| ask.send(1).expect("the task lives"));
+        assert_eq!(told.try_recv(), Ok(1));
+        ask.send(2).expect("the task lives");
+        assert!(told.try_recv().is_err());
+        drop(ask);
+        end(&runtime, task);
+        assert_eq!(told.try_recv(), Ok(2));
+    }
+
+    #[test]
+    fn a_task_that_is_polled_elsewhere_has_the_timers_of_its_runtime() {
+        let ((begin, begun), (tell, told)) = (oneshot::channel(), mpsc::channel());
+        let (runtime, task) = spawned(async move {
+            begun.await.expect("the test begins");
+            sleep(Duration::from_millis(1)).await;
+            tell.send(()).expect("the test listens");
+        });
+        run_woken(|| begin.send(()).expect("the task lives"));
+        end(&runtime, task);
+        assert_eq!(told.try_recv(), Ok(()));
+    }
+
+    #[test]
+    fn a_task_that_always_finds_more_to_do_is_left_to_the_runtime() {
+        const PIECES: usize = 10_000;
+        let ((ask, mut questions), done) = (unbounded_channel(), Arc::<AtomicUsize>::default());
+        let counted = done.clone();
+        let (runtime, task) = spawned(async move {
+            while questions.recv().await.is_some() {
+                counted.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        run_woken(move || (0..PIECES).for_each(|_| ask.send(()).expect("the task lives")));
+        assert!((1..PIECES / 10).contains(&done.load(Ordering::Relaxed)), "{done:?}");
+        end(&runtime, task);
+        assert_eq!(done.load(Ordering::Relaxed), PIECES);
+    }
+
+    #[test]
+    fn a_task_that_is_woken_while_another_thread_polls_it_is_polled_again() {
+        let ((tell, wakers), (go_on, may_go_on)) = (mpsc::channel(), mpsc::channel());
+        let mut polls = 0;
+        let (runtime, task) = spawned(poll_fn(move |context| {
+            polls += 1;
+            tell.send(context.waker().clone()).expect("the test listens");
+            if polls == 2 {
+                may_go_on.recv().expect("the test goes on");
+            }
+            if polls < 3 { Poll::Pending } else { Poll::Ready(()) }
+        }));
+        let first = wakers.recv().expect("it was polled");
+        let other = thread::spawn(move || run_woken(|| first.wake()));
+        let second = wakers.recv().expect("it is being polled");
+        run_woken(|| second.wake());
+        go_on.send(()).expect("the task waits");
+        other.join().expect("it does not panic");
+        end(&runtime, task);
+    }
+
+    #[test]
+    fn a_panic_ends_the_task_and_not_the_thread_that_woke_it() {
+        let (begin, begun) = oneshot::channel();
+        let (runtime, task) = spawned(async move { assert_eq!(begun.await, Ok(0), "on purpose") });
+        run_woken(|| begin.send(1).expect("the task lives"));
+        end(&runtime, task);
+    }
+
+    #[test]
+    fn a_task_ends_with_its_runtime_though_its_waker_lives() {
+        let ((_ask, question), held) = (oneshot::channel::<()>(), Arc::new(()));
+        let moved = held.clone();
+        let (runtime, _) = spawned(async move {
+            let _held = (moved, question.await);
+            pending::<()>().await;
+        });
+        drop(runtime);
+        assert_eq!(Arc::strong_count(&held), 1);
+    }
+}
