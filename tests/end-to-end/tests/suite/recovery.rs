@@ -49,7 +49,6 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
             let status = cluster.status(node).await?;
             let catalog = status.replicas.iter().find(|replica| replica.group == 0);
             let is_stopped = catalog.is_some_and(|replica| replica.state() == ReplicaState::Failed);
-            // Without the catalog it starts no group either.
             let serves = status.replicas.iter().any(|replica| replica.state() == ReplicaState::Running);
             if is_stopped && !serves { Ok(()) } else { Err(format!("{status:?}")) }
         })
@@ -57,9 +56,13 @@ async fn a_node_that_is_left_alone_goes_on_and_the_others_cannot_come_back_as_th
     }
     let output = quorate(cluster.node(1).address(), &["submit", "test/count", "add 1"], "");
     assert_eq!((output.code, output.stdout.trim()), (0, "5"), "{output:?}");
-    let output =
-        quorate(cluster.node(2).address(), &["query", "test/count", "get", "--consistency", "local"], "");
-    assert_ne!(output.code, 0, "what it held is of no use any more: {output:?}");
+    // A node that has waited in vain for the catalog starts its groups, whose replicas are then told the same.
+    wait::until("what it held is of no use any more", || async {
+        let query = ["query", "test/count", "get", "--consistency", "local"];
+        let output = quorate(cluster.node(2).address(), &query, "");
+        if output.code == 0 { Err(format!("{output:?}")) } else { Ok(()) }
+    })
+    .await;
 }
 
 /// Waits until the replicas on nodes 3 and 4 hold the same.
