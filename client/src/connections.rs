@@ -3,6 +3,7 @@ use crate::{
     batch::Batches,
     credentials::{Authorized, Credentials},
     error::{describe, innermost},
+    heard::Heard,
     seldom::seldom,
 };
 use quorate_tls::{Authorities, Connector, is_certificate_refused};
@@ -22,7 +23,7 @@ type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 /// One connection to each node, opened when first needed.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
-    known: Mutex<FxHashMap<String, Connected>>,
+    known: Mutex<FxHashMap<String, Arc<Connection>>>,
     turns: Mutex<FxHashMap<String, Turn>>,
     /// What is shown with every call.
     credentials: Credentials,
@@ -34,22 +35,16 @@ pub(crate) struct Connection {
     pub(crate) channel: Authorized,
     /// What all callers ask together.
     pub(crate) batches: Batches,
-}
-
-/// A connection, and when its node last said something.
-#[derive(Debug)]
-struct Connected {
-    connection: Arc<Connection>,
-    heard: Instant,
+    heard: Arc<Heard>,
 }
 
 impl Connections {
-    fn known(&self) -> MutexGuard<'_, FxHashMap<String, Connected>> {
+    fn known(&self) -> MutexGuard<'_, FxHashMap<String, Arc<Connection>>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn connection(&self, address: &str) -> Option<Arc<Connection>> {
-        self.known().get(address).map(|known| known.connection.clone())
+        self.known().get(address).cloned()
     }
 
     /// The connection to a node if that has said something lately.
@@ -59,10 +54,8 @@ impl Connections {
         config: &ClientConfig,
         now: Instant,
     ) -> Option<Arc<Connection>> {
-        let known = self.known();
-        let speaks =
-            |known: &&Connected| now.saturating_duration_since(known.heard) < config.keep_alive_interval;
-        known.get(address).filter(speaks).map(|known| known.connection.clone())
+        self.connection(address)
+            .filter(|connection| connection.heard.silence(now) < config.keep_alive_interval)
     }
 
     /// A connection to a node that has said something lately. One that was silent for longer, or is new, is
@@ -118,8 +111,9 @@ impl Connections {
         let (since, left) = (Instant::now(), first_word.saturating_sub(begun.elapsed()));
         match self.open(address, config, left).await {
             Ok(channel) => {
-                let batches = Batches::new(address, channel.clone());
-                let connection = Arc::new(Connection { batches, channel });
+                let heard = Arc::new(Heard::now());
+                let batches = Batches::new(address, channel.clone(), heard.clone());
+                let connection = Arc::new(Connection { channel, batches, heard });
                 self.keep(address, &connection);
                 Ok(connection)
             }
@@ -137,20 +131,20 @@ impl Connections {
 
     /// The next call to the node takes this connection, over which it has just said something.
     fn keep(&self, address: &str, connection: &Arc<Connection>) {
-        let connected = Connected { connection: connection.clone(), heard: Instant::now() };
-        self.known().insert(address.to_owned(), connected);
+        connection.heard.again();
+        self.known().insert(address.to_owned(), connection.clone());
     }
 
     /// The node has said something.
     pub(crate) fn heard(&self, address: &str) {
-        if let Some(connected) = self.known().get_mut(address) {
-            connected.heard = Instant::now();
+        if let Some(connection) = self.known().get(address) {
+            connection.heard.again();
         }
     }
 
     /// This connection has failed: the next call opens another, unless somebody has.
     pub(crate) fn forget(&self, address: &str, failed: &Arc<Connection>) {
-        self.forget_if(address, |connected| Arc::ptr_eq(&connected.connection, failed));
+        self.forget_if(address, |known| Arc::ptr_eq(known, failed));
     }
 
     /// The next call to the node connects anew.
@@ -160,10 +154,10 @@ impl Connections {
 
     /// The next call to the node connects anew if it has said nothing to anybody for so long.
     pub(crate) fn forget_silent(&self, address: &str, patience: Duration) {
-        self.forget_if(address, |connected| connected.heard.elapsed() >= patience);
+        self.forget_if(address, |known| known.heard.silence(Instant::now()) >= patience);
     }
 
-    fn forget_if(&self, address: &str, is_so: impl FnOnce(&Connected) -> bool) {
+    fn forget_if(&self, address: &str, is_so: impl FnOnce(&Arc<Connection>) -> bool) {
         let mut known = self.known();
         if known.get(address).is_some_and(is_so) {
             known.remove(address);

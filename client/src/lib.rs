@@ -45,6 +45,7 @@ mod credentials;
 mod error;
 mod failed;
 mod groups;
+mod heard;
 mod leaders;
 mod nodes;
 mod pipeline;

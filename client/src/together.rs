@@ -1,6 +1,6 @@
 //! Commands and queries, which travel together with those of other callers.
 //!
-//! Nearly all go to a node that is known and speaks, and are answered there at once. That much is done here, with one
+//! Nearly all go to a node that is known and speaks, and are answered there at once. That much is done here, with no
 //! timer and little memory: a caller's future is read whenever it wakes, and hundreds of large ones fit into no cache of
 //! a processor. Any other call goes on [as all calls do](Client::call).
 
@@ -15,7 +15,7 @@ use quorate_proto::v1::{
     Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, batched_answer::Result as Answer,
     outcome,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::{Response, Status};
 
 /// A command or a query.
@@ -99,16 +99,13 @@ impl Client {
     ) -> Result<R::Response, ClientError> {
         let started = Instant::now();
         let mut begun = self.begin(call, request(), started);
-        if let Some(Begun { connection, sent, .. }) = &mut begun
-            && let Ok(answer) = timeout_at(started + self.patience(call), &mut *sent).await
+        if let Some(Begun { sent, .. }) = &mut begun
+            && let Some(answer) = sent.answer_unless_reminded().await
         {
             let other = match answer {
                 Ok(answer) if said_bytes(&answer) <= self.config().answer_bytes_max => {
                     match R::response(answer) {
-                        Ok(response) => {
-                            self.connections().heard(connection.batches.address());
-                            return Ok(response);
-                        }
+                        Ok(response) => return Ok(response),
                         Err(other) => Ok(other),
                     }
                 }
@@ -133,8 +130,10 @@ impl Client {
                 (speaking(self.address_of(turn))?, Some(turn))
             }
         };
-        let time_left = self.attempt_time(call, call.deadline);
-        let sent = connection.batches.send_at_once(request.into_asked(), self.trace(), time_left)?;
+        let (time_left, remind_by) =
+            (self.attempt_time(call, call.deadline), Some(now + self.patience(call)));
+        let sent =
+            connection.batches.send_at_once(request.into_asked(), self.trace(), time_left, remind_by)?;
         Some(Begun { connection, turn, sent })
     }
 

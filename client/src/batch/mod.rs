@@ -4,30 +4,32 @@
 //! So callers that answers have woken together travel together, and one alone waits for nobody.
 
 mod outgoing;
+mod reminders;
 mod unanswered;
+mod unsent;
 
-use crate::{ClientError, credentials::Authorized, failed::Failed};
+use crate::{ClientError, credentials::Authorized, failed::Failed, heard::Heard};
 use quorate_proto::{
     batch::UNANSWERED_MAX,
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
 };
 use quorate_types::TraceContext;
+use reminders::Reminders;
 use std::{
     error::Error,
-    pin::Pin,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Poll},
     time::Duration,
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
     time::{Instant, timeout},
 };
 use tonic::{Code, Status};
-use unanswered::{NotAnswered, Told, Unanswered};
+use unanswered::{Answer, NotAnswered, Told, Unanswered, Word};
+use unsent::{Requests, Unsent};
 
 /// A larger request is a call of its own, so that it holds up nobody.
 pub(crate) const REQUEST_BYTES_MAX: usize = 64 * 1024;
@@ -50,29 +52,58 @@ struct Waiting {
     told: Told,
 }
 
-/// A request that is on its way: a future of its answer.
+#[cfg(test)]
+impl Waiting {
+    /// A command to this group, and what its caller is told.
+    fn of_group(group: usize) -> (Self, oneshot::Receiver<Word>) {
+        let (reply, word) = oneshot::channel();
+        let asked = Asked::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
+        (Self { asked, trace: None, timeout: Duration::ZERO, told: Told::new(reply) }, word)
+    }
+}
+
+/// A request that is on its way.
 #[derive(Debug)]
 pub(crate) struct Sent {
-    answer: oneshot::Receiver<Result<batched_answer::Result, NotAnswered>>,
+    word: oneshot::Receiver<Word>,
     room: OwnedSemaphorePermit,
 }
 
 impl Sent {
+    /// Waits for its answer. None when the caller is to keep its own time first, which may be sooner than it needs to.
+    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<Answer> {
+        match (&mut self.word).await {
+            Ok(Word::Answer(answer)) => Some(answer),
+            Ok(Word::Reminder(next)) => {
+                self.word = next;
+                None
+            }
+            Err(_) => Some(Err(NotAnswered::Lost)),
+        }
+    }
+
+    async fn answer(&mut self) -> Answer {
+        loop {
+            if let Some(answer) = self.answer_unless_reminded().await {
+                return answer;
+            }
+        }
+    }
+
     /// Has it give this answer, which it has given, once more.
-    pub(crate) fn put_back(&mut self, answer: Result<batched_answer::Result, NotAnswered>) {
+    pub(crate) fn put_back(&mut self, answer: Answer) {
         let reply;
-        (reply, self.answer) = oneshot::channel();
+        (reply, self.word) = oneshot::channel();
         // The receiver is still here.
-        let _ = reply.send(answer);
+        let _ = reply.send(Word::Answer(answer));
     }
 }
 
-impl Future for Sent {
-    type Output = Result<batched_answer::Result, NotAnswered>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.answer).poll(context).map(|told| told.unwrap_or(Err(NotAnswered::Lost)))
-    }
+/// A stream, as its callers have it.
+#[derive(Debug)]
+struct Open {
+    requests: Requests,
+    reminders: Arc<Reminders>,
 }
 
 /// The stream to one node. It is opened with the first request, and again once it has ended.
@@ -80,7 +111,8 @@ impl Future for Sent {
 pub(crate) struct Batches {
     address: String,
     channel: Authorized,
-    queue: Mutex<Option<mpsc::UnboundedSender<Waiting>>>,
+    stream: Mutex<Option<Open>>,
+    heard: Arc<Heard>,
     /// The node has no such method.
     is_missing: Arc<AtomicBool>,
     /// As many requests as the node takes.
@@ -88,11 +120,12 @@ pub(crate) struct Batches {
 }
 
 impl Batches {
-    pub(crate) fn new(address: &str, channel: Authorized) -> Self {
+    pub(crate) fn new(address: &str, channel: Authorized, heard: Arc<Heard>) -> Self {
         Self {
             address: address.to_owned(),
             channel,
-            queue: Mutex::default(),
+            stream: Mutex::default(),
+            heard,
             is_missing: Arc::default(),
             room: Arc::new(Semaphore::new(UNANSWERED_MAX)),
         }
@@ -103,15 +136,17 @@ impl Batches {
         &self.address
     }
 
-    /// Sends a request, unless it would have to wait for room, or the node lacks the method.
+    /// Sends a request, unless it would have to wait for room, or the node lacks the method. A caller that sets no timer
+    /// is [reminded](Sent::answer_unless_reminded) by the time that it gives.
     pub(crate) fn send_at_once(
         &self,
         asked: Asked,
         trace: Option<&TraceContext>,
         timeout: Duration,
+        remind_by: Option<Instant>,
     ) -> Option<Sent> {
         let room = self.room.clone().try_acquire_owned().ok().filter(|_| !self.is_missing())?;
-        Some(self.send_in(room, asked, trace, timeout))
+        Some(self.send_in(room, asked, trace, timeout, remind_by))
     }
 
     /// Asks the node, together with other callers, unless the request is `sent` already. None when the node lacks the
@@ -124,7 +159,7 @@ impl Batches {
         mut time_left: Duration,
         time_min: Duration,
     ) -> Option<Result<batched_answer::Result, Failed>> {
-        let mut sent = match sent.or_else(|| self.send_at_once(asked(), trace, time_left)) {
+        let mut sent = match sent.or_else(|| self.send_at_once(asked(), trace, time_left, None)) {
             Some(sent) => sent,
             None if self.is_missing() => return None,
             None => {
@@ -133,13 +168,13 @@ impl Batches {
                     return Some(Err(Failed::Told(ClientError::too_late(patience))));
                 };
                 time_left = time_left.saturating_sub(begun.elapsed());
-                self.send_in(room, asked(), trace, time_left)
+                self.send_in(room, asked(), trace, time_left, None)
             }
         };
-        let mut answer = (&mut sent).await;
+        let mut answer = sent.answer().await;
         if matches!(answer, Err(NotAnswered::Unsent)) && !self.is_missing() {
             // It met the end of a stream. The next one may be better.
-            answer = self.send_in(sent.room, asked(), trace, time_left).await;
+            answer = self.send_in(sent.room, asked(), trace, time_left, None).answer().await;
         }
         let failed = match answer {
             Ok(batched_answer::Result::Failure(failure)) => Failed::Told(ClientError::of_command(failure)),
@@ -162,34 +197,37 @@ impl Batches {
         asked: Asked,
         trace: Option<&TraceContext>,
         timeout: Duration,
+        remind_by: Option<Instant>,
     ) -> Sent {
-        let (reply, answer) = oneshot::channel();
-        self.send(Waiting { asked, trace: trace.cloned(), timeout, told: Told::new(reply) });
-        Sent { answer, room }
+        let (reply, word) = oneshot::channel();
+        let waiting = Waiting { asked, trace: trace.cloned(), timeout, told: Told::new(reply) };
+        let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
+        let refused = match &*stream {
+            None => Some(waiting),
+            Some(open) => open.requests.add(waiting),
+        };
+        if let Some(first) = refused {
+            *stream = Some(self.open(first));
+        }
+        if let Some((open, by)) = stream.as_ref().zip(remind_by) {
+            open.reminders.remind_by(by);
+        }
+        Sent { word, room }
     }
 
     fn is_missing(&self) -> bool {
         self.is_missing.load(Ordering::Relaxed)
     }
 
-    fn send(&self, waiting: Waiting) {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        let waiting = match &*queue {
-            None => waiting,
-            Some(open) => match open.send(waiting) {
-                Ok(()) => return,
-                // The stream has ended.
-                Err(mpsc::error::SendError(waiting)) => waiting,
-            },
-        };
-        let (open, requests) = mpsc::unbounded_channel();
-        // The receiver is still here.
-        let _ = open.send(waiting);
-        *queue = Some(open);
-        drop(queue);
+    fn open(&self, first: Waiting) -> Open {
+        let (unsent, unanswered) = (Arc::<Unsent>::default(), Arc::default());
+        unsent.with_all(|waiting| waiting.push_back(first));
+        let open = Open { requests: Requests::of(&unsent), reminders: Reminders::new(&unsent, &unanswered) };
         // Without this one, so that the stream ends when nobody has the connection any more.
         let (address, channel) = (self.address.clone(), self.channel.clone());
-        tokio::spawn(exchange(address, channel, requests, self.is_missing.clone()));
+        let (heard, is_missing) = (self.heard.clone(), self.is_missing.clone());
+        tokio::spawn(exchange(address, channel, unsent, unanswered, heard, is_missing));
+        open
     }
 }
 
@@ -197,11 +235,12 @@ impl Batches {
 async fn exchange(
     address: String,
     channel: Authorized,
-    requests: mpsc::UnboundedReceiver<Waiting>,
+    unsent: Arc<Unsent>,
+    unanswered: Arc<Unanswered>,
+    heard: Arc<Heard>,
     is_missing: Arc<AtomicBool>,
 ) {
-    let unanswered = Arc::<Unanswered>::default();
-    let messages = outgoing::messages(requests, unanswered.clone());
+    let messages = outgoing::messages(unsent, unanswered.clone());
     // How much a caller takes is looked at answer by answer.
     let mut client = CommandsClient::new(channel).max_decoding_message_size(usize::MAX);
     let failed = match client.batch(messages).await {
@@ -209,7 +248,10 @@ async fn exchange(
             let mut answers = answers.into_inner();
             loop {
                 match answers.message().await {
-                    Ok(Some(message)) => unanswered.tell(message.answers),
+                    Ok(Some(message)) => {
+                        heard.again();
+                        unanswered.tell(message.answers);
+                    }
                     Ok(None) => {
                         let how = "it ended the stream before it answered";
                         break Failed::Lost(ClientError::unreachable(&address, how));

@@ -3,6 +3,7 @@
 use super::{
     Asked, Waiting,
     unanswered::{Told, Unanswered},
+    unsent::Unsent,
 };
 use futures::{Stream, stream};
 use quorate_proto::{
@@ -12,7 +13,6 @@ use quorate_proto::{
 use quorate_types::TraceContext;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
-use tokio::sync::mpsc;
 
 /// The least that a request counts for. No message names more new groups than half of those that may have a
 /// number.
@@ -23,42 +23,42 @@ const YIELDS_MAX: usize = 4;
 
 /// What callers ask, as messages. The next one is made when the connection takes it.
 pub(super) fn messages(
-    requests: mpsc::UnboundedReceiver<Waiting>,
+    unsent: Arc<Unsent>,
     unanswered: Arc<Unanswered>,
 ) -> impl Stream<Item = BatchRequest> + Send + 'static {
-    let outgoing =
-        Outgoing { requests, unanswered, waiting: VecDeque::new(), groups: Groups::default(), sequence: 0 };
+    let outgoing = Outgoing { unsent, unanswered, numbering: Numbering::default(), has_left_some: false };
     let next = async |mut outgoing: Outgoing| outgoing.next().await.map(|message| (message, outgoing));
     stream::unfold(outgoing, next)
 }
 
 struct Outgoing {
-    requests: mpsc::UnboundedReceiver<Waiting>,
+    unsent: Arc<Unsent>,
     unanswered: Arc<Unanswered>,
-    /// What the last message had no room for.
-    waiting: VecDeque<Waiting>,
-    groups: Groups,
-    sequence: u64,
+    numbering: Numbering,
+    /// Whether the last message had no room for all.
+    has_left_some: bool,
 }
 
 impl Outgoing {
     async fn next(&mut self) -> Option<BatchRequest> {
         loop {
-            if self.waiting.is_empty() {
-                self.waiting.push_back(self.requests.recv().await?);
+            if !self.has_left_some {
+                self.unsent.any().await?;
                 self.unanswered.tell_the_rest();
                 // To let nobody go first would wake the runtime's other threads all the same.
-                if !self.unanswered.take_was_alone() || !self.requests.is_empty() {
+                if !self.unanswered.take_was_alone() || self.unsent.count() > 1 {
                     self.let_others_go_first().await;
                 }
             }
-            while let Ok(waiting) = self.requests.try_recv() {
-                self.waiting.push_back(waiting);
-            }
-            let (message, callers) = self.message();
-            // All of them may have gone.
-            if !callers.is_empty() {
-                return self.unanswered.sent(callers).then_some(message);
+            // In one step, so that a reminder finds each caller here or there.
+            let made = self.unsent.with_all(|waiting| {
+                let (message, callers) = self.numbering.message(waiting);
+                self.has_left_some = !waiting.is_empty();
+                // All of them may have gone.
+                (!callers.is_empty()).then(|| self.unanswered.sent(callers).then_some(message))
+            });
+            if let Some(message) = made {
+                return message;
             }
         }
     }
@@ -67,25 +67,34 @@ impl Outgoing {
     /// run all: so it is let go on as long as that brings more.
     async fn let_others_go_first(&self) {
         for _ in 0..YIELDS_MAX {
-            let before = self.requests.len();
+            let before = self.unsent.count();
             tokio::task::yield_now().await;
-            if self.requests.len() == before {
+            if self.unsent.count() == before {
                 return;
             }
         }
     }
+}
 
+/// The numbers that a stream has given to requests and groups.
+#[derive(Default)]
+struct Numbering {
+    groups: Groups,
+    sequence: u64,
+}
+
+impl Numbering {
     /// As much of what waits as fits into a message, and who has asked it.
-    fn message(&mut self) -> (BatchRequest, Vec<(u64, Told)>) {
-        let (mut message, mut callers) = (BatchRequest::default(), Vec::new());
+    fn message(&mut self, waiting: &mut VecDeque<Waiting>) -> (BatchRequest, Vec<(u64, Told)>) {
+        let (mut message, mut callers) = (BatchRequest::default(), Vec::with_capacity(waiting.len()));
         self.groups.make_room();
         let mut bytes = 0;
-        while let Some(next) = self.waiting.front() {
+        while let Some(next) = waiting.front() {
             let size = next.asked.size();
             if bytes > 0 && bytes + size > MESSAGE_BYTES_MAX {
                 break;
             }
-            let Some(Waiting { asked, trace, timeout, told }) = self.waiting.pop_front() else { break };
+            let Some(Waiting { asked, trace, timeout, told }) = waiting.pop_front() else { break };
             if told.is_gone() {
                 continue;
             }
@@ -178,6 +187,7 @@ impl Groups {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::batch::unsent::Requests;
     use futures::{FutureExt, StreamExt};
     use quorate_proto::v1::BatchedAnswer;
     use std::{
@@ -185,19 +195,6 @@ mod tests {
         task::{Context, Wake},
     };
     use tokio::sync::oneshot;
-
-    /// What a message holds that asks something of each of these groups.
-    fn message(outgoing: &mut Outgoing, groups: std::ops::Range<usize>) -> BatchRequest {
-        for group in groups {
-            let (reply, answer) = oneshot::channel();
-            let asked = SubmitRequest { group: group.to_string(), ..SubmitRequest::default() };
-            let (asked, timeout) = (Asked::Submit(asked), Duration::ZERO);
-            outgoing.waiting.push_back(Waiting { asked, trace: None, timeout, told: Told::new(reply) });
-            // The caller waits as long as the test runs.
-            std::mem::forget(answer);
-        }
-        outgoing.message().0
-    }
 
     /// A waker that takes the core from whoever wakes it, as another thread of the runtime may.
     struct Preempting(Mutex<Option<Box<dyn FnOnce() + Send>>>);
@@ -210,14 +207,14 @@ mod tests {
 
     #[test]
     fn all_callers_that_a_message_answers_are_told_before_the_first_sends_again() {
-        let ((ask, requests), unanswered) = (mpsc::unbounded_channel(), Arc::<Unanswered>::default());
-        let mut messages = Box::pin(messages(requests, unanswered.clone()));
+        let (unsent, unanswered) = (Arc::default(), Arc::<Unanswered>::default());
+        let (requests, mut messages) =
+            (Requests::of(&unsent), Box::pin(messages(unsent, unanswered.clone())));
         let [(first, mut first_answer), (second, mut second_answer)] = [(); 2].map(|()| oneshot::channel());
         assert!(unanswered.sent(vec![(1, Told::new(first)), (2, Told::new(second))]));
         let (tell, is_second_told) = std::sync::mpsc::channel();
         let asks_again = move || {
-            let (asked, told) = (Asked::Query(QueryRequest::default()), Told::new(oneshot::channel().0));
-            ask.send(Waiting { asked, trace: None, timeout: Duration::ZERO, told }).expect("it is open");
+            assert!(requests.add(Waiting::of_group(0).0).is_none());
             messages.next().now_or_never();
             tell.send(second_answer.try_recv().is_ok()).expect("the test listens");
         };
@@ -229,17 +226,11 @@ mod tests {
 
     #[test]
     fn a_number_stands_for_one_group_in_a_message_and_never_passes_the_limit() {
-        let (_, requests) = mpsc::unbounded_channel();
-        let mut outgoing = Outgoing {
-            requests,
-            unanswered: Arc::default(),
-            waiting: VecDeque::new(),
-            groups: Groups::default(),
-            sequence: 0,
-        };
-        let mut known = FxHashMap::default();
+        let (mut numbering, mut known) = (Numbering::default(), FxHashMap::default());
         for round in 0..4 {
-            let mut message = message(&mut outgoing, round * GROUPS_MAX..(round + 1) * GROUPS_MAX);
+            let groups = round * GROUPS_MAX..(round + 1) * GROUPS_MAX;
+            let (mut waiting, _words): (_, Vec<_>) = groups.map(Waiting::of_group).unzip();
+            let mut message = numbering.message(&mut waiting).0;
             while !message.commands.is_empty() {
                 for NumberedGroup { number, name } in message.groups {
                     assert!(usize::try_from(number).expect("small") < GROUPS_MAX);
@@ -248,7 +239,7 @@ mod tests {
                 for command in message.commands {
                     assert_eq!(known[&command.group], (command.sequence - 1).to_string());
                 }
-                message = outgoing.message().0;
+                message = numbering.message(&mut waiting).0;
             }
         }
     }

@@ -4,6 +4,7 @@ use crate::failed::Failed;
 use quorate_proto::v1::{BatchedAnswer, batched_answer};
 use rustc_hash::FxHashMap;
 use std::{
+    mem,
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -23,16 +24,28 @@ pub(crate) enum NotAnswered {
     Failed(Failed),
 }
 
+/// What comes of a request.
+pub(crate) type Answer = Result<batched_answer::Result, NotAnswered>;
+
+/// What a caller is told.
+#[derive(Debug)]
+pub(super) enum Word {
+    Answer(Answer),
+    /// To keep its own time. The answer comes here.
+    Reminder(oneshot::Receiver<Word>),
+}
+
 /// A caller. Whatever happens, it is told something.
 #[derive(Debug)]
 pub(super) struct Told {
-    reply: Option<oneshot::Sender<Result<batched_answer::Result, NotAnswered>>>,
+    reply: Option<oneshot::Sender<Word>>,
     is_sent: bool,
+    is_reminded: bool,
 }
 
 impl Told {
-    pub(super) fn new(reply: oneshot::Sender<Result<batched_answer::Result, NotAnswered>>) -> Self {
-        Self { reply: Some(reply), is_sent: false }
+    pub(super) fn new(reply: oneshot::Sender<Word>) -> Self {
+        Self { reply: Some(reply), is_sent: false, is_reminded: false }
     }
 
     /// Whether the caller waits no longer.
@@ -40,17 +53,31 @@ impl Told {
         self.reply.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
-    fn tell(mut self, answer: Result<batched_answer::Result, NotAnswered>) {
+    /// Has the caller keep its own time, unless it does.
+    pub(super) fn remind(&mut self) {
+        if !mem::replace(&mut self.is_reminded, true) {
+            let (reply, answer) = oneshot::channel();
+            self.say(Word::Reminder(answer));
+            self.reply = Some(reply);
+        }
+    }
+
+    fn tell(mut self, answer: Answer) {
+        self.say(Word::Answer(answer));
+    }
+
+    fn say(&mut self, word: Word) {
         if let Some(reply) = self.reply.take() {
-            let _ = reply.send(answer);
+            // The caller may have gone.
+            let _ = reply.send(word);
         }
     }
 }
 
 impl Drop for Told {
     fn drop(&mut self) {
-        if let Some(reply) = self.reply.take() {
-            let _ = reply.send(Err(if self.is_sent { NotAnswered::Lost } else { NotAnswered::Unsent }));
+        if self.reply.is_some() {
+            self.say(Word::Answer(Err(if self.is_sent { NotAnswered::Lost } else { NotAnswered::Unsent })));
         }
     }
 }
@@ -114,6 +141,11 @@ impl Unanswered {
             // A result that this version does not know says as little as none.
             caller.tell(result.ok_or(NotAnswered::Lost));
         }
+    }
+
+    /// Has all callers keep their own time.
+    pub(super) fn remind(&self) {
+        self.lock().iter_mut().flat_map(FxHashMap::values_mut).for_each(Told::remind);
     }
 
     /// The stream has ended: all that is without an answer ends so.

@@ -1,11 +1,12 @@
 //! Calls that go straight to a node that is known, and what becomes of those that are not simply answered there.
 
 use super::support::{FakeNode, GROUP, GUARD, applied, client, config, connected, not_leader, soon};
-use crate::{Client, ClientConfig, Consistency, Outcome, reason};
-use futures::FutureExt;
+use crate::{Client, ClientConfig, Consistency, Outcome, batch::REQUEST_BYTES_MAX, reason};
+use bytes::Bytes;
+use futures::{FutureExt, future::join_all};
 use quorate_proto::v1::QueryResponse;
 use std::{sync::Arc, time::Duration};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 /// A client of two nodes that knows the first to lead, and has submitted one command there.
 async fn knowing_its_leader() -> (Client, FakeNode, FakeNode) {
@@ -63,6 +64,26 @@ async fn a_command_that_the_known_leader_never_answers_ends_with_its_deadline_as
     let error = soon("the end", hurried.submit(GROUP, "x")).await.expect_err("no answer");
     assert_eq!(error.reason, reason::OUTCOME_UNKNOWN);
     assert_eq!(other.submit.calls(), 0);
+}
+
+#[tokio::test]
+async fn commands_that_a_frozen_leader_has_no_room_for_end_with_their_deadline() {
+    let (client, leader, _other) = knowing_its_leader().await;
+    leader.freeze();
+    let hurried = client.with_deadline(Duration::from_millis(100));
+    // Far more than HTTP/2 and the sockets take without being read.
+    let command = Bytes::from(vec![0; REQUEST_BYTES_MAX]);
+    let ends = soon("the end", join_all((0..1_000).map(|_| hurried.submit(GROUP, command.clone())))).await;
+    assert!(ends.iter().all(Result::is_err));
+}
+
+#[tokio::test]
+async fn a_node_that_answers_in_a_stream_is_heard() {
+    let (client, leader, _other) = knowing_its_leader().await;
+    let before = Instant::now();
+    soon("applied", client.submit(GROUP, "x")).await.expect("applied");
+    let strict = ClientConfig { keep_alive_interval: Duration::from_nanos(1), ..config() };
+    assert!(client.connections().speaking(&leader.address, &strict, before).is_some());
 }
 
 #[tokio::test]
