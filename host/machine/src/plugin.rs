@@ -208,6 +208,10 @@ impl Plugin for CompiledPlugin {
         self.inner.instance_pool.has_room_to_stay(self.kind())
     }
 
+    fn has_room_to_spare(&self) -> bool {
+        self.inner.instance_pool.is_half_free()
+    }
+
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         let of_tenant = self.inner.memory.of(group.name.tenant());
         Ok(match WasmInstance::start(self.inner.clone(), group, limits, self.kind(), &of_tenant)? {

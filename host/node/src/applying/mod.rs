@@ -75,6 +75,16 @@ impl<W> Applier<W> {
         self.running.as_ref().map(RunningReplica::replica)
     }
 
+    /// Has the replica hold [the instance of its next entry](Replica::make_spare), or no more. Nothing that is decided
+    /// depends on it.
+    pub fn hold_spare(&mut self, holds: bool) {
+        match self.running.as_mut().map(|running| &mut running.replica) {
+            Some(replica) if holds => replica.make_spare(),
+            Some(replica) => replica.release_spare(),
+            None => {}
+        }
+    }
+
     /// Why the replica has stopped, if it has.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {

@@ -41,6 +41,8 @@ impl Replica {
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);
         match &entry.body {
             EntryBody::Order { order, .. } => {
+                // A migration may need its room.
+                self.release_spare();
                 let result = self.order(entry, order, point, digest)?;
                 if let Machine::Memory(machine) = &mut self.machine {
                     machine.entry_applied(&self.start, entry)?;
@@ -98,7 +100,7 @@ impl Replica {
         let start = &self.start;
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
-                store::execute(start, entry, &mut point, &mut sessions, empty_ranges)?
+                store::execute(start, entry, &mut point, &mut sessions, empty_ranges, &mut self.spare)?
             }
             Machine::Memory(machine) => {
                 let growth = &mut self.growth;

@@ -7,6 +7,7 @@ mod entry;
 mod memory;
 mod shared_view;
 mod snapshots;
+mod spare;
 mod start;
 mod store;
 mod undo;
@@ -28,6 +29,7 @@ use memory::MemoryMachine;
 use quorate_proto::entry::EntryBody;
 use quorate_types::{MachineKind, PluginDigest};
 use shared_view::SharedView;
+use spare::Spare;
 use std::sync::Arc;
 
 /// A replica's machine: applies the committed entries of one group, one after the other.
@@ -38,6 +40,7 @@ pub struct Replica {
     start: Arc<ReplicaStart>,
     applied: Arc<AppliedPoint>,
     machine: Machine,
+    spare: Spare,
     /// What read points of a store machine show.
     view: SharedView,
     /// What has grown since the last checkpoint or snapshot.
@@ -77,8 +80,8 @@ impl Replica {
         let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
         let from = newest.map_or(start.initial.index, |newest| newest.header.point.index);
         let growth = Growth { entries: applied.index.saturating_sub(from), ..Growth::default() };
-        let (applied, view) = (Arc::new(applied), SharedView::default());
-        Ok(Self { start, applied, machine, view, growth, unattested_entries: 0, stopped: None })
+        let (applied, view, spare) = (Arc::new(applied), SharedView::default(), Spare::None);
+        Ok(Self { start, applied, machine, spare, view, growth, unattested_entries: 0, stopped: None })
     }
 
     /// How far it has come.
@@ -169,6 +172,7 @@ impl Replica {
     /// Lets go of the instance of a memory machine, which is made again when there is something to apply:
     /// from its checkpoint and the entries since, as after a trap. For groups that nobody uses.
     pub fn rest(&mut self) {
+        self.release_spare();
         match &mut self.machine {
             Machine::Memory(machine) => machine.rest(),
             Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
@@ -220,6 +224,7 @@ impl Replica {
     fn stop_on_fault<T>(&mut self, result: Result<T, ReplicaFault>) -> Result<T, ReplicaFault> {
         if let Err(fault) = &result {
             self.stopped = Some(fault.to_string());
+            self.release_spare();
         }
         result
     }

@@ -1,6 +1,6 @@
 //! Store machines: a fresh instance per entry, each command in the overlay, one commit.
 
-use super::{ReplicaStart, activation::StateMigration};
+use super::{ReplicaStart, activation::StateMigration, spare::Spare};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
     execution::{ApplyInstance, EntryExecutor, EntryMachine, EntrySessions, EntryTasks, Task},
@@ -10,7 +10,7 @@ use crate::{
     store_snapshot::load_pairs,
 };
 use quorate_types::Position;
-use std::mem;
+use std::{mem, sync::Arc};
 
 /// Finds the state on disk, or makes it from the newest snapshot or from nothing. With the plugin that it is
 /// of.
@@ -55,26 +55,35 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
 /// Executes an entry. With what came of it, what it changed in the store. `empty_ranges`: what is known of
 /// the store, before and after.
 pub(super) fn execute(
-    start: &ReplicaStart,
+    start: &Arc<ReplicaStart>,
     entry: &CommittedEntry,
     point: &mut AppliedPoint,
     sessions: &mut EntrySessions,
     empty_ranges: &mut EmptyRangeCache,
+    spare: &mut Spare,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
     let tasks = EntryTasks::of(entry, &point.timers);
-    let mut machine = StoreEntry { start, instance: None, overlay: None, empty_ranges, full: point.full };
+    let instance = spare.take_fresh(start);
+    let had_spare = instance.is_some();
+    let mut machine =
+        StoreEntry { start, instance, is_used: false, overlay: None, empty_ranges, full: point.full };
     let calls = EntryExecutor::run(start, &tasks, point, sessions, &mut machine)?;
     point.full = machine.full;
+    if let Some(instance) = machine.instance.filter(|_| had_spare) {
+        *spare = Spare::Used { _instance: instance };
+    }
     let Some(overlay) = machine.overlay else { return Ok((calls, StoreChanges::default())) };
     let (changes, known) = overlay.into_changes_and_empty_ranges();
     *empty_ranges = known;
     Ok((calls, changes))
 }
 
-/// The machine of one entry: an instance that lives no longer, and what its commands have changed.
+/// The machine of one entry: an instance that sees no other, and what its commands have changed.
 struct StoreEntry<'a> {
     start: &'a ReplicaStart,
     instance: Option<ApplyInstance>,
+    /// Whether that has been called.
+    is_used: bool,
     /// Changes of the entry; none until a command is applied.
     overlay: Option<Overlay>,
     /// What is known of the store until there is an overlay, which takes it over. Lost with an entry that
@@ -128,7 +137,7 @@ impl EntryMachine for StoreEntry<'_> {
         timers: &PendingTimers,
     ) -> Result<(Call, u64), ReplicaFault> {
         loop {
-            let was_fresh = self.instance.is_none();
+            let was_fresh = !mem::replace(&mut self.is_used, true);
             let (call, mut overlay) = self.perform(task, position, timers)?;
             let call = self.hold_back(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {
@@ -139,7 +148,7 @@ impl EntryMachine for StoreEntry<'_> {
             };
             self.overlay = Some(overlay);
             if let Outcome::Trapped(trap) = &call.outcome {
-                self.instance = None;
+                (self.instance, self.is_used) = (None, false);
                 // The verdict on a command must not depend on what its neighbours did to the instance.
                 if trap.kind.depends_on_history() && !was_fresh {
                     continue;

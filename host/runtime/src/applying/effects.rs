@@ -125,7 +125,7 @@ impl ApplyWorker {
         self.shared.applied.note(index);
     }
 
-    fn applied(&self, applied: AppliedEntry) {
+    fn applied(&mut self, applied: AppliedEntry) {
         let is_timers = matches!(applied.entry.body, EntryBody::Timers { .. });
         if is_timers {
             notices::log_timers(&self.shared, &applied.result);
@@ -166,14 +166,16 @@ impl ApplyWorker {
     }
 
     /// Has the reply to a lone command written on this thread. Those of many are better written together, beside it.
-    fn answer(&self, answers: Vec<(RequestId, Answer)>) {
+    fn answer(&mut self, answers: Vec<(RequestId, Answer)>) {
         let waiters = &self.shared.services.waiters;
         let is_small = matches!(
             &answers[..],
             [(_, Answer::Submitted(Submitted { outcome: Outcome::Reply(reply), .. }))] if reply.len() <= INLINE_BYTES_MAX
         );
         // Who has changed the catalog goes on with more than a reply.
-        if is_small && !self.shared.group.is_catalog() && waiters.is_one() && has_usual_priority() {
+        self.was_alone =
+            is_small && !self.shared.group.is_catalog() && waiters.is_one() && has_usual_priority();
+        if self.was_alone {
             run_woken(|| waiters.answer(answers));
         } else {
             waiters.answer(answers);

@@ -28,7 +28,10 @@ use std::{
     sync::Arc,
     time::{Instant, SystemTime},
 };
-use tokio::{sync::oneshot, task::AbortHandle};
+use tokio::{
+    sync::{OwnedSemaphorePermit, oneshot},
+    task::AbortHandle,
+};
 
 /// What the worker is handed.
 #[allow(clippy::large_enum_variant)] // Nearly all are inputs, which would only be boxed to be unboxed.
@@ -67,6 +70,10 @@ pub(crate) struct ApplyWorker {
     /// A plugin that it may have waited for: held until it has gone on.
     ready: Option<Arc<dyn Plugin>>,
     gathering: Gathering,
+    /// Whether the last entry was the command of a caller that has the node to itself.
+    was_alone: bool,
+    /// Held while the replica may hold the instance of its next entry.
+    spare: Option<OwnedSemaphorePermit>,
 }
 
 impl ApplyWorker {
@@ -89,6 +96,8 @@ impl ApplyWorker {
             begun: None,
             ready: None,
             gathering,
+            was_alone: false,
+            spare: None,
         }
     }
 
@@ -124,8 +133,25 @@ impl ApplyWorker {
         !matches!(self.gathering, Gathering::Gathers(_))
     }
 
+    /// Has the instance for a lone caller's next command made while its reply is under way. Only while commits are
+    /// gathered: then the next one comes soon, and the end of that lets go of the instance.
+    fn settle_spare(&mut self) {
+        let (shared, is_wanted) =
+            (&self.shared, self.was_alone && matches!(self.gathering, Gathering::Gathers(_)));
+        if is_wanted && !shared.meter.exceeds_memory() {
+            let spares = &shared.services.workers.spares;
+            self.spare = self.spare.take().or_else(|| spares.clone().try_acquire_owned().ok());
+            self.applier.hold_spare(self.spare.is_some());
+        }
+        // The instance itself may be more than its tenant has memory for.
+        if let Some(_permit) = self.spare.take_if(|_| !is_wanted || shared.meter.exceeds_memory()) {
+            self.applier.hold_spare(false);
+        }
+    }
+
     fn end_gathering(&mut self) {
         self.gathering.end();
+        self.settle_spare();
         if let Err(error) = self.shared.state.end_gathering() {
             // The next entry meets the same, and stops the replica.
             tracing::debug!(group = %self.shared.info.name, %error, "what a state has gathered is not written");
@@ -168,6 +194,7 @@ impl Worker for ApplyWorker {
         if !self.is_under_way {
             self.ready = None;
             self.shared.services.metrics.apply.end(self.begun.take());
+            self.settle_spare();
         }
         true
     }
