@@ -6,7 +6,6 @@ mod figures;
 mod load;
 mod profile;
 mod systems;
-mod table;
 
 use clap::{Parser, Subcommand};
 

@@ -54,12 +54,11 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     let folder = tempfile::tempdir().context("cannot make a temporary folder")?;
     let samples = folder.path().join("samples");
     let timed = Timed { load: arguments.load, seconds: arguments.seconds };
-    let mut loading = started.load(&[WARM_UP, timed])?;
-    loading.next(&WARM_UP).await?;
+    let mut generator = started.generator()?;
+    generator.run(WARM_UP).await?;
     say(&format!("watching the leader for {} s: {}", arguments.seconds, arguments.load.title()));
-    record(leader, arguments.seconds, &samples).await?;
-    let figures = loading.next(&timed).await?;
-    drop(loading);
+    let (figures, ()) = tokio::try_join!(generator.run(timed), record(leader, arguments.seconds, &samples))?;
+    drop(generator);
     drop(started);
     draw(&samples, folder.path(), arguments).await?;
     say(&format!(

@@ -5,10 +5,14 @@ use super::{
     tally::{Period, Tally},
 };
 use crate::figures::line;
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use quorate_cluster::wait::{self, PATIENCE};
 use std::time::{Duration, Instant};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader, stdin},
+    task::JoinSet,
+    time::sleep,
+};
 
 /// How far the keys of two callers are apart.
 const STRIDE: usize = 31;
@@ -26,10 +30,12 @@ pub(super) trait Store: Clone + Send + Sync + 'static {
     fn pipeline(&self, puts: usize, period: Period) -> impl Future<Output = Tally> + Send;
 }
 
-pub(super) async fn run<S: Store>(store: &S, loads: &[Timed]) -> Result<()> {
+pub(super) async fn run<S: Store>(store: &S) -> Result<()> {
     fill(store).await?;
-    for Timed { load, seconds } in loads {
-        let period = Period::of(*seconds);
+    let mut loads = BufReader::new(stdin()).lines();
+    while let Some(named) = loads.next_line().await? {
+        let Timed { load, seconds } = named.parse().map_err(Error::msg)?;
+        let period = Period::of(seconds);
         let tally = match load.arrival {
             Arrival::Callers(callers) => closed(store, load.operation, callers, period).await,
             Arrival::Pipeline(puts) => store.pipeline(puts, period).await,

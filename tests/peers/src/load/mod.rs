@@ -1,5 +1,5 @@
-//! The load generator, a process of its own: it puts every key once, then carries out one load after the
-//! other and prints a line of figures for each.
+//! The load generator, a process of its own: it puts every key once, then carries out the load that each line
+//! of its standard input names, and prints a line of figures for it.
 //!
 //! `java/load/` and `go/dragonboat/` do the same for clients in those languages.
 
@@ -36,21 +36,20 @@ pub(crate) struct Arguments {
     /// With commas between them
     addresses: String,
     value_bytes: usize,
-    loads: Vec<Timed>,
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
-    let Arguments { connections, loads, .. } = arguments;
+    let Arguments { connections, .. } = arguments;
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
     let value = "v".repeat(arguments.value_bytes);
     match arguments.system {
         System::Quorate => {
             let store = quorate::Store::new(&addresses, *connections, arguments.groups, &value)?;
-            generator::run(&store, loads).await
+            generator::run(&store).await
         }
         System::Etcd => {
             let store = etcd::Store::connect(&addresses, *connections, &value).await?;
-            generator::run(&store, loads).await
+            generator::run(&store).await
         }
     }
 }

@@ -42,7 +42,7 @@ pub(crate) struct Shape {
 pub(crate) struct Started {
     /// They end with it.
     pub(crate) nodes: Nodes,
-    /// The load generator, which still has to be told the loads.
+    /// Starts the load generator.
     load: Command,
 }
 
@@ -52,13 +52,16 @@ pub(crate) enum Nodes {
 }
 
 impl Nodes {
-    /// Memory of the node that holds most, in bytes: not every system says which one leads.
-    pub(crate) fn memory_bytes(&self) -> Result<u64> {
-        let processes = match self {
+    fn processes(&self) -> Vec<u32> {
+        match self {
             Self::Quorate(quorate) => quorate.processes(),
             Self::Peer(nodes) => nodes.processes(),
-        };
-        let held = processes.into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
+        }
+    }
+
+    /// Memory of the node that holds most, in bytes: not every system says which one leads.
+    pub(crate) fn memory_bytes(&self) -> Result<u64> {
+        let held = self.processes().into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
         held.into_iter().max().context("no node runs")
     }
 }

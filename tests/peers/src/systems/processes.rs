@@ -2,7 +2,7 @@
 
 use super::{Nodes, Started};
 use crate::{figures::Figures, load::Timed};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow};
 use quorate_cluster::Ports;
 use std::{
     fs::{self, File},
@@ -14,8 +14,8 @@ use std::{
 };
 use tempfile::TempDir;
 use tokio::{
-    io::{AsyncBufReadExt, BufReader, Lines},
-    process::ChildStdout,
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
+    process::{ChildStdin, ChildStdout},
     time::timeout,
 };
 
@@ -119,34 +119,45 @@ impl Started {
         Self { nodes, load: load.into() }
     }
 
-    /// Starts the load generator with these loads.
-    pub(crate) fn load(&mut self, loads: &[Timed]) -> Result<Loading<'_>> {
+    /// Starts the load generator, which waits to be told a load.
+    pub(crate) fn generator(&mut self) -> Result<Generator<'_>> {
         let errors = tempfile::tempfile().context("cannot make a temporary file")?;
-        self.load.args(loads.iter().map(ToString::to_string)).kill_on_drop(true);
-        self.load.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
+        self.load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         let mut process = self.load.spawn().context("cannot start the load generator")?;
+        let loads = process.stdin.take().context("the load generator has no input")?;
         let output = process.stdout.take().context("the load generator has no output")?;
-        Ok(Loading { lines: BufReader::new(output).lines(), _process: process, errors, nodes: &self.nodes })
+        Ok(Generator { loads, lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })
     }
 }
 
-/// A load generator at work. It ends with this.
-pub(crate) struct Loading<'a> {
+/// A load generator. It ends with this.
+pub(crate) struct Generator<'a> {
+    loads: ChildStdin,
     lines: Lines<BufReader<ChildStdout>>,
-    _process: tokio::process::Child,
+    process: tokio::process::Child,
     errors: File,
     nodes: &'a Nodes,
 }
 
-impl Loading<'_> {
-    /// The figures of the next load.
-    pub(crate) async fn next(&mut self, load: &Timed) -> Result<Figures> {
+impl Generator<'_> {
+    /// Its process, and those of the nodes that it loads.
+    pub(crate) fn processes(&self) -> Vec<u32> {
+        self.nodes.processes().into_iter().chain(self.process.id()).collect()
+    }
+
+    /// Carries out a load, and gives its figures.
+    pub(crate) async fn run(&mut self, load: Timed) -> Result<Figures> {
         let patience = Duration::from_secs(u64::from(load.seconds)) + LOAD_PATIENCE;
-        match timeout(patience, self.lines.next_line()).await {
+        let answer = async {
+            self.loads.write_all(format!("{load}\n").as_bytes()).await?;
+            self.lines.next_line().await
+        };
+        let figures = match timeout(patience, answer).await {
             Ok(Ok(Some(line))) => line.parse(),
-            Ok(_) => bail!("the load generator ended early:\n{}", self.said()),
-            Err(_) => bail!("there are no figures after {patience:?}:\n{}", self.said()),
-        }
+            Ok(_) => Err(anyhow!("the load generator ended early:\n{}", self.said())),
+            Err(_) => Err(anyhow!("there are no figures after {patience:?}:\n{}", self.said())),
+        };
+        figures.with_context(|| load.load.title())
     }
 
     fn said(&mut self) -> String {

@@ -1,7 +1,7 @@
 package quorate.peers;
 
 import java.io.PrintStream;
-import java.util.Arrays;
+import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -10,7 +10,8 @@ import java.util.function.Function;
 import java.util.stream.IntStream;
 
 /**
- * Puts every key once, then carries out one load after the other and prints a line of figures for each.
+ * Puts every key once, then carries out the load that each line of its standard input names, and prints a
+ * line of figures for it.
  *
  * <p>It does what src/load/ of this workspace does for clients in Rust.
  */
@@ -23,7 +24,7 @@ public final class LoadGenerator {
     private LoadGenerator() {}
 
     /**
-     * Arguments: ADDRESSES VALUE_BYTES LOAD... CONNECT makes a client of the addresses. Ends the process,
+     * Arguments: ADDRESSES VALUE_BYTES. CONNECT makes a client of the addresses. Ends the process,
      * since clients leave threads behind.
      */
     public static void run(String[] arguments, Function<String, Client> connect) {
@@ -46,8 +47,8 @@ public final class LoadGenerator {
             .mapToObj(number -> client.put(key(number), value))
             .toArray(CompletableFuture[]::new);
         CompletableFuture.allOf(puts).get(ANSWER_SECONDS, TimeUnit.SECONDS);
-        for (String load : Arrays.copyOfRange(arguments, 2, arguments.length)) {
-            figures.println(new Measurement(client, Load.parse(load), value).run());
+        for (Scanner loads = new Scanner(System.in); loads.hasNextLine();) {
+            figures.println(new Measurement(client, Load.parse(loads.nextLine()), value).run());
         }
     }
 

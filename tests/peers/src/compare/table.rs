@@ -1,5 +1,6 @@
 //! The report: ratios, the figures behind them, and what is unequal.
 
+use super::turns::TURN;
 use crate::{
     figures::{Figures, line, spread},
     load::{Arrival, Load},
@@ -8,21 +9,27 @@ use crate::{
 use anyhow::Error;
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::ASCII_MARKDOWN};
 
+const RATIOS: &str =
+    "Quorate's operations a second over theirs, in the median of the rounds (least to most).";
 /// What all have in common.
-const SETTING: &str = "One system ran at a time: three nodes on loopback with its own defaults and a synced log, which shared \
+const SETTING: &str = "Each system had three nodes on loopback with its own defaults and a synced log, which shared \
     processor and disk with the load generator.";
 
+/// Systems that could not be measured, and why.
+pub(super) type LeftOut = Vec<(System, Error)>;
+
 /// A system, and its figures: for each round, those of each load.
-pub(crate) struct Measured {
-    pub(crate) system: System,
+#[derive(Clone)]
+pub(super) struct Measured {
+    pub(super) system: System,
     version: String,
-    pub(crate) rounds: Vec<Vec<Figures>>,
+    pub(super) rounds: Vec<Vec<Figures>>,
     /// Memory of the node that held most, at the end of each round.
-    pub(crate) memory_bytes: Vec<u64>,
+    pub(super) memory_bytes: Vec<u64>,
 }
 
 impl Measured {
-    pub(crate) fn new(system: System, version: String) -> Self {
+    pub(super) fn new(system: System, version: String) -> Self {
         Self { system, version, rounds: Vec::new(), memory_bytes: Vec::new() }
     }
 
@@ -31,25 +38,52 @@ impl Measured {
         self.rounds.iter().map(move |figures| of(figures[load]))
     }
 
+    fn per_second(&self, load: usize) -> String {
+        spread(self.figures(load, |figures| figures.per_second as f64), 0)
+    }
+
+    fn failed(&self, load: usize) -> String {
+        self.figures(load, |figures| figures.failed as f64).sum::<f64>().to_string()
+    }
+
     fn megabytes(&self) -> String {
         let megabytes = spread(self.memory_bytes.iter().map(|bytes| *bytes as f64 / 1e6), 0);
         format!("{} {megabytes}", self.system.title())
     }
 }
 
-/// Prints it. Quorate comes first.
-pub(crate) fn print(loads: &[Load], measured: &[Measured], left_out: &[(System, Error)]) {
+/// Prints that of systems which ran one after the other. Quorate comes first.
+pub(super) fn print(loads: &[Load], measured: &[Measured], left_out: &LeftOut) {
     if let [quorate, others @ ..] = measured
         && !others.is_empty()
     {
-        line("Quorate's operations a second over theirs, in the median of the rounds (least to most).");
+        line(RATIOS);
         line("At a fixed rate: their 99th percentile of the reply times over Quorate's.\n");
-        line(&format!("{}\n", ratios(loads, quorate, others)));
+        let pairs: Vec<_> = others.iter().map(|other| [quorate, other]).collect();
+        line(&format!("{}\n", ratios(loads, &pairs)));
     }
     line(&format!("{}\n", all_figures(loads, measured)));
     let memory: Vec<String> = measured.iter().map(Measured::megabytes).collect();
     line(&format!("Memory of the node that held most after all loads, in MB: {}.\n", memory.join(", ")));
-    line(SETTING);
+    line(&format!("One system ran at a time. {SETTING}"));
+    print_systems(measured, left_out);
+}
+
+/// Prints that of pairs, in each of which Quorate comes first.
+pub(super) fn print_paired(loads: &[Load], pairs: &[[Measured; 2]], left_out: &LeftOut) {
+    let pairs: Vec<_> = pairs.iter().map(<[Measured; 2]>::each_ref).collect();
+    if !pairs.is_empty() {
+        line(&format!("{RATIOS}\n\n{}\n\n{}\n", ratios(loads, &pairs), paired_figures(loads, &pairs)));
+        line(&format!(
+            "Quorate and one other ran in turns of {TURN:?}, each stopped in those of the other. {SETTING}"
+        ));
+    }
+    let quorate = pairs.first().map(|[quorate, _]| *quorate);
+    let peers = pairs.iter().map(|[_, other]| *other).filter(|other| other.system != System::Quorate);
+    print_systems(quorate.into_iter().chain(peers), left_out);
+}
+
+fn print_systems<'a>(measured: impl IntoIterator<Item = &'a Measured>, left_out: &LeftOut) {
     for Measured { system, version, .. } in measured {
         line(&format!("- {}, {version}: {}.", system.title(), system.differs()));
     }
@@ -65,15 +99,15 @@ fn table(titles: Vec<&str>, names: usize) -> Table {
     table
 }
 
-fn ratios(loads: &[Load], quorate: &Measured, others: &[Measured]) -> Table {
-    let titles = others.iter().map(|other| other.system.title());
+fn ratios(loads: &[Load], pairs: &[[&Measured; 2]]) -> Table {
+    let titles = pairs.iter().map(|[_, other]| other.system.title());
     let mut table = table([""].into_iter().chain(titles).collect(), 1);
     for (place, load) in loads.iter().enumerate() {
-        let ratio = |other: &Measured| {
+        let ratio = |[quorate, other]: &[&Measured; 2]| {
             let rounds = quorate.rounds.iter().zip(&other.rounds);
             spread(rounds.map(|(ours, theirs)| ahead(load.arrival, ours[place], theirs[place])), 2)
         };
-        table.add_row([load.title()].into_iter().chain(others.iter().map(ratio)));
+        table.add_row([load.title()].into_iter().chain(pairs.iter().map(ratio)));
     }
     table
 }
@@ -94,11 +128,22 @@ fn all_figures(loads: &[Load], measured: &[Measured]) -> Table {
             table.add_row([
                 load.title(),
                 one.system.title().to_owned(),
-                spread(one.figures(place, |figures| figures.per_second as f64), 0),
+                one.per_second(place),
                 spread(one.figures(place, |figures| figures.p50_us as f64 / 1_000.0), 2),
                 spread(one.figures(place, |figures| figures.p99_us as f64 / 1_000.0), 2),
-                one.figures(place, |figures| figures.failed as f64).sum::<f64>().to_string(),
+                one.failed(place),
             ]);
+        }
+    }
+    table
+}
+
+fn paired_figures(loads: &[Load], pairs: &[[&Measured; 2]]) -> Table {
+    let mut table = table(vec!["", "beside", "Quorate's a second", "failed", "theirs a second", "failed"], 2);
+    for (place, load) in loads.iter().enumerate() {
+        for pair in pairs {
+            let figures = pair.iter().flat_map(|one| [one.per_second(place), one.failed(place)]);
+            table.add_row([load.title(), pair[1].system.title().to_owned()].into_iter().chain(figures));
         }
     }
     table
@@ -127,7 +172,7 @@ mod tests {
             ..Measured::new(system, String::new())
         };
         let quorate = measured(System::Quorate, [100, 200, 300]);
-        let table = ratios(&[load], &quorate, &[measured(System::Etcd, [100, 100, 300])]);
+        let table = ratios(&[load], &[[&quorate, &measured(System::Etcd, [100, 100, 300])]]);
         assert!(table.to_string().contains("1.00 (1.00 to 2.00)"), "{table}");
     }
 }

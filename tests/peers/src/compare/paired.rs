@@ -1,0 +1,75 @@
+//! Rounds in which Quorate and one other system carry out each load at the same time, in short turns.
+
+use super::{
+    Arguments, WARM_UP,
+    table::{self, LeftOut, Measured},
+    turns::in_turns,
+};
+use crate::{
+    figures::{Figures, say},
+    load::{Load, Timed},
+    systems::System,
+};
+use anyhow::{Context, Result, ensure};
+
+pub(super) async fn run(
+    arguments: &Arguments,
+    quorate: &Measured,
+    others: Vec<Measured>,
+    mut left_out: LeftOut,
+) -> Result<()> {
+    let mut pairs: Vec<[Measured; 2]> = others.into_iter().map(|other| [quorate.clone(), other]).collect();
+    for round in 0..arguments.rounds {
+        for mut pair in std::mem::take(&mut pairs) {
+            let other = pair[1].system;
+            say(&format!("round {} of {}: beside {}", round + 1, arguments.rounds, other.title()));
+            // Each is started first as often as the other.
+            let first = round as usize % pair.len();
+            pair.rotate_left(first);
+            match measure(pair.each_ref().map(|one| one.system), arguments).await {
+                Ok(figures) => {
+                    pair.iter_mut().zip(figures).for_each(|(one, figures)| one.rounds.push(figures));
+                    pair.rotate_right(first);
+                    pairs.push(pair);
+                }
+                Err(error) => left_out.push((other, error)),
+            }
+            // What one pair wrote must not slow the next.
+            rustix::fs::sync();
+        }
+    }
+    table::print_paired(&arguments.loads, &pairs, &left_out);
+    ensure!(!pairs.is_empty(), "no pair could be measured");
+    Ok(())
+}
+
+/// For each system, the figures of each load.
+async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Vec<Figures>; 2]> {
+    let mut started = (one.start(&arguments.shape).await?, other.start(&arguments.shape).await?);
+    let mut generators = (started.0.generator()?, started.1.generator()?);
+    let processes = [generators.0.processes(), generators.1.processes()];
+    let mut both = async |load: Load, seconds: u32| {
+        let timed = |system: System| Timed { load: system.nearest(load), seconds };
+        tokio::try_join!(async { generators.0.run(timed(one)).await.context(one.title()) }, async {
+            generators.1.run(timed(other)).await.context(other.title())
+        },)
+    };
+    // Not in turns: one has a leader and its keys seconds before the other.
+    both(WARM_UP.load, 1).await?;
+    in_turns([&processes[0], &processes[1]], async {
+        both(WARM_UP.load, 2 * WARM_UP.seconds).await?;
+        let (mut ones, mut others) = (Vec::new(), Vec::new());
+        for load in &arguments.loads {
+            let figures = both(*load, 2 * arguments.seconds).await?;
+            ones.push(of_half_the_time(figures.0));
+            others.push(of_half_the_time(figures.1));
+        }
+        Ok([ones, others])
+    })
+    .await
+}
+
+/// A generator does not know that it stood still.
+fn of_half_the_time(figures: Figures) -> Figures {
+    Figures { per_second: 2 * figures.per_second, ..figures }
+}

@@ -1,0 +1,107 @@
+//! Two systems that have the machine in turns.
+//!
+//! The cores and the disk of a virtual machine may be twice as fast as they were some seconds before. Turns much shorter
+//! than that give both systems the same of it. Their processes are stopped meanwhile, or what one has left to do behind
+//! its replies would be done in the time of the other.
+
+use anyhow::{Context, Result};
+use rustix::process::{Pid, Signal, kill_process};
+use std::{convert::Infallible, time::Duration};
+use tokio::time::interval;
+
+/// Far below the election timeout of every system. Two of them divide two seconds, so each system has just half of a load.
+pub(super) const TURN: Duration = Duration::from_millis(200);
+
+/// Processes that stand still until this is dropped.
+struct Stopped(Vec<Pid>);
+
+impl Stopped {
+    fn new(processes: &[u32]) -> Result<Self> {
+        let mut stopped = Self(Vec::new());
+        for process in processes {
+            let process = Pid::from_raw(i32::try_from(*process)?).context("no process has the number 0")?;
+            kill_process(process, Signal::STOP).context("a process has ended")?;
+            stopped.0.push(process);
+        }
+        Ok(stopped)
+    }
+}
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        for process in &self.0 {
+            // One that has ended is missed by whoever waits for its figures.
+            let _ = kill_process(*process, Signal::CONT);
+        }
+    }
+}
+
+/// Has the processes of two systems run in turns until `work` is done. All run again when this ends or is dropped.
+pub(super) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        done = work => done,
+        Err(error) = alternate(systems) => Err(error),
+    }
+}
+
+async fn alternate(mut systems: [&[u32]; 2]) -> Result<Infallible> {
+    let (mut turns, mut _waiting) = (interval(TURN), None);
+    loop {
+        turns.tick().await;
+        // One is stopped before the other goes on.
+        _waiting = Some(Stopped::new(systems[1])?);
+        systems.reverse();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_cluster::wait::{PATIENCE, until};
+    use std::{fs, future::pending, process::Stdio};
+    use tokio::process::{Child, Command};
+
+    /// A process that lives as long as this does.
+    fn process() -> (Child, u32) {
+        let child = Command::new("cat").stdin(Stdio::piped()).kill_on_drop(true).spawn().expect("cat");
+        let number = child.id().expect("it runs");
+        (child, number)
+    }
+
+    async fn until_stopped<const N: usize>(processes: [u32; N], wanted: [bool; N]) -> Result<()> {
+        let is_stopped = |process| {
+            fs::read_to_string(format!("/proc/{process}/status")).expect("it lives").contains("(stopped)")
+        };
+        until("those are stopped that should be", PATIENCE, async || {
+            let found = processes.map(is_stopped);
+            if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
+        })
+        .await?;
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn all_processes_of_one_system_stand_while_the_other_runs_and_none_afterwards() {
+        let children = [(); 4].map(|()| process());
+        let all = children.each_ref().map(|(_, number)| *number);
+        let seen = async {
+            for first_stands in [false, true, false] {
+                until_stopped(all, [first_stands, first_stands, !first_stands, !first_stands]).await?;
+            }
+            Ok(())
+        };
+        in_turns([&all[..2], &all[2..]], seen).await.expect("they take turns");
+        until_stopped(all, [false; 4]).await.expect("all go on");
+    }
+
+    #[tokio::test]
+    async fn a_process_that_is_gone_ends_the_turns_and_leaves_nobody_standing() {
+        let children = [(); 2].map(|()| process());
+        let [one, other] = children.each_ref().map(|(_, number)| *number);
+        // Above the highest number that Linux gives a process.
+        let gone = 1 << 23;
+        let ended = in_turns([&[one, gone], &[other]], pending::<Result<()>>()).await;
+        assert_eq!(ended.expect_err("it is missed").to_string(), "a process has ended");
+        until_stopped([one, other], [false; 2]).await.expect("all go on");
+    }
+}
