@@ -75,7 +75,11 @@ impl Pipeline {
         let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.room_bytes_max);
         let ended = |_| ClientError::behind_failure();
         let room = self.room.clone().acquire_owned().await.map_err(ended)?;
-        let room_bytes = self.room_bytes.clone().acquire_many_owned(bytes).await.map_err(ended)?;
+        // Tokio has a task yield after so many awaits, and what it has submitted until then is one write.
+        let room_bytes = match self.room_bytes.clone().try_acquire_many_owned(bytes) {
+            Ok(room_bytes) => room_bytes,
+            Err(_) => self.room_bytes.clone().acquire_many_owned(bytes).await.map_err(ended)?,
+        };
         let (told, answer) = oneshot::channel();
         let waiting = Waiting::new(command, told, [room, room_bytes]);
         self.commands.send(waiting).map_err(|_| ClientError::behind_failure())?;

@@ -31,7 +31,7 @@ impl Run {
         let behind = ClientError::behind_failure();
         self.queue.tell_all(&behind);
         while let Some(waiting) = self.commands.recv().await {
-            waiting.tell(Err(behind.clone()));
+            drop(waiting.tell(Err(behind.clone())));
         }
     }
 

@@ -85,7 +85,10 @@ impl CommandStream<'_> {
             }
             Err(refused) => return End::Refused(refused),
         };
-        self.exchange(frames, answers, route).await
+        let end = self.exchange(frames, answers, route).await;
+        // Its end may have come together with its last answers.
+        self.queue.free_room();
+        end
     }
 
     async fn open(
@@ -146,7 +149,7 @@ impl CommandStream<'_> {
                             (*self.progress, told) = (true, Some(since));
                             route.succeeded(self.address, true);
                         }
-                        self.queue.tell_first(result);
+                        self.queue.tell_first_keeping_room(result);
                     } else {
                         failed.push(result);
                         frames = None;
@@ -166,8 +169,9 @@ impl CommandStream<'_> {
     ) -> Came {
         let waited = self.client.config().deadline;
         // What waits must move on; a stream on which nothing waits may stay silent.
+        let may_stay_silent = self.queue.is_empty() && takes_commands;
         let stalled = async {
-            if self.queue.is_empty() && takes_commands {
+            if may_stay_silent {
                 std::future::pending::<()>().await;
             }
             // The alarm is set anew only when it has rung, not for each answer.
@@ -180,6 +184,11 @@ impl CommandStream<'_> {
                 alarm.set(sleep(left));
             }
         };
+        // Polled only once all answers that have come are told.
+        let command = async {
+            self.queue.free_room();
+            if takes_commands { self.commands.recv().await } else { std::future::pending().await }
+        };
         tokio::select! {
             biased;
             answer = answers.message() => match answer {
@@ -187,7 +196,7 @@ impl CommandStream<'_> {
                 Ok(None) => Came::End(None),
                 Err(status) => Came::End(Some(Failed::of(self.address, &status))),
             },
-            command = self.commands.recv(), if takes_commands => Came::Command(command),
+            command = command => Came::Command(command),
             () = stalled => Came::End(Some(Failed::Lost(ClientError::too_late(waited)))),
         }
     }

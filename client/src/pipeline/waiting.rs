@@ -3,27 +3,30 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+/// What commands take of a pipeline: of its number of commands, and of its bytes.
+type Room = [OwnedSemaphorePermit; 2];
+
 /// A command without an answer.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) command: Bytes,
     told: oneshot::Sender<Result<Submitted, ClientError>>,
-    /// The room that it takes in the pipeline.
-    _room: [OwnedSemaphorePermit; 2],
+    room: Room,
 }
 
 impl Waiting {
     pub(super) fn new(
         command: Bytes,
         told: oneshot::Sender<Result<Submitted, ClientError>>,
-        room: [OwnedSemaphorePermit; 2],
+        room: Room,
     ) -> Self {
-        Self { command, told, _room: room }
+        Self { command, told, room }
     }
 
-    /// Tells what became of it; it does not matter if nobody listens any more.
-    pub(super) fn tell(self, result: Result<Submitted, ClientError>) {
+    /// Tells what became of it; it does not matter if nobody listens any more. Its room is free once that is dropped.
+    pub(super) fn tell(self, result: Result<Submitted, ClientError>) -> Room {
         let _ = self.told.send(result);
+        self.room
     }
 }
 
@@ -33,6 +36,8 @@ pub(super) struct Queue {
     waiting: VecDeque<Waiting>,
     /// The number of the first.
     first: u64,
+    /// The room of commands that are told.
+    kept: Option<Room>,
 }
 
 impl Queue {
@@ -58,10 +63,25 @@ impl Queue {
 
     /// Tells the first what became of it.
     pub(super) fn tell_first(&mut self, result: Result<Submitted, ClientError>) {
-        if let Some(waiting) = self.waiting.pop_front() {
-            self.first += 1;
-            waiting.tell(result);
+        self.tell_first_keeping_room(result);
+        self.free_room();
+    }
+
+    /// The same, but its room stays taken until [`free_room`](Self::free_room). Room that comes free command by command
+    /// has a thread woken for each, to submit one more.
+    pub(super) fn tell_first_keeping_room(&mut self, result: Result<Submitted, ClientError>) {
+        let Some(waiting) = self.waiting.pop_front() else { return };
+        self.first += 1;
+        let room = waiting.tell(result);
+        match &mut self.kept {
+            Some(kept) => kept.iter_mut().zip(room).for_each(|(kept, more)| kept.merge(more)),
+            None => self.kept = Some(room),
         }
+    }
+
+    /// Frees the room of all commands that are told.
+    pub(super) fn free_room(&mut self) {
+        self.kept = None;
     }
 
     /// Tells all the same.

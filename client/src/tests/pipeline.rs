@@ -57,6 +57,27 @@ async fn only_so_many_commands_are_on_their_way_at_once() {
 }
 
 #[tokio::test]
+async fn answers_that_come_together_free_all_their_room_also_with_the_end_of_their_stream() {
+    for ends in [false, true] {
+        let node = FakeNode::start().await;
+        let mut streams = node.streams();
+        let limited = ClientConfig { pipeline_commands_max: 3, pipeline_bytes_max: 3, ..config() };
+        let mut pipeline = client_with([&node], limited).pipeline(GROUP);
+        let mut fill = async || {
+            for _ in 0..3 {
+                drop(soon("room", pipeline.submit("x")).await.expect("room"));
+            }
+        };
+        fill().await;
+        let mut stream = soon("a stream comes", streams.recv()).await.expect("open");
+        let asked = [stream.next().await, stream.next().await, stream.next().await];
+        asked.into_iter().for_each(|(sequence, _)| stream.answer(applied_in_stream(sequence, "")));
+        let _open = (!ends).then_some(stream);
+        fill().await;
+    }
+}
+
+#[tokio::test]
 async fn only_so_many_bytes_are_on_their_way_at_once_and_a_larger_command_goes_alone() {
     let node = FakeNode::start().await;
     let mut streams = node.streams();
