@@ -28,7 +28,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tonic::{Code, Status};
-use unanswered::{Answer, NotAnswered, Told, Unanswered, Word};
+use unanswered::{Ending, NotAnswered, Told, Unanswered, Word};
 use unsent::{Requests, Unsent};
 
 /// A larger request is a call of its own, so that it holds up nobody.
@@ -71,7 +71,7 @@ pub(crate) struct Sent {
 
 impl Sent {
     /// Waits for its answer. None when the caller is to keep its own time first, which may be sooner than it needs to.
-    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<Answer> {
+    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<Ending> {
         match (&mut self.word).await {
             Ok(Word::Answer(answer)) => Some(answer),
             Ok(Word::Reminder(next)) => {
@@ -82,7 +82,7 @@ impl Sent {
         }
     }
 
-    async fn answer(&mut self) -> Answer {
+    async fn answer(&mut self) -> Ending {
         loop {
             if let Some(answer) = self.answer_unless_reminded().await {
                 return answer;
@@ -91,7 +91,7 @@ impl Sent {
     }
 
     /// Has it give this answer, which it has given, once more.
-    pub(crate) fn put_back(&mut self, answer: Answer) {
+    pub(crate) fn put_back(&mut self, answer: Ending) {
         let reply;
         (reply, self.word) = oneshot::channel();
         // The receiver is still here.

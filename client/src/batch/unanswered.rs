@@ -25,12 +25,12 @@ pub(crate) enum NotAnswered {
 }
 
 /// What comes of a request.
-pub(crate) type Answer = Result<batched_answer::Result, NotAnswered>;
+pub(crate) type Ending = Result<batched_answer::Result, NotAnswered>;
 
 /// What a caller is told.
 #[derive(Debug)]
 pub(super) enum Word {
-    Answer(Answer),
+    Answer(Ending),
     /// To keep its own time. The answer comes here.
     Reminder(oneshot::Receiver<Word>),
 }
@@ -62,7 +62,7 @@ impl Told {
         }
     }
 
-    fn tell(mut self, answer: Answer) {
+    fn tell(mut self, answer: Ending) {
         self.say(Word::Answer(answer));
     }
 
