@@ -191,6 +191,18 @@ fn instances_that_are_made_ahead_take_the_place_of_others_and_change_nothing() {
 }
 
 #[test]
+fn an_instance_that_is_made_ahead_goes_with_an_order_and_when_its_group_rests() {
+    let order = |host: &mut Host| drop(host.append(EntryBody::Order { time_ms: 1, order: Order::Unfreeze }));
+    for between in [order, |host: &mut Host| host.replica.rest()] {
+        let (mut host, room) = host(MachineKind::Store, 0);
+        host.replica.make_spare();
+        between(&mut host);
+        host.apply(&["add a 1"]);
+        assert_eq!(room.asked.load(Ordering::Relaxed), 2);
+    }
+}
+
+#[test]
 fn one_instance_is_made_ahead_unless_room_is_short() {
     for (is_short, ahead) in [(false, 1), (true, 0)] {
         let (mut host, room) = host(MachineKind::Store, 0);
