@@ -8,6 +8,8 @@ mod profile;
 mod systems;
 
 use clap::{Parser, Subcommand};
+use futures::future::select_all;
+use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
 #[command(name = "peers", disable_help_subcommand = true)]
@@ -32,10 +34,16 @@ enum Command {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let command = Arguments::parse().command;
+    if matches!(command, Command::Load(_)) {
+        // It has nothing to clear away, and a read of its input could not be given up.
+        return run(&command).await;
+    }
+    let mut ends =
+        [signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?];
     tokio::select! {
         ended = run(&command) => ended,
-        // Nodes end with what started them, and their folders go.
-        Ok(()) = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
+        // Nodes end with what started them, also those that are stopped, and their folders go.
+        _ = select_all(ends.iter_mut().map(|end| Box::pin(end.recv()))) => anyhow::bail!("interrupted"),
     }
 }
 

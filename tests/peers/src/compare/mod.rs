@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     #[arg(long = "load", value_name = "LOAD", value_delimiter = ',', default_values = LOADS)]
     loads: Vec<Load>,
     /// Runs Quorate and one other system at a time, and stops them in short turns. Ratios then hold where the speed of
-    /// the machine drifts, but there are no reply times. Beside `quorate` itself they show what error is left
+    /// the machine drifts, but there are no reply times. Beside `quorate` itself they show how much they scatter
     #[arg(long)]
     paired: bool,
     #[command(flatten)]

@@ -11,6 +11,17 @@ use crate::{
     systems::System,
 };
 use anyhow::{Context, Result, ensure};
+use std::fmt;
+
+/// Whose fault an error is.
+#[derive(Debug, PartialEq, Eq)]
+struct Failed(System);
+
+impl fmt::Display for Failed {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} fails", self.0.title())
+    }
+}
 
 pub(super) async fn run(
     arguments: &Arguments,
@@ -23,7 +34,7 @@ pub(super) async fn run(
         for mut pair in std::mem::take(&mut pairs) {
             let other = pair[1].system;
             say(&format!("round {} of {}: beside {}", round + 1, arguments.rounds, other.title()));
-            // Each is started first as often as the other.
+            // Who is started first changes from round to round.
             let first = round as usize % pair.len();
             pair.rotate_left(first);
             match measure(pair.each_ref().map(|one| one.system), arguments).await {
@@ -32,6 +43,7 @@ pub(super) async fn run(
                     pair.rotate_right(first);
                     pairs.push(pair);
                 }
+                Err(error) if error.downcast_ref() == Some(&Failed(System::Quorate)) => return Err(error),
                 Err(error) => left_out.push((other, error)),
             }
             // What one pair wrote must not slow the next.
@@ -45,18 +57,22 @@ pub(super) async fn run(
 
 /// For each system, the figures of each load.
 async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Vec<Figures>; 2]> {
-    let mut started = (one.start(&arguments.shape).await?, other.start(&arguments.shape).await?);
-    let mut generators = (started.0.generator()?, started.1.generator()?);
+    let mut started = (
+        one.start(&arguments.shape).await.context(Failed(one))?,
+        other.start(&arguments.shape).await.context(Failed(other))?,
+    );
+    let mut generators =
+        (started.0.generator().context(Failed(one))?, started.1.generator().context(Failed(other))?);
     let processes = [generators.0.processes(), generators.1.processes()];
     let mut both = async |load: Load, seconds: u32| {
         let timed = |system: System| Timed { load: system.nearest(load), seconds };
-        tokio::try_join!(async { generators.0.run(timed(one)).await.context(one.title()) }, async {
-            generators.1.run(timed(other)).await.context(other.title())
+        tokio::try_join!(async { generators.0.run(timed(one)).await.context(Failed(one)) }, async {
+            generators.1.run(timed(other)).await.context(Failed(other))
         },)
     };
     // Not in turns: one has a leader and its keys seconds before the other.
     both(WARM_UP.load, 1).await?;
-    in_turns([&processes[0], &processes[1]], async {
+    let figures = in_turns([&processes[0], &processes[1]], async {
         both(WARM_UP.load, 2 * WARM_UP.seconds).await?;
         let (mut ones, mut others) = (Vec::new(), Vec::new());
         for load in &arguments.loads {
@@ -66,7 +82,12 @@ async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Ve
         }
         Ok([ones, others])
     })
-    .await
+    .await?;
+    drop(generators);
+    // A node that has ended holds no memory. Its system would have been faster without it.
+    started.0.nodes.memory_bytes().context(Failed(one))?;
+    started.1.nodes.memory_bytes().context(Failed(other))?;
+    Ok(figures)
 }
 
 /// A generator does not know that it stood still.

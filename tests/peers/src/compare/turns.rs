@@ -2,7 +2,7 @@
 //!
 //! The cores and the disk of a virtual machine may be twice as fast as they were some seconds before. Turns much shorter
 //! than that give both systems the same of it. Their processes are stopped meanwhile, or what one has left to do behind
-//! its replies would be done in the time of the other.
+//! its replies would be done in the time of the other. What it has left to the kernel still is, and its clocks run on.
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};

@@ -175,10 +175,20 @@ impl Generator<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
     #[test]
     fn a_process_holds_memory_while_it_runs() {
         assert!(resident_bytes(std::process::id()).expect("this one runs") > 0);
         assert!(resident_bytes(u32::MAX).is_err());
+    }
+
+    #[test]
+    fn a_process_that_has_ended_holds_none_before_it_is_waited_for() {
+        let mut child = Command::new("true").spawn().expect("true");
+        let ended = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(&child)), ended).expect("it ends");
+        assert!(resident_bytes(child.id()).is_err());
+        child.wait().expect("it has ended");
     }
 }
