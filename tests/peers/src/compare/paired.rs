@@ -11,6 +11,7 @@ use crate::{
     systems::System,
 };
 use anyhow::{Context, Result, ensure};
+use futures::FutureExt;
 use std::fmt;
 
 /// Whose fault an error is.
@@ -66,9 +67,9 @@ async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Ve
     let processes = [generators.0.processes(), generators.1.processes()];
     let mut both = async |load: Load, seconds: u32| {
         let timed = |system: System| Timed { load: system.nearest(load), seconds };
-        tokio::try_join!(async { generators.0.run(timed(one)).await.context(Failed(one)) }, async {
-            generators.1.run(timed(other)).await.context(Failed(other))
-        },)
+        let ones = generators.0.run(timed(one)).map(|figures| figures.context(Failed(one)));
+        let others = generators.1.run(timed(other)).map(|figures| figures.context(Failed(other)));
+        tokio::try_join!(ones, others)
     };
     // Not in turns: one has a leader and its keys seconds before the other.
     both(WARM_UP.load, 1).await?;

@@ -39,16 +39,15 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
-    let Arguments { connections, .. } = arguments;
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
     let value = "v".repeat(arguments.value_bytes);
     match arguments.system {
         System::Quorate => {
-            let store = quorate::Store::new(&addresses, *connections, arguments.groups, &value)?;
+            let store = quorate::Store::new(&addresses, arguments.connections, arguments.groups, &value)?;
             generator::run(&store).await
         }
         System::Etcd => {
-            let store = etcd::Store::connect(&addresses, *connections, &value).await?;
+            let store = etcd::Store::connect(&addresses, arguments.connections, &value).await?;
             generator::run(&store).await
         }
     }
