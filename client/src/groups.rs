@@ -4,9 +4,9 @@ use crate::{
 };
 use quorate_proto::v1::{
     CancelUpgradeRequest, CheckpointMode, DeleteGroupRequest, DescribeGroupRequest, ListGroupsRequest,
-    RollbackGroupRequest, SetCheckpointsRequest, SetPoisonPolicyRequest, SetPriorityRequest,
-    SnapshotGroupRequest, TransferGroupRequest, UnfreezeGroupRequest, UpgradeGroupRequest,
-    VerifyUpgradeRequest, VerifyUpgradeResponse,
+    ReconfigureGroupRequest, ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest,
+    SetPoisonPolicyRequest, SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest,
+    UnfreezeGroupRequest, UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
 };
 
 /// How many groups or plugins are asked for at a time.
@@ -200,6 +200,23 @@ impl Client {
         };
         self.call(self.at_leader(name, Repeat::Harmless), run).await?;
         Ok(())
+    }
+
+    /// Requests another execution version or other limits for a group. Returns once the request is recorded;
+    /// [`Client::describe_group`] shows its outcome among the upgrades, under the returned number.
+    ///
+    /// # Errors
+    /// `NOT_FINALIZED` before the cluster is finalized, `CHANGE_IN_PROGRESS` during another upgrade or reconfiguration,
+    /// and `INVALID_ARGUMENT` or `QUOTA_EXCEEDED` for a limit that is not allowed.
+    pub async fn reconfigure_group(
+        &self,
+        request: ReconfigureGroupRequest,
+    ) -> Result<ReconfigureGroupResponse, ClientError> {
+        let run = |attempt: Attempt| {
+            let request = attempt.request(request.clone());
+            async move { attempt.groups().reconfigure(request).await }
+        };
+        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
     }
 
     /// Says how the checkpoints of a group with a memory machine are taken from now on.

@@ -55,6 +55,7 @@ mod retry;
 mod seldom;
 mod session;
 mod together;
+mod upgrade;
 mod watch;
 
 pub use answer::{Consistency, Outcome, Queried, Submitted};
@@ -69,13 +70,14 @@ pub use plugins::UploadProgress;
 pub use quorate_proto::reason;
 /// Answers that are the same as on the wire.
 pub use quorate_proto::v1::{
-    AuditRecord, ChangeMembersRequest, ChangeTenantRequest, CreateGroupRequest, CreateTokenRequest,
-    CreateTokenResponse, DescribeGroupResponse, Event, GetSecurityResponse, Group, GroupLimits, LeaderSeen,
-    LimitMax, ListNodesResponse, MachineKind, Member, MemberRole, MemberSet, MemberStatus, MembersChange,
-    Node, NodeStatusResponse, NodeUse, Plugin, Position, Quotas, RecoverGroupResponse, Refusal, ReplicaRole,
-    ReplicaState, ReplicaStatus, SecurityStep, SnapshotGroupResponse, Tenant, Token, TokenRole,
-    TransferGroupResponse, TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome,
-    VerifyUpgradeResponse,
+    AuditRecord, CatchUpResponse, ChangeMembersRequest, ChangeTenantRequest, ClusterVersionResponse,
+    CreateGroupRequest, CreateTokenRequest, CreateTokenResponse, DescribeGroupResponse, Event,
+    ExecutionCount, FinalizationBlocker, FinalizeClusterResponse, GetSecurityResponse, Group, GroupLimits,
+    LeaderSeen, LimitMax, ListNodesResponse, MachineKind, Member, MemberRole, MemberSet, MemberStatus,
+    MembersChange, Node, NodeStatusResponse, NodeUse, Plugin, Position, Quotas, ReconfigureGroupRequest,
+    ReconfigureGroupResponse, RecoverGroupResponse, Refusal, ReplicaRole, ReplicaState, ReplicaStatus,
+    SecurityStep, SettingsChange, SnapshotGroupResponse, Tenant, Token, TokenRole, TransferGroupResponse,
+    TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome, VerifyUpgradeResponse,
 };
 pub use session::{OnceCommand, Session};
 pub use watch::{Watch, Watched};

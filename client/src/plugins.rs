@@ -6,7 +6,8 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::v1::{
-    ListPluginsRequest, UploadPluginHeader, UploadPluginRequest, upload_plugin_request::Part,
+    ListPluginsRequest, RemovePluginRequest, UploadPluginHeader, UploadPluginRequest,
+    upload_plugin_request::Part,
 };
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
@@ -57,6 +58,20 @@ impl Client {
         let call = Call { deadline: self.config().upload_deadline, ..self.anywhere(Repeat::Harmless) };
         let response = self.call(call, run).await?.into_inner();
         response.plugin.ok_or_else(|| ClientError::unexpected("the node's answer names no plugin"))
+    }
+
+    /// Removes a published version (`tenant/name@version`).
+    ///
+    /// # Errors
+    /// `PLUGIN_NOT_FOUND` if it is not published, and `PLUGIN_IN_USE` while a group runs it, is being upgraded to it or
+    /// can be rolled back to it. A call whose answer is lost is not repeated.
+    pub async fn remove_plugin(&self, reference: &str) -> Result<(), ClientError> {
+        let run = |attempt: Attempt| {
+            let request = attempt.request(RemovePluginRequest { reference: reference.to_owned() });
+            async move { attempt.plugins().remove(request).await }
+        };
+        self.call(self.anywhere(Repeat::Once), run).await?;
+        Ok(())
     }
 
     /// All published plugins in the order of their references, or those of one tenant.

@@ -9,6 +9,7 @@ pub mod batch;
 pub mod entry;
 pub mod errors;
 pub mod reason;
+pub mod settings;
 
 /// What an entry of a group's raft log holds (`quorate.log.v1`).
 #[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications)]

@@ -48,6 +48,11 @@ pub(crate) fn build() -> Result<PathBuf> {
             let component = folder.join(format!("{}-{name}.wasm", language.name));
             (format!("examples/plugins/{}/{name}", language.name), component)
         }));
+        // The corpus has the other languages as committed components. This one is too large for that.
+        if language.name == "python" {
+            of_languages
+                .push(("tests/execution/programs/python".to_owned(), folder.join("python-corpus.wasm")));
+        }
     }
     // The first in Rust may have to build the standard library, for which all others in Rust would wait.
     let (first, others) = of_folders.split_at(1);

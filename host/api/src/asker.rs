@@ -90,6 +90,11 @@ impl Asker {
         self.may(validate::name::<GroupName>(field, text)?)
     }
 
+    /// The same for a plugin version that a field of a request names.
+    pub(super) fn may_plugin(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
+        self.may(validate::name::<PluginReference>(field, text)?).map(drop)
+    }
+
     /// The same for a tenant that a field of a request names; none: the cluster.
     pub(super) fn may_tenant(&self, _field: &'static str, text: &str) -> Result<(), ApiError> {
         self.may(tenancy::tenant_name(text)?).map(drop)

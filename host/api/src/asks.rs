@@ -22,11 +22,11 @@ pub(super) trait Asks {
 
 /// Takes rows of the form `message => act told of group, field by check`: fields of the message, and the methods
 /// of `Asker` that say whether it may name them. An act that changes something is told of by an entry of the
-/// catalog if it succeeds (`told of` a group, `told for` a tenant, `told in cluster`), or by none (`untold of`).
+/// catalog if it succeeds (`told of` a group, `told for` a tenant, `told as` a plugin, `told in cluster`), or by none (`untold of`).
 macro_rules! asks {
     ($(
         $message:ty => $act:ident
-            $(untold of $untold:ident)? $(told of $group:ident)? $(told for $tenant:ident)? $(told in $all:ident)?
+            $(untold of $untold:ident)? $(told of $group:ident)? $(told for $tenant:ident)? $(told as $plugin:ident)? $(told in $all:ident)?
             $(, $field:ident by $check:ident)*;
     )+) => {
         $(impl $crate::asks::Asks for $message {
@@ -47,6 +47,11 @@ macro_rules! asks {
 
             $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
                 asker.note_tenant(&self.$tenant).map(quorate_runtime::ActNote::unless_in_catalog)
+            })?
+
+            $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
+                let plugin: quorate_types::PluginReference = self.$plugin.parse().ok()?;
+                Some(asker.note_act(&plugin).unless_in_catalog())
             })?
 
             $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {

@@ -9,10 +9,13 @@ use quorate_replica::{
     shadow::{ShadowDifference, ShadowReport},
 };
 use quorate_runtime::{
-    GroupEvent, GroupView, MemberView, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView,
-    RequestError, Submitted, Upgrade,
+    ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, Queried, ReplicaRole, ReplicaState,
+    ReplicaView, RequestError, Submitted, Upgrade,
 };
-use quorate_types::{CheckpointMode, MachineKind, Member, MemberRole, NodeId, Position, SessionId};
+use quorate_types::{
+    CheckpointMode, ExecutionVersion, MachineKind, Member, MemberRole, NodeId, Position, SessionId,
+    SettingsEdit,
+};
 
 /// What is shown of a command, and of what came of it, where versions differ.
 const SHOWN_BYTES_MAX: usize = 256;
@@ -161,11 +164,38 @@ fn limits(limits: &GroupLimits) -> v1::GroupLimits {
             v1::GroupLimits { $($name: Some(limits.$name)),* }
         };
     }
-    quorate_replica::with_group_limits!(all)
+    quorate_types::with_group_limits!(all)
+}
+
+fn settings_change(edit: &SettingsEdit) -> v1::SettingsChange {
+    macro_rules! changed {
+        ($($name:ident),*) => {
+            v1::GroupLimits { $($name: edit.limits().get(stringify!($name)).copied()),* }
+        };
+    }
+    let execution = edit.execution().map_or(0, ExecutionVersion::number);
+    v1::SettingsChange { execution, limits: Some(quorate_types::with_group_limits!(changed)) }
+}
+
+pub(super) fn cluster_version(version: &ClusterVersion) -> v1::ClusterVersionResponse {
+    let blockers = version.blockers.iter();
+    let groups = version.groups.iter();
+    v1::ClusterVersionResponse {
+        level: version.level.0,
+        finalized: version.is_finalized(),
+        blockers: blockers
+            .map(|blocker| v1::FinalizationBlocker { node: blocker.node.0, why: blocker.to_string() })
+            .collect(),
+        groups: groups
+            .map(|(execution, groups)| v1::ExecutionCount { execution: execution.number(), groups: *groups })
+            .collect(),
+    }
 }
 
 pub(super) fn group(group: &GroupView) -> v1::Group {
     v1::Group {
+        execution: group.execution.number(),
+        engine: group.required_engine.clone().unwrap_or_default(),
         name: group.name.to_string(),
         id: group.id.0,
         plugin: group.plugin.to_string(),
@@ -203,6 +233,7 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         to: upgrade.to.to_string(),
         digest: Bytes::copy_from_slice(upgrade.digest.as_bytes()),
         rollback: upgrade.is_rollback,
+        settings: upgrade.edit.as_ref().map(settings_change),
         actor: upgrade.actor.clone(),
         asked_ms: upgrade.asked_ms,
         prepared_nodes: upgrade.prepared.iter().map(|node| node.0).collect(),
@@ -308,8 +339,9 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         timer_next_ms: replica.timer_next_ms,
         plugin_digest: replica
             .plugin
-            .map(|digest| Bytes::copy_from_slice(digest.as_bytes()))
+            .map(|code| Bytes::copy_from_slice(code.plugin.as_bytes()))
             .unwrap_or_default(),
+        execution: replica.plugin.map_or(0, |code| code.execution.number()),
         state_version: replica.state_version,
         upgrade_waits_for: replica.upgrade_waits_for,
         freeze_after_traps: replica.poison.freeze_after,

@@ -27,6 +27,7 @@ asks! {
     v1::UnfreezeGroupRequest => UnfreezeGroup untold of name, name by may_group;
     v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by may_group;
     v1::SetCheckpointsRequest => SetCheckpoints told of name, name by may_group;
+    v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by may_group;
 }
 
 lists! {
@@ -239,6 +240,24 @@ impl v1::groups_server::Groups for Api {
             let mode = validate::said_checkpoints(checkpoints)?;
             let group = self.node.groups.set_checkpoints(&name, mode, deadline).await?;
             Ok(v1::SetCheckpointsResponse { group: Some(convert::group(&group)) })
+        })
+        .await
+    }
+
+    async fn reconfigure(
+        &self,
+        request: Request<v1::ReconfigureGroupRequest>,
+    ) -> Result<Response<v1::ReconfigureGroupResponse>, Status> {
+        self.answer_to(request, |request, deadline, asker| async move {
+            let name: GroupName = validate::name("name", &request.name)?;
+            let edit = validate::settings_edit(&request)?;
+            let group = self.node.versions.reconfigure(&name, edit, deadline).await?;
+            let pending = group.upgrades.last().filter(|last| last.edit.is_some() && last.outcome.is_none());
+            let number = pending.map_or(0, |pending| pending.number);
+            Ok(v1::ReconfigureGroupResponse {
+                group: Some(asker.redact_group(convert::group(&group))),
+                number,
+            })
         })
         .await
     }

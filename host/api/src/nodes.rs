@@ -2,14 +2,17 @@
 
 use super::{api::Api, asks::asks, convert, validate};
 use quorate_proto::v1;
-use quorate_runtime::NodeHandle;
-use quorate_types::NodeId;
+use quorate_runtime::{FOLDER_FORMAT, NodeHandle, WASMTIME_VERSION};
+use quorate_types::{Level, NodeId};
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Request, Response, Status};
 
 asks! {
     v1::ListNodesRequest => ListNodes;
     v1::NodeStatusRequest => NodeStatus;
+    v1::ClusterVersionRequest => ClusterVersion;
+    v1::FinalizeClusterRequest => FinalizeCluster told in cluster;
+    v1::CatchUpRequest => CatchUp;
     v1::SetNodeUseRequest => SetNodeUse told in cluster;
     v1::RemoveNodeRequest => RemoveNode told in cluster;
 }
@@ -37,6 +40,43 @@ impl v1::nodes_server::Nodes for Api {
             nodes.sort_by_key(|node| node.id);
             let cluster_id = self.node.nodes.cluster_id().map(|id| id.to_string()).unwrap_or_default();
             Ok(v1::ListNodesResponse { cluster: self.node.config.cluster.clone(), nodes, cluster_id })
+        })
+        .await
+    }
+
+    async fn cluster_version(
+        &self,
+        request: Request<v1::ClusterVersionRequest>,
+    ) -> Result<Response<v1::ClusterVersionResponse>, Status> {
+        self.answer(request, |_, deadline| async move {
+            // Operators need this most when the cluster has no quorum.
+            let _ = self.node.groups.hear_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
+            Ok(convert::cluster_version(&self.node.nodes.cluster_version()))
+        })
+        .await
+    }
+
+    async fn finalize(
+        &self,
+        request: Request<v1::FinalizeClusterRequest>,
+    ) -> Result<Response<v1::FinalizeClusterResponse>, Status> {
+        self.answer(request, |_, deadline| async move {
+            let level = self.node.nodes.finalize(deadline).await?;
+            Ok(v1::FinalizeClusterResponse { level: level.0, data_format: FOLDER_FORMAT })
+        })
+        .await
+    }
+
+    async fn catch_up(
+        &self,
+        request: Request<v1::CatchUpRequest>,
+    ) -> Result<Response<v1::CatchUpResponse>, Status> {
+        self.answer(request, |_, _| async move {
+            let waits_for = self.node.nodes.catches_up();
+            Ok(v1::CatchUpResponse {
+                caught_up: waits_for.is_none(),
+                waits_for: waits_for.unwrap_or_default(),
+            })
         })
         .await
     }
@@ -88,6 +128,10 @@ impl v1::nodes_server::Nodes for Api {
                 id: status.node.0,
                 address: status.address,
                 version: env!("CARGO_PKG_VERSION").to_owned(),
+                release: self.node.config.release.to_owned(),
+                wasmtime: WASMTIME_VERSION.to_owned(),
+                level: Level::READ.0,
+                data_format: status.data_format,
                 registered: status.registered,
                 uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
                 replicas: replicas.collect(),

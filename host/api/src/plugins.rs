@@ -11,6 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 asks! {
     // Whoever sees one tenant alone is shown those that it may run.
     v1::ListPluginsRequest => ListPlugins;
+    v1::RemovePluginRequest => RemovePlugin told as reference, reference by may_plugin;
 }
 
 #[tonic::async_trait]
@@ -50,6 +51,22 @@ impl v1::plugins_server::Plugins for Api {
         note.end(uploaded.as_ref().err().map(RequestError::reason));
         let plugin = uploaded.map_err(ApiError::from)?;
         Ok(Response::new(v1::UploadPluginResponse { plugin: Some(convert::plugin(&plugin)) }))
+    }
+
+    async fn remove(
+        &self,
+        request: Request<v1::RemovePluginRequest>,
+    ) -> Result<Response<v1::RemovePluginResponse>, Status> {
+        self.answer_to(request, |request, deadline, asker| async move {
+            let reference = validate::name("reference", &request.reference)?;
+            self.node
+                .plugins
+                .remove(reference, deadline)
+                .await
+                .map_err(|error| asker.redact_foreign_group(error))?;
+            Ok(v1::RemovePluginResponse {})
+        })
+        .await
     }
 
     async fn list(

@@ -69,6 +69,16 @@ impl Asker {
         v1::Node { id, address, reachable, r#use, ..v1::Node::default() }
     }
 
+    /// Hides the name of another tenant's group that uses a shared plugin.
+    pub(super) fn redact_foreign_group(&self, mut error: RequestError) -> RequestError {
+        if let (RequestError::PluginInUse { group, .. }, Some(own)) = (&mut error, self.only())
+            && group.split_once('/').is_none_or(|(tenant, _)| tenant != own.as_str())
+        {
+            "of another tenant".clone_into(group);
+        }
+        error
+    }
+
     fn is_operator(&self) -> bool {
         matches!(self.caller().who, Who::Token(_)) && self.only().is_none() && !self.is_admin()
     }

@@ -7,7 +7,10 @@ use quorate_consensus::{Command, Ticket};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{Consistency, CreateGroup, ReplicaView, RequestError};
-use quorate_types::{CheckpointMode, GroupId, GroupName, MemberRole, NameError, NodeId, SessionId};
+use quorate_types::{
+    CheckpointMode, ExecutionVersion, GroupId, GroupName, MemberRole, NameError, NodeId, SessionId,
+    SettingsEdit,
+};
 use std::{collections::BTreeSet, str::FromStr, time::Duration};
 
 /// How many voters a group may have.
@@ -273,6 +276,24 @@ pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>) -> Result<Comman
     Ok(Command::Apply { bytes, ticket: Some(ticket) })
 }
 
+/// The settings that a request changes.
+pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<SettingsEdit, ApiError> {
+    let execution =
+        (request.execution != 0).then(|| ExecutionVersion::try_from(request.execution)).transpose();
+    let execution = execution.map_err(|error| invalid("execution", error.to_string()))?;
+    let wanted = request.limits.unwrap_or_default();
+    limits(wanted).validate().map_err(|error| invalid("limits", error.to_string()))?;
+    macro_rules! by_name {
+        ($($name:ident),*) => { [$(wanted.$name.map(|value| (stringify!($name), value))),*] };
+    }
+    let edit = SettingsEdit::new(execution, quorate_types::with_group_limits!(by_name).into_iter().flatten());
+    let edit = edit.map_err(|error| invalid("limits", error.to_string()))?;
+    if edit.is_empty() {
+        return Err(invalid("execution", "the request has neither an execution version nor a limit"));
+    }
+    Ok(edit)
+}
+
 fn limits(limits: v1::GroupLimits) -> GroupLimits {
     let default = GroupLimits::default();
     macro_rules! or_default {
@@ -280,5 +301,5 @@ fn limits(limits: v1::GroupLimits) -> GroupLimits {
             GroupLimits { $($name: limits.$name.unwrap_or(default.$name)),* }
         };
     }
-    quorate_replica::with_group_limits!(or_default)
+    quorate_types::with_group_limits!(or_default)
 }

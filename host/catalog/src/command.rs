@@ -7,9 +7,11 @@ use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
-    CheckpointMode, ClusterId, FolderId, GroupId, GroupName, Level, MachineKind, Member, MemberRole, NodeId,
-    PluginDigest, PluginReference, ReplicaId, Security, TenantName, TokenId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupName, GroupSettings, Level,
+    MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, ReplicaId, Security,
+    SettingsEdit, TenantName, TokenId,
 };
+use std::sync::Arc;
 
 /// A change of the catalog, to be proposed to group 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub enum Change {
         nodes: Vec<NodeId>,
         /// The nodes that hold its witnesses.
         witnesses: Vec<NodeId>,
+        /// The rules under which the plugin runs.
+        execution: ExecutionVersion,
         /// What the plugin may use in it.
         limits: GroupLimits,
         /// How its checkpoints are taken.
@@ -69,6 +73,9 @@ pub enum Change {
         /// What it is to run; none: what it ran before the last upgrade.
         plugin: Option<PluginReference>,
     },
+    /// A group is to continue with other settings. Carried out like an upgrade. Refused while a different upgrade or
+    /// reconfiguration is in progress.
+    ReconfigureGroup { name: GroupName, edit: SettingsEdit },
     /// The node of a replica has compiled the version that the group is to run, or cannot. Ignored when
     /// another upgrade was asked for meanwhile.
     NotePrepared {
@@ -85,6 +92,8 @@ pub enum Change {
         group: GroupId,
         /// What came of it.
         record: ActivationRecord,
+        /// The settings in effect after it; none if the group was never reconfigured.
+        settings: Option<Arc<GroupSettings>>,
     },
     /// An upgrade that is not in the group's log yet is given up.
     CancelUpgrade { name: GroupName },
@@ -154,6 +163,10 @@ impl Change {
         match self {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::NAMED,
+            Self::ReconfigureGroup { .. }
+            | Self::CreateGroup { execution: ExecutionVersion::V2, .. }
+            | Self::NoteActivation { settings: Some(_), .. }
+            | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
             Self::Access(change) => change.level(),
             _ => Level::FIRST,
         }

@@ -73,6 +73,9 @@ pub enum CatalogError {
         "no upgrade of the group {name} is under way: `quorate group history {name}` shows those that were"
     )]
     NoUpgrade { name: GroupName },
+    /// A reconfiguration would overlap with another upgrade or reconfiguration.
+    #[error("another upgrade or reconfiguration of group {name} is in progress")]
+    ChangeInProgress { name: GroupName },
     /// The plugin keeps its state elsewhere than the group's.
     #[error(
         "{reference} is a plugin of another kind than the group {group} runs, and cannot take its state \

@@ -29,6 +29,8 @@ pub const TENANT_TOKENS_MAX: usize = 1_000;
 pub const TOKEN_NAME_BYTES_MAX: usize = 63;
 /// Upgrades that are remembered of each group; older ones are forgotten.
 pub const UPGRADES_MAX: usize = 64;
+/// Reconfigurations that are remembered of each group. Counted separately, so that they never displace a rollback target.
+pub const RECONFIGURATIONS_MAX: usize = 16;
 /// Why an upgrade failed, in bytes; the rest of a longer text is cut.
 pub const FAILURE_BYTES_MAX: usize = 1_024;
 /// A node's address, in bytes.

@@ -1,5 +1,5 @@
 use crate::{CatalogState, Group};
-use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a node has now.
@@ -40,7 +40,7 @@ pub enum Instruction {
         group: GroupId,
         /// Which upgrade of it.
         number: u64,
-        digest: PluginDigest,
+        code: CodeId,
     },
     /// A replica of this node must not run, and is to be stopped if it does: the node's engine is not the one
     /// its group runs on, so it could come to other results. Run the version of Quorate that the others run.
@@ -70,7 +70,7 @@ pub fn reconcile(state: &CatalogState, node: NodeId, hosted: &Hosted) -> Vec<Ins
         let Some(replica) = group.replica_on(node) else { continue };
         // A witness runs nothing: any engine will do, and it needs no plugin.
         let is_witness = group.is_witness(replica);
-        if !is_witness && group.engine_fingerprint != hosted.engine_fingerprint {
+        if !is_witness && !group.runs_on(&hosted.engine_fingerprint) {
             let engine_fingerprint = group.engine_fingerprint.clone();
             instructions.push(Instruction::Mismatch { group: group.id, replica, engine_fingerprint });
             continue;
@@ -85,8 +85,8 @@ pub fn reconcile(state: &CatalogState, node: NodeId, hosted: &Hosted) -> Vec<Ins
             }
         }
         if let Some(upgrade) = wanted.filter(|upgrade| !upgrade.prepared.contains(&node)) {
-            let (number, digest) = (upgrade.number, upgrade.digest);
-            instructions.push(Instruction::Prepare { group: group.id, number, digest });
+            let (number, code) = (upgrade.number, group.wanted_code());
+            instructions.push(Instruction::Prepare { group: group.id, number, code });
         }
         // A higher number is a replica from later than this state.
         if hosted.replicas.get(&group.id).is_none_or(|held| *held < replica) {

@@ -1,9 +1,10 @@
 use crate::Requester;
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
-    CheckpointMode, FolderId, GroupId, GroupName, MachineKind, Member, MemberRole, NodeId, PluginDigest,
-    PluginReference, Position, ReplicaId,
+    CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupSettings, MachineKind,
+    Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, ReplicaId, SettingsEdit,
 };
+use std::sync::Arc;
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ pub struct Group {
     pub digest: PluginDigest,
     /// Where its machine keeps its state.
     pub kind: MachineKind,
-    /// The engine all its replicas run on.
+    /// The engine that its replicas need on execution version 1.
     pub engine_fingerprint: String,
     /// With whom its log begins.
     pub founders: Vec<Member>,
@@ -83,8 +84,12 @@ pub struct Group {
     pub upgrades: Vec<Upgrade>,
     /// Replicas that were found to be broken, the newest last; bounded.
     pub alarms: Vec<Alarm>,
-    /// What the plugin may use in it.
+    /// The execution version, as of the last reconfiguration that the group's log has reported.
+    pub execution: ExecutionVersion,
+    /// The limits, likewise.
     pub limits: GroupLimits,
+    /// The settings that it was created with; none until it is reconfigured. See [`Group::initial_settings()`].
+    pub initial_settings: Option<Arc<GroupSettings>>,
     /// How it began: it freezes once so many commands have trapped in a row; 0: never.
     pub freeze_after_traps: u32,
     /// How its checkpoints are taken.
@@ -109,7 +114,46 @@ impl Group {
         self.members.iter().chain(others.filter(move |member| !known(member)))
     }
 
-    /// The upgrade that is under way.
+    /// The current settings.
+    #[must_use]
+    pub fn settings(&self) -> GroupSettings {
+        GroupSettings { execution: self.execution, limits: self.limits.clone() }
+    }
+
+    /// The settings that apply to the group's log before its first reconfiguration.
+    #[must_use]
+    pub fn initial_settings(&self) -> Arc<GroupSettings> {
+        self.initial_settings.clone().unwrap_or_else(|| Arc::new(self.settings()))
+    }
+
+    /// The code that it runs.
+    #[must_use]
+    pub fn code(&self) -> CodeId {
+        CodeId { plugin: self.digest, execution: self.execution }
+    }
+
+    /// The code that it runs once the pending upgrade or reconfiguration, if any, has succeeded.
+    #[must_use]
+    pub fn wanted_code(&self) -> CodeId {
+        let Some(upgrade) = self.upgrade() else { return self.code() };
+        let execution = upgrade.edit.as_ref().and_then(SettingsEdit::execution).unwrap_or(self.execution);
+        CodeId { plugin: upgrade.digest, execution }
+    }
+
+    /// The engine fingerprint that a node needs to hold a replica with data; none if any node can.
+    #[must_use]
+    pub fn required_engine(&self) -> Option<&str> {
+        let is_bound = self.execution.depends_on_engine() || self.wanted_code().execution.depends_on_engine();
+        is_bound.then_some(&self.engine_fingerprint)
+    }
+
+    /// Whether a node with this engine fingerprint can hold a replica with data.
+    #[must_use]
+    pub fn runs_on(&self, engine_fingerprint: &str) -> bool {
+        self.required_engine().is_none_or(|required| required == engine_fingerprint)
+    }
+
+    /// The upgrade or reconfiguration that is in progress.
     #[must_use]
     pub fn upgrade(&self) -> Option<&Upgrade> {
         self.upgrades.last().filter(|upgrade| upgrade.outcome.is_none())
@@ -120,7 +164,7 @@ impl Group {
     #[must_use]
     pub fn before(&self) -> Option<&PluginReference> {
         let mut before = Vec::new();
-        for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done()) {
+        for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done() && upgrade.edit.is_none()) {
             if upgrade.is_rollback {
                 before.pop();
             } else {
@@ -202,7 +246,7 @@ pub struct OwnMembers {
     pub lost: Vec<NodeId>,
 }
 
-/// One change of the version that a group runs, asked for or done.
+/// One change of a group's plugin version or settings, requested or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upgrade {
     /// Which one of this group.
@@ -215,6 +259,8 @@ pub struct Upgrade {
     pub digest: PluginDigest,
     /// Whether it goes back to what ran before.
     pub is_rollback: bool,
+    /// The settings that change, if this is a reconfiguration. `from` and `to` are then the same.
+    pub edit: Option<SettingsEdit>,
     /// Who asked for it.
     pub actor: String,
     /// When, in milliseconds since the Unix epoch.
@@ -226,6 +272,28 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
+    /// The group's next upgrade, which so far changes nothing.
+    pub(crate) fn next(group: &Group, actor: &str, asked_ms: u64) -> Self {
+        Self {
+            number: group.upgrades_asked.saturating_add(1),
+            from: group.plugin.clone(),
+            to: group.plugin.clone(),
+            digest: group.digest,
+            is_rollback: false,
+            edit: None,
+            actor: actor.to_owned(),
+            asked_ms,
+            prepared: Vec::new(),
+            outcome: None,
+        }
+    }
+
+    /// The plugin version or the settings that it leads to, as text.
+    #[must_use]
+    pub fn target(&self) -> String {
+        self.edit.as_ref().map_or_else(|| self.to.to_string(), ToString::to_string)
+    }
+
     /// Whether the group ran the new version from there on.
     #[must_use]
     pub fn is_done(&self) -> bool {

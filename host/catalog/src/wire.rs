@@ -8,10 +8,9 @@ mod upgrades;
 
 use crate::{CatalogCommand, CatalogError, CatalogReply, Change, NodeStatus, PluginToPublish};
 use quorate_proto::catalog::v1;
-use quorate_replica::ports::GroupLimits;
 use quorate_types::{
-    CheckpointMode, ClusterId, FolderId, GroupId, Level, MachineKind, NodeId, PluginDigest, ReplicaId,
-    TokenId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, NodeId, PluginDigest,
+    ReplicaId, TokenId,
 };
 use std::{fmt::Display, str::FromStr};
 
@@ -35,6 +34,17 @@ pub(crate) fn check_format(format: u32) -> Result<(), CatalogError> {
 
 fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogError> {
     text.parse().map_err(malformed)
+}
+
+/// Reads an optional message.
+fn optional<Wire, T: TryFrom<Wire, Error: Display>>(
+    message: Option<Wire>,
+) -> Result<Option<T>, CatalogError> {
+    message.map(T::try_from).transpose().map_err(malformed)
+}
+
+fn execution(number: u32) -> Result<ExecutionVersion, CatalogError> {
+    ExecutionVersion::from_wire(number).map_err(malformed)
 }
 
 fn digest(bytes: &[u8]) -> Result<PluginDigest, CatalogError> {
@@ -162,6 +172,7 @@ impl From<&Change> for v1::command::Change {
                 plugin,
                 nodes,
                 witnesses,
+                execution,
                 limits,
                 checkpoints,
                 freeze_after_traps,
@@ -170,7 +181,8 @@ impl From<&Change> for v1::command::Change {
                 plugin: plugin.to_string(),
                 nodes: numbers(nodes),
                 witnesses: numbers(witnesses),
-                limits: Some(wire_limits(limits)),
+                execution: execution.to_wire(),
+                limits: Some(limits.into()),
                 checkpoints: wire_checkpoints(*checkpoints),
                 freeze_after_traps: *freeze_after_traps,
             }),
@@ -188,8 +200,12 @@ impl From<&Change> for v1::command::Change {
                 node: node.0,
                 failure: failure.clone().unwrap_or_default(),
             }),
-            Change::NoteActivation { group, record } => {
-                Self::NoteActivation(upgrades::wire_activation(*group, record))
+            Change::ReconfigureGroup { name, edit } => Self::ReconfigureGroup(v1::ReconfigureGroup {
+                name: name.to_string(),
+                edit: Some(edit.into()),
+            }),
+            Change::NoteActivation { group, record, settings } => {
+                Self::NoteActivation(upgrades::wire_activation(*group, record, settings.as_deref()))
             }
             Change::CancelUpgrade { name } => {
                 Self::CancelUpgrade(v1::CancelUpgrade { name: name.to_string() })
@@ -257,7 +273,8 @@ impl TryFrom<v1::command::Change> for Change {
                 plugin: parse(&create.plugin)?,
                 nodes: nodes(create.nodes),
                 witnesses: nodes(create.witnesses),
-                limits: limits(&create.limits.ok_or_else(|| malformed("it does not say the limits"))?),
+                execution: execution(create.execution)?,
+                limits: create.limits.ok_or_else(|| malformed("it does not say the limits"))?.into(),
                 freeze_after_traps: create.freeze_after_traps,
             },
             Wire::SetCheckpoints(set) => {
@@ -272,6 +289,10 @@ impl TryFrom<v1::command::Change> for Change {
                 number: note.number,
                 node: NodeId(note.node),
                 failure: upgrades::text(note.failure),
+            },
+            Wire::ReconfigureGroup(reconfigure) => Self::ReconfigureGroup {
+                name: parse(&reconfigure.name)?,
+                edit: optional(reconfigure.edit)?.unwrap_or_default(),
             },
             Wire::NoteActivation(note) => upgrades::activation(note)?,
             Wire::CancelUpgrade(cancel) => Self::CancelUpgrade { name: parse(&cancel.name)? },
@@ -354,17 +375,3 @@ impl TryFrom<v1::Reply> for CatalogReply {
         })
     }
 }
-
-macro_rules! same_fields {
-    ($($field:ident),*) => {
-        fn wire_limits(limits: &GroupLimits) -> v1::GroupLimits {
-            v1::GroupLimits { $($field: limits.$field),* }
-        }
-
-        fn limits(limits: &v1::GroupLimits) -> GroupLimits {
-            GroupLimits { $($field: limits.$field),* }
-        }
-    };
-}
-
-quorate_replica::with_group_limits!(same_fields);

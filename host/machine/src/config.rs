@@ -3,19 +3,15 @@ use quorate_replica::ports::TABLE_ELEMENTS_MAX;
 use std::time::Duration;
 
 const KIB: usize = 1 << 10;
-const MIB: usize = 1 << 20;
 const GIB: u64 = 1 << 30;
 
 /// How a node's engine is built.
 ///
-/// What decides how a plugin *behaves* (`wasm_stack_bytes`) is part of the engine's fingerprint and must be
-/// the same on every node. The rest says only how much of the machine the engine may use.
+/// These settings bound the engine's use of the machine. None of them affects the outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineConfig {
     /// What a plugin may be made of, checked when it is uploaded.
     pub plugin: PluginLimits,
-    /// How deep a plugin's calls may go. Part of the fingerprint: where the stack ends, a command traps.
-    pub wasm_stack_bytes: usize,
     /// The most plugin instances alive at once. Each takes up to four memory maps, so an engine does not
     /// start with more than the system's `vm.max_map_count` allows (65,530 unless set otherwise). Memory
     /// machines that stay leave an eighth to instances that live for one entry, query or checkpoint.
@@ -28,7 +24,7 @@ pub struct EngineConfig {
     pub instance_wait: Duration,
     /// Address space set aside for each linear memory, and the most a group may allow an instance. At 4 GiB
     /// no access needs a bounds check, which makes code up to 30% faster. It is address space, not memory: of
-    /// 128 TiB that a process has, the slots of 2,000 instances take 9, for each kind of machine.
+    /// 128 TiB that a process has, the slots of 2,000 instances take 9, for each kind of machine and execution version.
     pub memory_reservation_bytes: u64,
     /// The most elements one table may ever have, whatever its group's limits say.
     pub table_elements_max: u32,
@@ -58,7 +54,6 @@ impl Default for EngineConfig {
     fn default() -> Self {
         Self {
             plugin: PluginLimits::default(),
-            wasm_stack_bytes: MIB,
             instances_max: 2_000,
             instances_memory_bytes_max: u64::MAX,
             instance_wait: Duration::from_secs(5),

@@ -1,19 +1,20 @@
 use crate::{
-    CheckedPlugin, CodeCacheConfig, CompiledPlugin, EngineConfig, EngineFingerprint, PluginRefusal,
-    check::{self, FEATURES},
+    CheckedPlugin, CodeCacheConfig, CompiledPlugin, EngineConfig, EngineFingerprint, PluginLimits,
+    PluginRefusal, WASMTIME_VERSION, check,
     code_cache::CodeCache,
     compiler, imports,
     instance_pool::InstancePool,
     map_limit,
     memory::MemoryByTenant,
     plugin::{CodeOrigin, Exports, Inner},
-    settings,
     slots::SlotsByKind,
     text::shown,
 };
-use quorate_types::PluginDigest;
+use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest};
 use std::{
-    fmt, io,
+    fmt,
+    hash::{DefaultHasher, Hash, Hasher},
+    io,
     path::PathBuf,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
@@ -21,8 +22,7 @@ use wasmtime::component::Component;
 
 /// A node's engine: checks, compiles and runs plugins. Cheap to clone; every clone is the same engine.
 ///
-/// Threads that call instances need a stack of at least `wasm_stack_bytes` of the configuration and one MiB
-/// more.
+/// Any thread may call instances. Calls are fastest on a stack of [`THREAD_STACK_BYTES`](crate::THREAD_STACK_BYTES).
 #[derive(Clone)]
 pub struct Engine {
     inner: Arc<EngineInner>,
@@ -85,9 +85,9 @@ impl Engine {
         map_limit::check(config.instances_max)?;
         let refused = |error: wasmtime::Error| EngineError::Refused { reason: format!("{error:#}") };
         let (slots, config) = SlotsByKind::reserve(config).map_err(refused)?;
-        let fingerprint = settings::fingerprint(&config, FEATURES);
+        let fingerprint = EngineFingerprint::of_target();
         let open = |cache: &CodeCacheConfig| {
-            CodeCache::open(cache, &fingerprint)
+            CodeCache::open(cache, &build_id(&slots))
                 .map_err(|source| EngineError::CodeCache { path: cache.folder.clone(), source })
         };
         let code_cache = config.code_cache.as_ref().map(open).transpose()?;
@@ -117,7 +117,13 @@ impl Engine {
         Self { compiling: Arc::default(), ..self.clone() }
     }
 
-    /// What must be equal on two nodes for a group to run on both.
+    /// The largest `memory_bytes_max` that a group can have on this node. Below 4 GiB only if address space is limited.
+    #[must_use]
+    pub fn group_memory_bytes_max(&self) -> u64 {
+        self.inner.config.memory_reservation_bytes
+    }
+
+    /// The value that must be equal on two nodes for a group on execution version 1 to run on both.
     #[must_use]
     pub fn fingerprint(&self) -> &EngineFingerprint {
         &self.inner.fingerprint
@@ -149,18 +155,55 @@ impl Engine {
         &self.memory
     }
 
-    /// Checks and compiles a plugin, or loads the code that this node compiled of it before, and starts it
-    /// once. Takes up to seconds for large ones, one at a time: never call it on a thread that others wait
-    /// for.
+    /// Checks a plugin against the upload limits, compiles it for the newest execution version that it supports, and
+    /// starts it once. Cached code is reused. Large plugins take seconds and compile one at a time, so never call this
+    /// on a thread that others wait for.
     ///
     /// # Errors
     /// If the plugin is refused by [`check`](Self::check), does not compile, or does not start.
     pub fn compile(&self, bytes: &[u8]) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
+        self.compile_up_to(bytes, ExecutionVersion::LATEST)
+    }
+
+    /// As [`compile`](Self::compile), but for no newer execution version than `newest`.
+    ///
+    /// # Errors
+    /// As [`compile`](Self::compile).
+    pub fn compile_up_to(
+        &self,
+        bytes: &[u8],
+        newest: ExecutionVersion,
+    ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
         let checked = self.check(bytes)?;
+        let execution = newest.min(checked.newest_execution);
+        self.link(bytes, checked, execution)
+    }
+
+    /// Compiles a published plugin for exactly this execution version. The upload limits do not apply.
+    ///
+    /// If the plugin does not support the version, its instances trap at start. A log entry that selects this
+    /// combination thus fails on every replica, instead of blocking them.
+    ///
+    /// # Errors
+    /// If the plugin is invalid, does not compile, or does not start.
+    pub fn load(
+        &self,
+        bytes: &[u8],
+        execution: ExecutionVersion,
+    ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
+        self.link(bytes, check::check(bytes, &PluginLimits::NONE)?, execution)
+    }
+
+    fn link(
+        &self,
+        bytes: &[u8],
+        checked: CheckedPlugin,
+        execution: ExecutionVersion,
+    ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
         let does_not_compile =
             |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: shown(&format!("{error:#}")) };
-        let (component, origin) = self.component(bytes, &checked).map_err(does_not_compile)?;
-        let mut linker = self.inner.slots.of(checked.kind).linker.clone();
+        let (component, origin) = self.component(bytes, &checked, execution).map_err(does_not_compile)?;
+        let mut linker = self.inner.slots.of(checked.kind, execution).linker.clone();
         imports::wasi::add(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
         let pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
         let exports = Exports::of(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
@@ -168,7 +211,8 @@ impl Engine {
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());
-        let inner = Inner { checked, origin, pre, exports, config, instance_pool, memory, state_version };
+        let inner =
+            Inner { checked, execution, origin, pre, exports, config, instance_pool, memory, state_version };
         let plugin = CompiledPlugin::new(inner);
         plugin.try_start()?;
         Ok(Arc::new(plugin))
@@ -182,10 +226,16 @@ impl Engine {
         }
     }
 
-    fn component(&self, bytes: &[u8], checked: &CheckedPlugin) -> wasmtime::Result<(Component, CodeOrigin)> {
+    fn component(
+        &self,
+        bytes: &[u8],
+        checked: &CheckedPlugin,
+        execution: ExecutionVersion,
+    ) -> wasmtime::Result<(Component, CodeOrigin)> {
         let EngineInner { slots, config, code_cache, .. } = self.inner.as_ref();
-        let engine = &slots.of(checked.kind).engine;
-        let cached = || code_cache.as_ref()?.load(engine, checked.digest);
+        let engine = &slots.of(checked.kind, execution).engine;
+        let code = CodeId { plugin: checked.digest, execution };
+        let cached = || code_cache.as_ref()?.load(engine, code);
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
@@ -194,12 +244,22 @@ impl Engine {
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
-        let component = compiler::compile(engine, config, bytes)?;
+        let component = compiler::compile(engine, config, execution, bytes)?;
         if let Some(cache) = code_cache {
-            cache.keep(checked.digest, &component);
+            cache.keep(code, &component);
         }
         Ok((component, CodeOrigin::Compiled))
     }
+}
+
+/// Identifies everything but the plugin that compiled code depends on: the releases of Quorate, which instruments it,
+/// and of wasmtime, and the compiler's target and settings.
+fn build_id(slots: &SlotsByKind) -> String {
+    let mut settings = DefaultHasher::new();
+    for version in ExecutionVersion::ALL {
+        slots.of(MachineKind::Memory, version).engine.precompile_compatibility_hash().hash(&mut settings);
+    }
+    format!("quorate-{}/wasmtime-{WASMTIME_VERSION}/{:016x}", env!("CARGO_PKG_VERSION"), settings.finish())
 }
 
 impl fmt::Debug for Engine {

@@ -1,16 +1,26 @@
-use std::fmt;
+//! Identifies the behavior of execution version 1, and the engine build.
 
-/// What decides how compiled plugins behave: wasmtime's version, the target and the engine's settings.
-/// Replicas of a group run only on nodes with the same fingerprint.
+use crate::settings::TARGET;
+use std::{env::consts, fmt};
+
+/// The exact version of wasmtime that is linked. The manifest pins it, and a test compares it with the lock file.
+pub const WASMTIME_VERSION: &str = "48.0.8";
+
+/// Identifies how a node runs execution version 1. The replicas of a version 1 group need the same fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EngineFingerprint(String);
 
 impl EngineFingerprint {
-    pub(crate) fn new(text: String) -> Self {
-        Self(text)
+    /// The fingerprint of this target.
+    ///
+    /// The text is frozen, because groups store it and released nodes compare it. It names the wasmtime release and the
+    /// settings that defined version 1, not the wasmtime that is linked.
+    pub(crate) fn of_target() -> Self {
+        let target = TARGET.map_or_else(|| format!("{}-{}-native", consts::ARCH, consts::OS), str::to_owned);
+        Self(format!("wasmtime-48.0.8/{target}/6f0cba947235a787"))
     }
 
-    /// The fingerprint as text, for the catalog and for cache keys.
+    /// The fingerprint as the catalog stores it.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

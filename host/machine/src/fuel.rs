@@ -2,14 +2,11 @@
 //!
 //! One unit of fuel is one WebAssembly instruction, and wasmtime charges bulk instructions by the byte. Calls
 //! of the host are charged here, by what they copy and by what they make the host do, so that a loop of them
-//! ends about as soon as a loop of anything else. Every number here decides where commands trap: changing one
-//! changes the engine's fingerprint, by way of [`COSTS_VERSION`].
+//! ends about as soon as a loop of anything else. Every number here decides where commands trap, so a
+//! different cost needs a new [execution version](crate::execution).
 
 use crate::state::State;
 use wasmtime::{AsContextMut, Result, Trap};
-
-/// To be raised with any change of the costs.
-pub(crate) const COSTS_VERSION: u32 = 1;
 
 /// Any call of the host.
 pub(crate) const CALL: u64 = 100;

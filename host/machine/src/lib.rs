@@ -11,7 +11,9 @@ mod code_cache;
 mod compiler;
 mod config;
 mod copies;
+mod depth;
 mod engine;
+mod execution;
 mod fingerprint;
 mod fuel;
 mod imports;
@@ -26,20 +28,22 @@ mod random;
 mod refusal;
 mod settings;
 mod slots;
+mod stack;
 mod state;
 mod text;
 
 #[cfg(test)]
 mod tests;
 
-pub use check::{CheckedPlugin, PluginLimits};
+pub use check::{CheckedPlugin, PluginLimits, newest_execution_version};
 pub use code_cache::CodeCacheConfig;
 pub use config::EngineConfig;
 pub use engine::{Engine, EngineError};
-pub use fingerprint::EngineFingerprint;
+pub use fingerprint::{EngineFingerprint, WASMTIME_VERSION};
 pub use memory::{MemoryByTenant, memory_bytes};
 pub use plugin::{CodeOrigin, CompiledPlugin};
 pub use refusal::PluginRefusal;
+pub use stack::{THREAD_STACK_BYTES, on_plugin_stack};
 
 /// The version of the contract (`wit/machine.wit`) this host keeps.
 pub const CONTRACT_VERSION: &str = "0.1.0";

@@ -71,6 +71,12 @@ impl MemoryLimiter {
         }
     }
 
+    /// Applies other limits to future growth.
+    pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
+        (self.memory_bytes_max, self.table_elements_max) =
+            (limits.memory_bytes_max, limits.table_elements_max);
+    }
+
     /// Where the memory of the instance counts.
     fn counters(&self) -> [&AtomicU64; 2] {
         [&MEMORY_BYTES, &self.of_tenant]

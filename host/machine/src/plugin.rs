@@ -7,8 +7,8 @@ use crate::{
     state::State,
     text::shown,
 };
-use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin};
-use quorate_types::{GroupId, MachineKind, NameError, PluginDigest};
+use quorate_replica::ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin, Trap, TrapKind};
+use quorate_types::{ExecutionVersion, GroupId, MachineKind, NameError, PluginDigest};
 use std::{
     fmt,
     sync::{Arc, OnceLock},
@@ -33,6 +33,7 @@ pub enum CodeOrigin {
 
 pub(crate) struct Inner {
     pub(crate) checked: CheckedPlugin,
+    pub(crate) execution: ExecutionVersion,
     pub(crate) origin: CodeOrigin,
     pub(crate) pre: InstancePre<State>,
     pub(crate) exports: Exports,
@@ -188,6 +189,10 @@ impl Plugin for CompiledPlugin {
         self.inner.checked.kind
     }
 
+    fn execution(&self) -> ExecutionVersion {
+        self.inner.execution
+    }
+
     fn has_lifecycle(&self) -> bool {
         self.inner.checked.has_lifecycle
     }
@@ -213,6 +218,12 @@ impl Plugin for CompiledPlugin {
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
+        let newest = self.inner.checked.newest_execution;
+        if self.inner.execution > newest {
+            let message =
+                format!("its components call each other, which only execution version {newest} supports");
+            return Ok(Box::new(TrappedOnStart::new(Trap { kind: TrapKind::NotAllowed, message })));
+        }
         let of_tenant = self.inner.memory.of(group.name.tenant());
         Ok(match WasmInstance::start(self.inner.clone(), group, limits, self.kind(), &of_tenant)? {
             Ok(instance) => Box::new(instance),

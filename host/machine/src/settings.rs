@@ -1,16 +1,18 @@
-//! The settings of wasmtime, and the fingerprint of those that decide how plugins behave.
+//! The settings of wasmtime.
 
-use crate::{CONTRACT_VERSION, EngineConfig, EngineFingerprint, fuel};
-use sha2::{Digest, Sha256};
+use crate::{
+    EngineConfig, WASMTIME_VERSION,
+    check::FEATURES,
+    execution::{Rules, operator_costs},
+};
+use quorate_types::ExecutionVersion;
+use std::num::NonZeroUsize;
 use wasmparser::WasmFeatures;
-use wasmtime::{Config, Enabled, PoolingAllocationConfig, Result};
-
-/// The exact version of wasmtime. Its own constant is not public; a test compares this with the lock file.
-const WASMTIME_VERSION: &str = "48.0.8";
+use wasmtime::{Config, Enabled, ModuleVersionStrategy, PoolingAllocationConfig, Result};
 
 /// Code is compiled for the oldest processors of the architecture, so that nodes with different ones run the
 /// same instructions. Elsewhere (which is for development only) it is compiled for the processor at hand.
-const TARGET: Option<&str> = if cfg!(all(target_arch = "x86_64", target_os = "linux")) {
+pub(crate) const TARGET: Option<&str> = if cfg!(all(target_arch = "x86_64", target_os = "linux")) {
     Some("x86_64-unknown-linux-gnu")
 } else if cfg!(all(target_arch = "aarch64", target_os = "linux")) {
     Some("aarch64-unknown-linux-gnu")
@@ -32,24 +34,33 @@ const INSTANCE_BYTES_MAX: usize = 8 << 20;
 const TABLE_KEEP_RESIDENT_BYTES: usize = 64 << 10;
 
 /// The settings of an engine that has no [`pool`] yet.
-pub(crate) fn config(config: &EngineConfig, features: WasmFeatures) -> Result<Config> {
+pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result<Config> {
+    let rules = Rules::of(version);
     let mut settings = Config::new();
+    // By default wasmtime loads the code of any release with its major version, including code that lacks a security fix.
+    settings.module_version(ModuleVersionStrategy::Custom(format!("{WASMTIME_VERSION}/{version}")))?;
+    if rules.pins_fuel {
+        settings.operator_cost(operator_costs());
+    }
     if let Some(target) = TARGET {
         settings.target(target)?;
     }
     settings
-        .wasm_features(WasmFeatures::all().difference(features), false)
-        .wasm_features(features, true)
+        .wasm_features(WasmFeatures::all().difference(FEATURES), false)
+        .wasm_features(FEATURES, true)
         .concurrency_support(false)
         .consume_fuel(true)
         .epoch_interruption(true)
         .cranelift_nan_canonicalization(true)
-        .max_wasm_stack(config.wasm_stack_bytes)
+        .max_wasm_stack(rules.stack_bytes)
+        // No async stack is ever allocated, but wasmtime requires that it could hold the WebAssembly stack.
+        .async_stack_size(rules.stack_bytes)
         .memory_reservation(config.memory_reservation_bytes)
         .memory_may_move(false)
         .parallel_compilation(config.parallel_compilation)
         .native_unwind_info(false)
-        .wasm_backtrace_max_frames(None);
+        // One frame tells an exceeded call depth from other traps.
+        .wasm_backtrace_max_frames(rules.counts_depth.then_some(NonZeroUsize::MIN));
     Ok(settings)
 }
 
@@ -76,24 +87,8 @@ pub(crate) fn pool(config: &EngineConfig, keep_resident_bytes: usize) -> Pooling
         .table_elements(usize::try_from(config.table_elements_max).unwrap_or(usize::MAX))
         .linear_memory_keep_resident(keep_resident_bytes)
         .table_keep_resident(TABLE_KEEP_RESIDENT_BYTES)
-        // The scan of this wasmtime misses pages that are swapped out, or that the system is moving to compact its
+        // The scan of wasmtime 48.0.8 missed pages that are swapped out, or that the system is moving to compact its
         // memory. The next instance would find what the last one left there: its data, and the host's pointers in tables.
         .pagemap_scan(Enabled::No);
     pool
-}
-
-/// The settings by which two engines could give a command different outcomes, or burn different fuel on it.
-pub(crate) fn fingerprint(config: &EngineConfig, features: WasmFeatures) -> EngineFingerprint {
-    let behaviour = format!(
-        "contract={CONTRACT_VERSION};features={:x};nan=canonical;fuel=default;wasi=0.2;costs={};start={};stack={}",
-        features.bits(),
-        fuel::COSTS_VERSION,
-        fuel::START,
-        config.wasm_stack_bytes,
-    );
-    let digest = Sha256::digest(behaviour.as_bytes());
-    let settings: String = digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    let target = TARGET
-        .map_or_else(|| format!("{}-{}-native", std::env::consts::ARCH, std::env::consts::OS), str::to_owned);
-    EngineFingerprint::new(format!("wasmtime-{WASMTIME_VERSION}/{target}/{settings}"))
 }

@@ -5,8 +5,8 @@
 //! That writes also to pages that no instance has touched. The slots of memory machines are thousands, and are seldom
 //! left: they give all pages back to the system.
 
-use crate::{EngineConfig, check::FEATURES, imports, settings, state::State};
-use quorate_types::MachineKind;
+use crate::{EngineConfig, imports, settings, state::State};
+use quorate_types::{ExecutionVersion, MachineKind};
 use wasmtime::{Engine, Result, component::Linker};
 
 /// The least address space that is set aside for a memory: what a group allows that does not say.
@@ -19,18 +19,38 @@ pub(crate) struct Slots {
 }
 
 impl Slots {
-    fn new(config: &EngineConfig, keep_resident_bytes: usize) -> Result<Self> {
-        let mut settings = settings::config(config, FEATURES)?;
+    fn new(config: &EngineConfig, version: ExecutionVersion, keep_resident_bytes: usize) -> Result<Self> {
+        let mut settings = settings::config(config, version)?;
         settings.allocation_strategy(settings::pool(config, keep_resident_bytes));
         let engine = Engine::new(&settings)?;
         Ok(Self { linker: imports::linker(&engine)?, engine })
     }
 }
 
+/// Stack size and fuel costs are settings of a wasmtime engine, so each execution version needs its own slots.
+struct SlotsByVersion {
+    v1: Slots,
+    v2: Slots,
+}
+
+impl SlotsByVersion {
+    fn new(config: &EngineConfig, keep_resident_bytes: usize) -> Result<Self> {
+        let slots = |version| Slots::new(config, version, keep_resident_bytes);
+        Ok(Self { v1: slots(ExecutionVersion::V1)?, v2: slots(ExecutionVersion::V2)? })
+    }
+
+    fn of(&self, version: ExecutionVersion) -> &Slots {
+        match version {
+            ExecutionVersion::V1 => &self.v1,
+            ExecutionVersion::V2 => &self.v2,
+        }
+    }
+}
+
 pub(crate) struct SlotsByKind {
-    memory: Slots,
+    memory: SlotsByVersion,
     /// None: address space is short, and store machines live in those of memory machines.
-    store: Option<Slots>,
+    store: Option<SlotsByVersion>,
 }
 
 impl SlotsByKind {
@@ -40,7 +60,7 @@ impl SlotsByKind {
         let mut config = wanted.clone();
         let memory = loop {
             let is_least = config.memory_reservation_bytes <= MEMORY_RESERVATION_BYTES_MIN;
-            match Slots::new(&config, 0) {
+            match SlotsByVersion::new(&config, 0) {
                 Err(_) if !is_least => config.memory_reservation_bytes /= 2,
                 slots => break slots?,
             }
@@ -53,7 +73,7 @@ impl SlotsByKind {
             );
             return Ok((Self { memory, store: None }, config));
         }
-        let store = Slots::new(&config, config.memory_keep_resident_bytes).inspect_err(|_| {
+        let store = SlotsByVersion::new(&config, config.memory_keep_resident_bytes).inspect_err(|_| {
             tracing::info!(
                 "this process has no address space for slots of store machines, whose entries take longer"
             );
@@ -62,17 +82,19 @@ impl SlotsByKind {
         Ok((Self { memory, store }, config))
     }
 
-    pub(crate) fn of(&self, kind: MachineKind) -> &Slots {
+    pub(crate) fn of(&self, kind: MachineKind, version: ExecutionVersion) -> &Slots {
         match (kind, &self.store) {
-            (MachineKind::Store, Some(store)) => store,
-            _ => &self.memory,
+            (MachineKind::Store, Some(store)) => store.of(version),
+            _ => self.memory.of(version),
         }
     }
 
     /// Advances the watchdog's clock for the instances in all of them.
     pub(crate) fn tick(&self) {
         for slots in self.store.iter().chain([&self.memory]) {
-            slots.engine.increment_epoch();
+            for version in ExecutionVersion::ALL {
+                slots.of(version).engine.increment_epoch();
+            }
         }
     }
 }

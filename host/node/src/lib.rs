@@ -8,6 +8,7 @@ pub mod applying;
 mod bootstrap;
 pub mod control;
 mod delivery;
+pub mod finalization;
 mod hand_over;
 mod lifecycle;
 mod log_writer;

@@ -6,11 +6,10 @@ use quorate_consensus::{GroupInput, Input, LogPoint, RaftState};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault, ReplicaStart,
     ports::{
-        AppliedPoint, GroupInfo, GroupLimits, History, HostFault, LogSink, Plugin, Plugins, Poison,
-        Snapshots, StateStore,
+        AppliedPoint, GroupInfo, History, HostFault, LogSink, Plugin, Plugins, Poison, Snapshots, StateStore,
     },
 };
-use quorate_types::{CheckpointMode, MachineKind, PluginDigest};
+use quorate_types::{CheckpointMode, CodeId, GroupSettings, MachineKind, PluginDigest};
 use std::{cmp::Ordering, sync::Arc};
 
 /// What a node's disk holds of a replica beside its log.
@@ -33,8 +32,8 @@ pub trait ReplicaDisk {
 pub struct ReplicaSpec {
     /// The group.
     pub info: GroupInfo,
-    /// What the plugin may use.
-    pub limits: GroupLimits,
+    /// The settings that the group was created with. Its state names any later ones.
+    pub initial_settings: Arc<GroupSettings>,
     /// How the replica proposes checkpoints while it leads.
     pub checkpoint_mode: CheckpointMode,
     /// The plugin that the state on disk is of, as far as that is known.
@@ -64,7 +63,7 @@ pub struct OpenedReplica {
 pub enum NotOpened {
     /// This plugin has to be compiled on the node first.
     #[error("it needs the plugin {0}, which is not compiled on this node yet")]
-    Lacks(PluginDigest),
+    Lacks(CodeId),
     /// The engine does not take its plugin, for this reason.
     #[error("{0}")]
     Refused(String),
@@ -82,7 +81,7 @@ pub enum NotOpened {
 impl From<ReplicaFault> for NotOpened {
     fn from(fault: ReplicaFault) -> Self {
         match fault {
-            ReplicaFault::PluginMissing { digest } => Self::Lacks(digest),
+            ReplicaFault::PluginMissing { code } => Self::Lacks(code),
             fault if fault.is_no_room() => Self::NoRoom,
             fault if fault.lasts() => Self::Never(fault),
             fault => Self::Later(fault),
@@ -120,7 +119,8 @@ pub fn open(
         history: disk.history(),
         log_sink,
         group: spec.info,
-        limits: spec.limits,
+        limits: spec.initial_settings.limits.clone(),
+        initial_settings: spec.initial_settings,
         plugin: spec.plugin,
         plugin_digest: spec.plugin_digest,
         initial_plugin: spec.initial_plugin,

@@ -67,6 +67,8 @@ mod bugs {
         RepeatIsNew,
         /// At a planned stop a group is handed to a member that may never lead.
         AnySuccessor,
+        /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
+        FinalizeUnasked,
     }
 
     thread_local! {

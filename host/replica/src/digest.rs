@@ -1,6 +1,8 @@
 use crate::hasher::Hasher;
-use crate::ports::{Call, OpenedSession, Outcome, SessionAnswer, SessionRows, StateDigest, StoreChanges};
-use quorate_types::Position;
+use crate::ports::{
+    Call, OpenedSession, Outcome, SessionAnswer, SessionRows, StateDigest, StoreChanges, TrapKind,
+};
+use quorate_types::{ExecutionVersion, Position};
 
 /// What one entry adds to the rolling digest: its index, how each command ended, and what changed in the
 /// store.
@@ -32,6 +34,8 @@ mod tag {
     pub(super) const SESSION_ROW_SET: u8 = 19;
     pub(super) const SESSION_ROW_REMOVED: u8 = 20;
     pub(super) const FULL: u8 = 21;
+    pub(super) const ANY_TRAP: u8 = 22;
+    pub(super) const SESSION_REPLY_KEPT: u8 = 23;
 }
 
 impl EntryDigest {
@@ -42,8 +46,15 @@ impl EntryDigest {
         Self(hash)
     }
 
-    pub(crate) fn add_call(&mut self, ordinal: u32, call: &Call) {
-        add_call(&mut self.0, ordinal, call);
+    pub(crate) fn add_call(&mut self, ordinal: u32, call: &Call, execution: ExecutionVersion) {
+        match &call.outcome {
+            // The engine decides which of several causes it reports. Only `EntryFull` is the replica's own decision.
+            Outcome::Trapped(trap) if !execution.depends_on_engine() && trap.kind != TrapKind::EntryFull => {
+                self.0.update(&ordinal.to_le_bytes());
+                self.0.update(&[tag::ANY_TRAP]);
+            }
+            _ => add_call(&mut self.0, ordinal, call),
+        }
     }
 
     pub(crate) fn add_changes(&mut self, changes: &StoreChanges) {
@@ -63,9 +74,13 @@ impl EntryDigest {
         }
     }
 
-    pub(crate) fn add_sessions(&mut self, rows: &SessionRows) {
+    pub(crate) fn add_sessions(&mut self, rows: &SessionRows, execution: ExecutionVersion) {
         for (key, value) in rows.iter() {
             match value {
+                // The row may hold the kind of a trap. The rest of it follows from the log and the call's outcome.
+                Some(_) if !execution.depends_on_engine() && SessionRows::is_reply(key) => {
+                    add_bytes(&mut self.0, tag::SESSION_REPLY_KEPT, key);
+                }
                 Some(value) => {
                     add_bytes(&mut self.0, tag::SESSION_ROW_SET, key);
                     add_bytes(&mut self.0, tag::SESSION_ROW_SET, value);
@@ -160,13 +175,13 @@ fn add_bytes(hash: &mut Hasher, tag: u8, bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ports::{KeyRange, Trap, TrapKind};
+    use crate::ports::{KeyRange, Trap};
     use bytes::Bytes;
 
     fn of(calls: &[Outcome], changes: &StoreChanges) -> StateDigest {
         let mut digest = EntryDigest::new(StateDigest::default(), 2);
         for (ordinal, outcome) in (0..).zip(calls) {
-            digest.add_call(ordinal, &Call::of(outcome.clone()));
+            digest.add_call(ordinal, &Call::of(outcome.clone()), ExecutionVersion::V1);
         }
         digest.add_changes(changes);
         digest.finish()

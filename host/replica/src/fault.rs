@@ -1,5 +1,5 @@
 use crate::ports::{CallFailure, HostFault};
-use quorate_types::PluginDigest;
+use quorate_types::CodeId;
 
 /// Why a replica, or an observer, cannot go on. Of a replica: it is stopped, and every later call says so.
 /// Its group goes on without it; it is made again from its disk, or from another replica's snapshot.
@@ -76,8 +76,8 @@ pub enum ReplicaFault {
     },
     /// The plugin that is needed to go on is not compiled here yet. Nothing is lost: once it is, the same is
     /// tried again.
-    #[error("it needs the plugin {digest}, which is not compiled on this node yet")]
-    PluginMissing { digest: PluginDigest },
+    #[error("it needs the plugin {code}, which is not compiled on this node yet")]
+    PluginMissing { code: CodeId },
     /// An observer was asked for a moment that it can no longer reach: the replica has gone on. Ask again
     /// with a newer read point.
     #[error("the observer cannot reach entry {index} any more: take a newer read point")]

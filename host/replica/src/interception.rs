@@ -4,11 +4,11 @@ use crate::{
     Overlay,
     ports::{
         Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine,
-        Plugin, StoreView,
+        Plugin, StoreView, Trap,
     },
 };
 use bytes::Bytes;
-use quorate_types::{MachineKind, Position};
+use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -46,6 +46,10 @@ pub struct InterceptedPlugin<I> {
 impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
     fn kind(&self) -> MachineKind {
         self.plugin.kind()
+    }
+
+    fn execution(&self) -> ExecutionVersion {
+        self.plugin.execution()
     }
 
     fn has_lifecycle(&self) -> bool {
@@ -86,6 +90,14 @@ impl<I: Interceptor> InterceptedInstance<I> {
 }
 
 impl<I: Interceptor> Instance for InterceptedInstance<I> {
+    fn start_trap(&self) -> Option<&Trap> {
+        self.instance.start_trap()
+    }
+
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        self.instance.set_limits(limits);
+    }
+
     fn apply(
         &mut self,
         position: Position,

@@ -62,6 +62,10 @@ macro_rules! node_config {
             pub traces_collector: Option<String>,
             /// Of a million requests that belong to no trace, so many begin one.
             pub traces_begun_per_million: u32,
+            /// The version and commit of the binary.
+            pub release: &'static str,
+            /// Whether an upgrade of Quorate is finalized without an operator, as in `quorate dev`.
+            pub finalizes_upgrades: bool,
             $($(#[doc = $comment] pub $field: $type,)+)+
         }
 
@@ -101,6 +105,8 @@ macro_rules! node_config {
                     tls: None,
                     traces_collector: None,
                     traces_begun_per_million: 0,
+                    release: env!("CARGO_PKG_VERSION"),
+                    finalizes_upgrades: false,
                     $($($field: <$type as Setting>::of($default),)+)+
                 }
             }
@@ -207,6 +213,7 @@ impl NodeConfig {
         ControlPolicy {
             catalog_patience: self.election_timeout * CATALOG_ELECTIONS_MAX,
             rebuild_replicas: self.rebuild_replicas,
+            finalizes_upgrades: self.finalizes_upgrades,
             ..ControlPolicy::default()
         }
     }

@@ -158,6 +158,24 @@ pub enum RequestError {
         /// The group.
         name: GroupName,
     },
+    /// A reconfiguration would overlap with another upgrade or reconfiguration.
+    #[error("another upgrade or reconfiguration of group {name} is in progress")]
+    ChangeInProgress {
+        /// The group.
+        name: GroupName,
+    },
+    /// A feature needs a finalized upgrade.
+    #[error("{feature} is not available until the cluster's upgrade is finalized")]
+    NotFinalized {
+        /// The feature.
+        feature: &'static str,
+    },
+    /// Nodes prevent the finalization of an upgrade.
+    #[error("the upgrade cannot be finalized: {why}")]
+    FinalizationBlocked {
+        /// The nodes, each with the cause.
+        why: String,
+    },
     /// No upgrade of the group is under way.
     #[error("no upgrade of group {name} is under way")]
     NoUpgrade {
@@ -457,6 +475,9 @@ impl RequestError {
                 SessionRefusal::OtherCommand => errors::SEQUENCE_REUSED,
             },
             Self::NothingToRollBack { .. } => errors::NOTHING_TO_ROLL_BACK,
+            Self::ChangeInProgress { .. } => errors::CHANGE_IN_PROGRESS,
+            Self::NotFinalized { .. } => errors::NOT_FINALIZED,
+            Self::FinalizationBlocked { .. } => errors::FINALIZATION_BLOCKED,
             Self::NoUpgrade { .. } => errors::NO_UPGRADE,
             Self::UpgradeRefused { .. } => errors::UPGRADE_REFUSED,
             Self::UpgradeUnverified { .. } => errors::UPGRADE_UNVERIFIED,
@@ -541,6 +562,7 @@ impl RequestError {
             | Self::TransferFailed { name, .. }
             | Self::GroupFrozen { name }
             | Self::NothingToRollBack { name }
+            | Self::ChangeInProgress { name }
             | Self::NoUpgrade { name }
             | Self::UpgradeUnverified { name, .. } => remedy.replace("GROUP", &name.to_string()),
             Self::PluginInUse { group, .. } => remedy.replace("GROUP", group),

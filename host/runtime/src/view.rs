@@ -12,8 +12,8 @@ pub use quorate_node::{
 };
 use quorate_replica::ports::{GroupLimits, Outcome, Poison};
 use quorate_types::{
-    CheckpointMode, GroupId, GroupName, MachineKind, Member, NodeId, PluginDigest, PluginReference, Position,
-    ReplicaId,
+    CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, MachineKind, Member, NodeId, PluginDigest,
+    PluginReference, Position, ReplicaId,
 };
 use std::path::PathBuf;
 
@@ -64,6 +64,10 @@ pub struct GroupView {
     pub digest: PluginDigest,
     /// Where its machines keep their state.
     pub kind: MachineKind,
+    /// The rules under which its plugin runs.
+    pub execution: ExecutionVersion,
+    /// The engine fingerprint that a node needs to hold a replica with data; none if any node can.
+    pub required_engine: Option<String>,
     /// What the plugin may use in it.
     pub limits: GroupLimits,
     /// How its checkpoints are taken.
@@ -185,7 +189,7 @@ pub struct ReplicaView {
     /// What a change of the members waits for; empty when none is under way, or this replica does not lead.
     pub change_waits_for: String,
     /// The plugin that it runs, as of what it has applied; none while it is not open.
-    pub plugin: Option<PluginDigest>,
+    pub plugin: Option<CodeId>,
     /// The version of the state, as that plugin numbers them.
     pub state_version: u32,
     /// What an upgrade waits for; empty when none is under way, or this replica does not lead.
@@ -263,6 +267,8 @@ pub struct NodeStatus {
     pub node: NodeId,
     /// Where it is reached.
     pub address: String,
+    /// The format of its data directory.
+    pub data_format: u32,
     /// Whether the catalog has it.
     pub registered: bool,
     /// Why it takes no part: its disk failed, or its data folder is lost. None: it does.

@@ -50,8 +50,8 @@ pub enum StorageError {
 
     /// The data folder was written by a version with another format.
     #[error(
-        "the data folder {path} has format {found}, and this version reads format {supported}: run the version that wrote it; \
-         never start a node that has run before with an empty folder"
+        "the data directory {path} has format {found}, and this release reads formats up to {supported}: its cluster was \
+         finalized with a newer release, so run the version that wrote it; never start the node with an empty directory instead"
     )]
     OtherFormat {
         path: PathBuf,

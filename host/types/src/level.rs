@@ -26,8 +26,12 @@ impl Level {
     pub const PER_NODE: Self = Self(7);
     /// One of those quotas is of the memory of plugins.
     pub const MEMORY: Self = Self(8);
+    /// Groups have execution versions, and are reconfigured by log entries.
+    pub const EXECUTION: Self = Self(9);
     /// What this version reads.
-    pub const READ: Self = Self::MEMORY;
+    pub const READ: Self = Self::EXECUTION;
+    /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
+    pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 
     /// A level as it stands in messages: 0, where it is not said, is the first.
     #[must_use]

@@ -3,7 +3,7 @@
 use super::EntryError;
 use crate::log::v1 as wire;
 use bytes::Bytes;
-use quorate_types::PluginDigest;
+use quorate_types::{PluginDigest, SettingsEdit};
 
 /// An order of an operator to a group, which follows it at one place of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,13 @@ pub enum Order {
     },
     /// Take everything again: there is room.
     Room,
+    /// Change the execution version or the limits from here on. The group keeps its plugin.
+    Reconfigure {
+        /// Shares one sequence with [`Activation::number`].
+        number: u64,
+        /// The settings that change.
+        edit: SettingsEdit,
+    },
 }
 
 /// The change of a group to another plugin.
@@ -44,7 +51,11 @@ impl Order {
     pub fn activation(&self) -> Option<Activation> {
         match self {
             Self::Activate(activation) | Self::ActivateWhole(activation) => Some(*activation),
-            Self::Unfreeze | Self::FreezeAfter { .. } | Self::Full { .. } | Self::Room => None,
+            Self::Unfreeze
+            | Self::FreezeAfter { .. }
+            | Self::Full { .. }
+            | Self::Room
+            | Self::Reconfigure { .. } => None,
         }
     }
 }
@@ -66,6 +77,9 @@ impl From<&Order> for wire::order::Order {
             Order::FreezeAfter { traps } => Self::FreezeAfter(wire::FreezeAfter { traps: *traps }),
             Order::Full { bytes } => Self::Full(wire::Full { bytes: *bytes }),
             Order::Room => Self::Room(wire::Room {}),
+            Order::Reconfigure { number, edit } => {
+                Self::Reconfigure(wire::Reconfigure { number: *number, edit: Some(edit.into()) })
+            }
         }
     }
 }
@@ -85,6 +99,13 @@ impl TryFrom<wire::order::Order> for Order {
             wire::order::Order::FreezeAfter(wire::FreezeAfter { traps }) => Self::FreezeAfter { traps },
             wire::order::Order::Full(wire::Full { bytes }) => Self::Full { bytes },
             wire::order::Order::Room(wire::Room {}) => Self::Room,
+            wire::order::Order::Reconfigure(wire::Reconfigure { number, edit }) => {
+                let edit = SettingsEdit::try_from(edit.unwrap_or_default());
+                Self::Reconfigure {
+                    number,
+                    edit: edit.map_err(|error| EntryError::Damaged { cause: error.to_string() })?,
+                }
+            }
         })
     }
 }

@@ -29,6 +29,13 @@ errors! {
         cause: "it does not fit with what the catalog holds",
         remedy: "change the request as the message says",
     }
+    /// Another upgrade or reconfiguration of the group is in progress. Nothing was changed.
+    CHANGE_IN_PROGRESS {
+        code: FAILED_PRECONDITION,
+        cause: "a reconfiguration cannot overlap with another change of the group's plugin or settings",
+        remedy: "wait until `quorate group history GROUP` shows its outcome, or cancel it with \
+            `quorate group upgrade GROUP --cancel`",
+    }
     /// A command is larger than the group, or one gRPC message, allows.
     COMMAND_TOO_LARGE {
         code: INVALID_ARGUMENT,
@@ -51,6 +58,12 @@ errors! {
     FILE_FAILED {
         cause: "it does not exist, is not accessible or a folder, or its disk is full",
         remedy: "check the path and its permissions",
+    }
+    /// The upgrade cannot be finalized yet. The message names the nodes. Nothing was changed.
+    FINALIZATION_BLOCKED {
+        code: FAILED_PRECONDITION,
+        cause: "every node must be reachable and run the new release, because it could not rejoin otherwise",
+        remedy: "upgrade or start those nodes, or drain and remove those that are gone for good",
     }
     /// Another process uses the data folder.
     FOLDER_IN_USE {
@@ -164,6 +177,11 @@ errors! {
         cause: "it never joined this cluster",
         remedy: "list the nodes with `quorate node list`",
     }
+    /// `quorate node wait` timed out. The message names the cause. Do not restart the next node yet.
+    NODE_NOT_READY {
+        cause: "the node is down, or one of its replicas has failed or is still catching up",
+        remedy: "check `quorate node status NODE` and the node's log, or allow more time with `--timeout`",
+    }
     /// The node cannot read what the cluster writes, and is excluded.
     NODE_OUTDATED {
         code: FAILED_PRECONDITION,
@@ -189,6 +207,12 @@ errors! {
         code: FAILED_PRECONDITION,
         cause: "each replica is on a node of its own, which has to run the group's engine",
         remedy: "start more nodes, or ask for fewer replicas (`--replicas`)",
+    }
+    /// The feature needs a finalized upgrade. Nothing was changed.
+    NOT_FINALIZED {
+        code: FAILED_PRECONDITION,
+        cause: "the cluster writes no new format while the previous release may still be put back",
+        remedy: "upgrade all nodes, then run `quorate cluster finalize`",
     }
     /// The node belongs to no cluster yet.
     NOT_FOUNDED {
@@ -291,7 +315,7 @@ errors! {
     PLUGIN_IN_USE {
         code: FAILED_PRECONDITION,
         cause: "a group runs it, is being upgraded to it, or may be rolled back to it",
-        remedy: "delete the group GROUP first",
+        remedy: "keep this version, or first delete the group GROUP or upgrade it until it no longer needs the version",
     }
     /// The component did not do the same under different conditions; the message names the first such
     /// command.
@@ -349,6 +373,11 @@ errors! {
         cause: "an admin of the cluster has said how much the tenant may have",
         remedy: "try again once the tenant has deleted something, or an admin has raised the quota; `quorate tenant \
             describe` shows what is used and allowed; where it is a limit of a group, ask for less with `--limit`",
+    }
+    /// A group keeps its previous settings. The message names the cause.
+    RECONFIGURATION_FAILED {
+        cause: "the plugin does not start, or cannot save and load its state, under the new settings",
+        remedy: "choose higher limits, or keep the group on its execution version",
     }
     /// The group was not recovered. It is as it was.
     RECOVERY_REFUSED {

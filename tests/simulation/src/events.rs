@@ -4,7 +4,7 @@ use crate::{control::HostWork, disk::WrittenSnapshot};
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftMessage, RequestId};
 use quorate_node::applying::Wake;
-use quorate_types::{Attestation, GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{Attestation, CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// Something that happens. What names a life is dropped when the node has gone down since.
@@ -33,7 +33,7 @@ pub(crate) enum Event {
     /// A checkpoint in the background is done, up to its taking over.
     CheckpointPrepared { node: NodeId, life: u64, group: GroupId },
     /// A plugin is compiled.
-    Compiled { node: NodeId, life: u64, plugin: PluginDigest },
+    Compiled { node: NodeId, life: u64, plugin: CodeId },
     /// The bytes of a plugin come, if one of these nodes has them.
     Fetched { node: NodeId, life: u64, plugin: PluginDigest, from: Vec<NodeId> },
     /// A replica breaks while the members of its group change.

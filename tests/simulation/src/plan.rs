@@ -80,12 +80,14 @@ impl Plan {
         let members_by_catalog = ways.chance(600);
         let mut control = Random::new(mix(&[seed, 80]), crate::random::Stream::Plan);
         let mut cluster = Random::new(mix(&[seed, 81]), crate::random::Stream::Plan);
+        let lists_all = members_by_catalog && cluster.chance(300);
+        let begins_old = cluster.chance(300);
         Self {
             seed,
             nodes: if members_by_catalog { nodes + ways.below(2) } else { nodes },
             founders: if members_by_catalog && ways.chance(300) { 3 } else { nodes },
-            lists_all: members_by_catalog && cluster.chance(300),
-            begins_old: cluster.chance(300),
+            lists_all,
+            begins_old,
             removes_nodes: members_by_catalog && cluster.chance(300),
             members_by_catalog,
             check_entries: ways.between(5, 60),
@@ -106,6 +108,8 @@ impl Plan {
                 absent_patience: Duration::from_millis(control.below(5_000)),
                 // A run corrupts more than a disk does in years.
                 replaced_per_group_max: u32::MAX,
+                // Like a new cluster, which has no release to go back to.
+                finalizes_upgrades: !begins_old,
                 ..ControlPolicy::default()
             },
             snapshots_kept: bytes(random.between(2, 3)),

@@ -32,6 +32,7 @@ pub(crate) enum Stream {
     Stalls,
     Tears,
     GivingWay,
+    Settings,
 }
 
 /// A stream of numbers.
@@ -83,6 +84,7 @@ pub(crate) struct Randoms {
     pub(crate) suspensions: Random,
     pub(crate) giving_way: Random,
     pub(crate) levels: Random,
+    pub(crate) settings: Random,
     pub(crate) operators: Random,
     pub(crate) quotas: Random,
     pub(crate) stalls: Random,
@@ -104,6 +106,7 @@ impl Randoms {
             giving_way: Random::new(seed, Stream::GivingWay),
             suspensions: Random::new(seed, Stream::Suspensions),
             levels: Random::new(seed, Stream::Levels),
+            settings: Random::new(seed, Stream::Settings),
             operators: Random::new(seed, Stream::Operators),
             quotas: Random::new(seed, Stream::Quotas),
             stalls: Random::new(seed, Stream::Stalls),

@@ -86,6 +86,10 @@ coverage! {
     clock_jumps = "clock jumps";
     /// Nodes that started with a newer version.
     nodes_upgraded = "nodes upgraded";
+    /// Nodes that started with the previous release again.
+    nodes_rolled_back = "nodes rolled back";
+    /// Upgrades that an operator finalized.
+    finalizations = "finalizations";
     /// Times that what all nodes read was to be made use of.
     levels_raised = "levels raised";
     /// Nodes that were removed, counted at each node that heard of it.
@@ -214,6 +218,10 @@ coverage! {
     groups_created = "groups created";
     /// Other versions that were asked for.
     versions_wanted = "versions asked for";
+    /// Reconfigurations that were applied, on any replica.
+    reconfigurations = "reconfigurations";
+    /// Of these, such that the group kept its settings.
+    reconfigurations_failed = "reconfigurations failed";
     /// Activations that were applied, on any replica.
     activations = "activations";
     /// Of these, such that the version before went on.

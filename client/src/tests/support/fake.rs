@@ -2,17 +2,19 @@ use super::batches;
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
 use quorate_proto::v1::{
-    BatchRequest, BatchResponse, CancelUpgradeRequest, CancelUpgradeResponse, ChangeMembersRequest,
-    ChangeMembersResponse, CloseSessionRequest, CloseSessionResponse, CreateGroupRequest,
-    CreateGroupResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
-    DescribeGroupResponse, KeepSessionRequest, KeepSessionResponse, ListGroupsRequest, ListGroupsResponse,
-    ListNodesRequest, ListNodesResponse, ListPluginsRequest, ListPluginsResponse, NodeStatusRequest,
-    NodeStatusResponse, OpenSessionRequest, OpenSessionResponse, QueryRequest, QueryResponse,
-    RecoverGroupRequest, RecoverGroupResponse, RemoveNodeRequest, RemoveNodeResponse, RollbackGroupRequest,
-    RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse, SetNodeUseRequest,
-    SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse, SetPriorityRequest,
-    SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest, SubmitResponse,
-    SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
+    BatchRequest, BatchResponse, CancelUpgradeRequest, CancelUpgradeResponse, CatchUpRequest,
+    CatchUpResponse, ChangeMembersRequest, ChangeMembersResponse, CloseSessionRequest, CloseSessionResponse,
+    ClusterVersionRequest, ClusterVersionResponse, CreateGroupRequest, CreateGroupResponse,
+    DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest, DescribeGroupResponse,
+    FinalizeClusterRequest, FinalizeClusterResponse, KeepSessionRequest, KeepSessionResponse,
+    ListGroupsRequest, ListGroupsResponse, ListNodesRequest, ListNodesResponse, ListPluginsRequest,
+    ListPluginsResponse, NodeStatusRequest, NodeStatusResponse, OpenSessionRequest, OpenSessionResponse,
+    QueryRequest, QueryResponse, ReconfigureGroupRequest, ReconfigureGroupResponse, RecoverGroupRequest,
+    RecoverGroupResponse, RemoveNodeRequest, RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse,
+    RollbackGroupRequest, RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse,
+    SetNodeUseRequest, SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse,
+    SetPriorityRequest, SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest,
+    SubmitResponse, SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
     UnfreezeGroupRequest, UnfreezeGroupResponse, UpgradeGroupRequest, UpgradeGroupResponse,
     UploadPluginRequest, UploadPluginResponse, VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest,
     WatchResponse, commands_server, groups_server, nodes_server, plugins_server,
@@ -138,6 +140,11 @@ pub(in crate::tests) struct Fake {
     pub(in crate::tests) unfreeze: Method<UnfreezeGroupRequest, UnfreezeGroupResponse>,
     pub(in crate::tests) set_checkpoints: Method<SetCheckpointsRequest, SetCheckpointsResponse>,
     pub(in crate::tests) set_poison_policy: Method<SetPoisonPolicyRequest, SetPoisonPolicyResponse>,
+    pub(in crate::tests) reconfigure: Method<ReconfigureGroupRequest, ReconfigureGroupResponse>,
+    pub(in crate::tests) cluster_version: Method<ClusterVersionRequest, ClusterVersionResponse>,
+    pub(in crate::tests) finalize: Method<FinalizeClusterRequest, FinalizeClusterResponse>,
+    pub(in crate::tests) catch_up: Method<CatchUpRequest, CatchUpResponse>,
+    pub(in crate::tests) remove_plugin: Method<RemovePluginRequest, RemovePluginResponse>,
     pub(in crate::tests) list_nodes: Method<ListNodesRequest, ListNodesResponse>,
     pub(in crate::tests) status: Method<NodeStatusRequest, NodeStatusResponse>,
     pub(in crate::tests) set_use: Method<SetNodeUseRequest, SetNodeUseResponse>,
@@ -264,6 +271,7 @@ impl groups_server::Groups for Services {
         unfreeze => unfreeze: UnfreezeGroupRequest, UnfreezeGroupResponse;
         set_checkpoints => set_checkpoints: SetCheckpointsRequest, SetCheckpointsResponse;
         set_poison_policy => set_poison_policy: SetPoisonPolicyRequest, SetPoisonPolicyResponse;
+        reconfigure => reconfigure: ReconfigureGroupRequest, ReconfigureGroupResponse;
     }
 }
 
@@ -271,6 +279,9 @@ impl nodes_server::Nodes for Services {
     unary! {
         list => list_nodes: ListNodesRequest, ListNodesResponse;
         status => status: NodeStatusRequest, NodeStatusResponse;
+        cluster_version => cluster_version: ClusterVersionRequest, ClusterVersionResponse;
+        finalize => finalize: FinalizeClusterRequest, FinalizeClusterResponse;
+        catch_up => catch_up: CatchUpRequest, CatchUpResponse;
         set_use => set_use: SetNodeUseRequest, SetNodeUseResponse;
         remove => remove_node: RemoveNodeRequest, RemoveNodeResponse;
     }
@@ -280,5 +291,6 @@ impl plugins_server::Plugins for Services {
     unary! {
         upload => upload: Streaming<UploadPluginRequest>, UploadPluginResponse;
         list => list_plugins: ListPluginsRequest, ListPluginsResponse;
+        remove => remove_plugin: RemovePluginRequest, RemovePluginResponse;
     }
 }

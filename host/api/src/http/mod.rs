@@ -161,7 +161,11 @@ impl Http {
     async fn answer_for(&self, resource: Resource, parts: &Parts, body: Body) -> Result<Answer, Refused> {
         match resource {
             Resource::Alive => Ok(told(self.node.nodes.is_alive())),
-            Resource::Ready => Ok(told(self.health.is_ready())),
+            Resource::Ready => {
+                let must_catch_up =
+                    query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
+                Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catches_up().is_some())))
+            }
             Resource::Metrics => self.scrape(parts).await,
             Resource::Description => {
                 let asks_for_tokens = self.asks_for_tokens();

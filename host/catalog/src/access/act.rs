@@ -98,12 +98,17 @@ acts! {
     UnfreezeGroup = "quorate.v1.Groups/Unfreeze", Needs::Role(Publish);
     SetPoisonPolicy = "quorate.v1.Groups/SetPoisonPolicy", Needs::Role(Publish);
     SetCheckpoints = "quorate.v1.Groups/SetCheckpoints", Needs::Role(Publish);
+    ReconfigureGroup = "quorate.v1.Groups/Reconfigure", Needs::RoleOrOperator(Publish);
 
     UploadPlugin = "quorate.v1.Plugins/Upload", Needs::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Needs::Role(Read);
+    RemovePlugin = "quorate.v1.Plugins/Remove", Needs::Role(Publish);
 
     ListNodes = "quorate.v1.Nodes/List", Needs::Token;
     NodeStatus = "quorate.v1.Nodes/Status", Needs::RoleOrOperator(Read);
+    ClusterVersion = "quorate.v1.Nodes/ClusterVersion", Needs::Operator;
+    FinalizeCluster = "quorate.v1.Nodes/Finalize", Needs::Operator;
+    CatchUp = "quorate.v1.Nodes/CatchUp", Needs::Operator;
     SetNodeUse = "quorate.v1.Nodes/SetUse", Needs::Operator;
     RemoveNode = "quorate.v1.Nodes/Remove", Needs::Operator;
 

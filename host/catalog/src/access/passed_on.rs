@@ -19,6 +19,9 @@ impl CatalogState {
             Change::ChangeOwnVoters { .. } if command.requester.is_some() => {
                 Some((Act::ChangeMembers, Of::Cluster))
             }
+            Change::RaiseLevel { .. } if command.requester.is_some() => {
+                Some((Act::FinalizeCluster, Of::Cluster))
+            }
             change => self.act_of(change),
         };
         let Some((act, of)) = asked else { return Ok(()) };
@@ -38,10 +41,11 @@ impl CatalogState {
             Change::SetNodeStatus { .. } => (Act::SetNodeUse, Of::Cluster),
             Change::RemoveNode { .. } => (Act::RemoveNode, Of::Cluster),
             Change::PublishPlugin(plugin) => (Act::UploadPlugin, Of::Tenant(plugin.reference.name.tenant())),
-            Change::RemovePlugin { reference } => (Act::UploadPlugin, Of::Tenant(reference.name.tenant())),
+            Change::RemovePlugin { reference } => (Act::RemovePlugin, Of::Tenant(reference.name.tenant())),
             Change::CreateGroup { name, .. } => (Act::CreateGroup, Of::Group(name)),
             Change::SetCheckpoints { name, .. } => (Act::SetCheckpoints, Of::Group(name)),
             Change::UpgradeGroup { name, .. } => (Act::UpgradeGroup, Of::Group(name)),
+            Change::ReconfigureGroup { name, .. } => (Act::ReconfigureGroup, Of::Group(name)),
             Change::CancelUpgrade { name } => (Act::CancelUpgrade, Of::Group(name)),
             Change::ChangeMembers { name, .. } => (Act::ChangeMembers, Of::Group(name)),
             Change::DeleteGroup { name } => (Act::DeleteGroup, Of::Group(name)),

@@ -18,19 +18,6 @@ use std::sync::Arc;
 /// The part of names that the cluster's own groups have.
 const OWN_TENANT: &str = "quorate";
 
-macro_rules! by_name {
-    ($($name:ident),*) => {
-        fn limit(limits: &GroupLimits, name: &str) -> Option<u64> {
-            match name {
-                $(stringify!($name) => Some(limits.$name),)*
-                _ => None,
-            }
-        }
-    };
-}
-
-quorate_replica::with_group_limits!(by_name);
-
 impl CatalogState {
     /// Tenants, tokens, and whether clients have to show one.
     #[must_use]
@@ -103,7 +90,7 @@ impl CatalogState {
         let before = self.tenant(name)?;
         let names = quotas.into_iter().flat_map(|quotas| quotas.limits_max.keys());
         for name in names {
-            let known = limit(&GroupLimits::default(), name);
+            let known = GroupLimits::default().get(name);
             known.ok_or_else(|| CatalogError::Malformed { cause: format!("there is no limit {name}") })?;
         }
         let tenant = Tenant {
@@ -279,7 +266,22 @@ impl CatalogState {
             check_quota(tenant, "groups", count(self.groups_of(name.tenant()).count()) + 1, max)?;
         }
         for (name, max) in &tenant.quotas.limits_max {
-            check_quota(tenant, name, limit(limits, name).unwrap_or_default(), *max)?;
+            check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;
+        }
+        Ok(())
+    }
+
+    /// Checks new values of limits against the quotas of the group's tenant.
+    pub(super) fn check_limit_quotas<'a>(
+        &self,
+        group: &GroupName,
+        limits: impl Iterator<Item = (&'a str, u64)>,
+    ) -> Result<(), CatalogError> {
+        let Some(tenant) = self.access.tenant(group.tenant()) else { return Ok(()) };
+        for (name, value) in limits {
+            if let Some(max) = tenant.quotas.limits_max.get(name) {
+                check_quota(tenant, name, value, *max)?;
+            }
         }
         Ok(())
     }

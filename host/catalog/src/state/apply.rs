@@ -10,10 +10,9 @@ use crate::{
         FINGERPRINT_BYTES_MAX, GROUPS_MAX, NODES_MAX, PLUGINS_MAX, TOMBSTONES_MAX,
     },
 };
-use quorate_replica::ports::GroupLimits;
 use quorate_types::{
-    CheckpointMode, FolderId, GroupId, GroupName, Level, Member, MemberRole, NodeId, PluginReference,
-    Position, ReplicaId,
+    CheckpointMode, ExecutionVersion, FolderId, GroupId, GroupLimits, GroupName, Level, Member, MemberRole,
+    NodeId, PluginReference, Position, ReplicaId,
 };
 use std::{collections::VecDeque, sync::Arc};
 
@@ -44,6 +43,7 @@ impl CatalogState {
                 plugin,
                 nodes,
                 witnesses,
+                execution,
                 limits,
                 checkpoints,
                 freeze_after_traps,
@@ -51,7 +51,7 @@ impl CatalogState {
                 name,
                 plugin,
                 (nodes, witnesses),
-                limits,
+                (*execution, limits),
                 (*checkpoints, *freeze_after_traps),
                 position.time_ms,
             ),
@@ -62,7 +62,12 @@ impl CatalogState {
             Change::NotePrepared { group, number, node, failure } => {
                 self.note_prepared(*group, *number, *node, failure.as_deref(), position.time_ms)
             }
-            Change::NoteActivation { group, record } => self.note_activation(*group, record),
+            Change::ReconfigureGroup { name, edit } => {
+                self.reconfigure_group(name, edit, &command.actor, position.time_ms)
+            }
+            Change::NoteActivation { group, record, settings } => {
+                self.note_activation(*group, record, settings.as_deref())
+            }
             Change::CancelUpgrade { name } => self.cancel_upgrade(name, position.time_ms),
             Change::ChangeMembers { name, edit } => self.change_members(name, edit, position.time_ms),
             Change::CompleteMembersChange { group, number } => {
@@ -200,7 +205,7 @@ impl CatalogState {
         name: &GroupName,
         plugin: &PluginReference,
         (nodes, witnesses): (&[NodeId], &[NodeId]),
-        limits: &GroupLimits,
+        (execution, limits): (ExecutionVersion, &GroupLimits),
         (checkpoints, freeze_after_traps): (CheckpointMode, u32),
         time_ms: u64,
     ) -> Changed {
@@ -215,7 +220,7 @@ impl CatalogState {
         check_room("groups", self.groups.len(), GROUPS_MAX)?;
         self.check_group_quotas(name, limits)?;
         check_voters(nodes.len(), witnesses.len())?;
-        let engine_fingerprint = self.fingerprint_of(nodes)?;
+        let engine_fingerprint = self.fingerprint_of(nodes, execution)?;
         self.check_witnesses(nodes, witnesses)?;
 
         let id = GroupId(next(self.last_group, "groups")?);
@@ -244,7 +249,9 @@ impl CatalogState {
             upgrades: Vec::new(),
             freeze_after_traps,
             alarms: Vec::new(),
+            execution,
             limits: limits.clone(),
+            initial_settings: None,
             checkpoints,
             created_ms: time_ms,
         };
@@ -268,8 +275,8 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), change))
     }
 
-    /// The engine these nodes share, when they can hold a group together.
-    fn fingerprint_of(&self, nodes: &[NodeId]) -> Result<String, CatalogError> {
+    /// The engine of the first of these nodes, if they can hold a group on this execution version together.
+    fn fingerprint_of(&self, nodes: &[NodeId], execution: ExecutionVersion) -> Result<String, CatalogError> {
         let mut first: Option<&Node> = None;
         for (place, id) in nodes.iter().enumerate() {
             let node = self.active_node(*id)?;
@@ -277,7 +284,7 @@ impl CatalogState {
                 return Err(unfit(format!("node {id} is named twice")));
             }
             let first = *first.get_or_insert(node);
-            if node.engine_fingerprint != first.engine_fingerprint {
+            if execution.depends_on_engine() && node.engine_fingerprint != first.engine_fingerprint {
                 let cause = format!(
                     "nodes {} and {id} run different engines ({} and {}), on which a plugin may behave \
                     differently",

@@ -90,7 +90,7 @@ impl CatalogState {
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
             let node = self.active_node(*id)?;
             // A witness runs nothing.
-            if node.engine_fingerprint != group.engine_fingerprint && !role.is_witness() {
+            if !group.runs_on(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(unfit(format!(
                     "node {id} runs another engine ({}) than the group ({}), on which its plugin may behave \
                     differently",

@@ -7,6 +7,7 @@ mod known;
 mod level;
 mod members;
 mod own_members;
+mod reconfiguration;
 mod removed_nodes;
 mod snapshot;
 mod upgrades;

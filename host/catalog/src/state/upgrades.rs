@@ -3,13 +3,14 @@
 use super::{
     CatalogState,
     apply::{Changed, cut},
+    reconfiguration::adopt_settings,
 };
 use crate::{
     CatalogError, CatalogReply, Group, Upgrade, UpgradeOutcome,
-    limits::{FAILURE_BYTES_MAX, UPGRADES_MAX},
+    limits::{FAILURE_BYTES_MAX, RECONFIGURATIONS_MAX, UPGRADES_MAX},
 };
 use quorate_replica::ports::ActivationRecord;
-use quorate_types::{GroupId, GroupName, NodeId, PluginReference};
+use quorate_types::{GroupId, GroupName, GroupSettings, NodeId, PluginReference};
 
 /// What is said of an upgrade whose place another has taken.
 const OVERTAKEN: &str = "another version was asked for before it was activated";
@@ -38,25 +39,17 @@ impl CatalogState {
         if wanted == to {
             return Ok((CatalogReply::Group(group.clone()), None));
         }
+        if group.upgrade().is_some_and(|pending| pending.edit.is_some()) {
+            return Err(CatalogError::ChangeInProgress { name: name.clone() });
+        }
         let (to, digest) = (to.clone(), published.digest);
         let mut group = group.clone();
         if let Some(before) = group.upgrades.last_mut() {
             give_up(before, OVERTAKEN, time_ms);
         }
         let change = format!("group {name} is to run {to} in place of {}", group.plugin);
-        group.upgrades_asked = group.upgrades_asked.saturating_add(1);
-        let upgrade = Upgrade {
-            number: group.upgrades_asked,
-            from: group.plugin.clone(),
-            to,
-            digest,
-            is_rollback,
-            actor: actor.to_owned(),
-            asked_ms: time_ms,
-            prepared: Vec::new(),
-            outcome: None,
-        };
-        remember(&mut group, upgrade);
+        let upgrade = Upgrade { to, digest, is_rollback, ..Upgrade::next(&group, actor, time_ms) };
+        request(&mut group, upgrade);
         self.put_group(&group);
         Ok((CatalogReply::Group(group), Some(change)))
     }
@@ -79,7 +72,7 @@ impl CatalogState {
         let mut change = None;
         if let Some(failure) = failure {
             let why = format!("node {node} cannot run it: {failure}");
-            change = Some(format!("group {} does not get {}: {why}", group.name, upgrade.to));
+            change = Some(format!("group {} does not get {}: {why}", group.name, upgrade.target()));
             give_up(upgrade, &why, time_ms);
         } else if let Err(place) = upgrade.prepared.binary_search(&node) {
             upgrade.prepared.insert(place, node);
@@ -94,14 +87,22 @@ impl CatalogState {
         let under_way = group.upgrades.last_mut().filter(|upgrade| upgrade.outcome.is_none());
         let upgrade = under_way.ok_or_else(|| CatalogError::NoUpgrade { name: name.clone() })?;
         give_up(upgrade, CANCELLED, time_ms);
-        let change = format!("group {name} is not to run {} any more", upgrade.to);
+        let change = match &upgrade.edit {
+            Some(edit) => format!("reconfiguration of group {name} cancelled: {edit}"),
+            None => format!("group {name} is not to run {} any more", upgrade.to),
+        };
         self.put_group(&group);
         Ok((CatalogReply::Group(group), Some(change)))
     }
 
     /// The group's own log says what it runs: whatever was wanted, or given up, meanwhile. What it says of an
     /// earlier entry may come late, from a leader of then, and is only history.
-    pub(super) fn note_activation(&mut self, id: GroupId, record: &ActivationRecord) -> Changed {
+    pub(super) fn note_activation(
+        &mut self,
+        id: GroupId,
+        record: &ActivationRecord,
+        settings: Option<&GroupSettings>,
+    ) -> Changed {
         let group = self.known_group(id)?;
         let mut group = group.clone();
         let activated_at = |upgrade: &Upgrade| upgrade.outcome.as_ref()?.index;
@@ -124,20 +125,37 @@ impl CatalogState {
             };
             let upgrade = Upgrade {
                 number: record.number,
-                from: group.plugin.clone(),
                 to: published.reference.clone(),
                 digest: record.plugin,
-                is_rollback: false,
-                actor: "unknown".to_owned(),
-                asked_ms: record.time_ms,
-                prepared: Vec::new(),
+                edit: record.edit.clone(),
                 outcome: Some(outcome),
+                ..Upgrade::next(&group, "unknown", record.time_ms)
             };
             let of = (upgrade.to.clone(), upgrade.digest);
-            group.upgrades_asked = record.number;
-            remember(&mut group, upgrade);
+            request(&mut group, upgrade);
             of
         };
+        // Also after a plugin upgrade: a cancelled reconfiguration before it may have been applied unreported.
+        if let Some(settings) = settings.filter(|_| !is_late) {
+            adopt_settings(&mut group, settings);
+        }
+        if let Some(edit) = &record.edit {
+            // Likewise, a cancelled plugin upgrade before it.
+            let running = group.upgrades.iter().rfind(|upgrade| upgrade.digest == record.plugin);
+            if let Some(running) = running.filter(|_| !is_late && record.plugin != group.digest) {
+                (group.plugin, group.digest) = (running.to.clone(), running.digest);
+            }
+            let change = match &record.failure {
+                Some(failure) => format!(
+                    "reconfiguration of group {} failed: {}",
+                    group.name,
+                    cut(failure, FAILURE_BYTES_MAX)
+                ),
+                None => format!("group {} reconfigured at entry {}: {edit}", group.name, record.index),
+            };
+            self.put_group(&group);
+            return Ok((CatalogReply::Group(group), Some(change)));
+        }
         let name = &group.name;
         let change = match &record.failure {
             Some(failure) => {
@@ -165,8 +183,16 @@ fn give_up(upgrade: &mut Upgrade, why: &str, time_ms: u64) {
     upgrade.outcome.get_or_insert(UpgradeOutcome { index: None, time_ms, failure });
 }
 
-fn remember(group: &mut Group, upgrade: Upgrade) {
+/// Records an upgrade as the group's newest, and forgets the oldest of its kind if there are too many.
+pub(super) fn request(group: &mut Group, upgrade: Upgrade) {
+    let reconfigures = upgrade.edit.is_some();
+    let is_of_kind = |other: &Upgrade| other.edit.is_some() == reconfigures;
+    group.upgrades_asked = upgrade.number;
     group.upgrades.push(upgrade);
-    let beyond = group.upgrades.len().saturating_sub(UPGRADES_MAX);
-    group.upgrades.drain(..beyond);
+    let max = if reconfigures { RECONFIGURATIONS_MAX } else { UPGRADES_MAX };
+    if group.upgrades.iter().filter(|other| is_of_kind(other)).count() > max
+        && let Some(oldest) = group.upgrades.iter().position(is_of_kind)
+    {
+        group.upgrades.remove(oldest);
+    }
 }

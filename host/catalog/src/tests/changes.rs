@@ -161,6 +161,7 @@ fn a_group_has_what_it_was_created_with() {
     let mut state = furnished();
     let limits = GroupLimits { fuel_per_command: 77_777, ..GroupLimits::default() };
     let create = Change::CreateGroup {
+        execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
         nodes: ids(&[2, 3]),
@@ -221,6 +222,7 @@ fn nodes_that_cannot_hold_a_group_together_are_refused() {
 fn a_limit_past_the_ceiling_is_refused_by_name() {
     let mut state = furnished();
     let change = Change::CreateGroup {
+        execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
         nodes: ids(&[1]),

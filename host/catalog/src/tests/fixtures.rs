@@ -6,8 +6,8 @@ use crate::{
 };
 use quorate_replica::ports::{ActivationRecord, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, FolderId, GroupId, Level, MachineKind, Member, MemberRole, NodeId,
-    PluginDigest, Position, ReplicaId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, Member, MemberRole,
+    NodeId, PluginDigest, Position, ReplicaId,
 };
 
 pub(super) const ENGINE: &str = "wasmtime 48 x86_64";
@@ -60,6 +60,7 @@ pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
         plugin: plugin.parse().expect("a reference"),
         nodes: ids(nodes),
         witnesses: Vec::new(),
+        execution: ExecutionVersion::V1,
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
@@ -128,8 +129,9 @@ pub(super) fn prepared(group: u64, number: u64, node: u64) -> Change {
 /// What came of an activation, at entry 100 and its number.
 pub(super) fn activated(group: u64, number: u64, bytes: &[u8], failure: Option<&str>) -> Change {
     let (plugin, failure) = (PluginDigest::of(bytes), failure.map(str::to_owned));
-    let record = ActivationRecord { number, plugin, index: 100 + number, time_ms: 5_000, failure };
-    Change::NoteActivation { group: GroupId(group), record }
+    let record =
+        ActivationRecord { number, plugin, edit: None, index: 100 + number, time_ms: 5_000, failure };
+    Change::NoteActivation { group: GroupId(group), record, settings: None }
 }
 
 pub(super) fn remove_node(node: u64) -> Change {

@@ -6,6 +6,7 @@ mod level;
 mod machine;
 mod members;
 mod reconcile;
+mod reconfiguration;
 mod removed_nodes;
 mod renewal;
 mod upgrades;

@@ -207,7 +207,11 @@ fn nodes_fetch_and_compile_what_is_to_run() {
         plugins: plugins.iter().map(|bytes| PluginDigest::of(bytes)).collect(),
     };
     let digest = PluginDigest::of(b"kv 2");
-    let prepare = Instruction::Prepare { group: GroupId(1), number: 1, digest };
+    let prepare = Instruction::Prepare {
+        group: GroupId(1),
+        number: 1,
+        code: quorate_types::CodeId { plugin: digest, ..group(&state, "acme/a").code() },
+    };
     let fetch = Instruction::Fetch { digest, from: vec![NodeId(1), NodeId(2)] };
     assert_eq!(reconcile(&state, NodeId(3), &hosted(&[b"kv 1"])), [fetch, prepare.clone()]);
     assert_eq!(reconcile(&state, NodeId(3), &hosted(&[b"kv 1", b"kv 2"])), [prepare]);

@@ -46,6 +46,7 @@ fn errors() -> Vec<CatalogError> {
         CatalogError::GroupGone { id: GroupId(7) },
         CatalogError::NothingBefore { name: name() },
         CatalogError::NoUpgrade { name: name() },
+        CatalogError::ChangeInProgress { name: name() },
         CatalogError::KindChanged { group: name(), reference: plugin() },
     ]
 }

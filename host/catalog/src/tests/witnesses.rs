@@ -9,6 +9,7 @@ use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 
 fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
     Change::CreateGroup {
+        execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
         nodes: ids(data),

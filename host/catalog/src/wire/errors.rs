@@ -39,6 +39,7 @@ impl From<&CatalogError> for v1::Refusal {
             }
             CatalogError::GroupGone { id } => Reason::GroupGone(id.0),
             CatalogError::NothingBefore { name } => Reason::NothingBefore(name.to_string()),
+            CatalogError::ChangeInProgress { name } => Reason::ChangeInProgress(name.to_string()),
             CatalogError::NoUpgrade { name } => Reason::NoUpgrade(name.to_string()),
             CatalogError::KindChanged { group, reference } => Reason::KindChanged(v1::KindChanged {
                 group: group.to_string(),
@@ -89,6 +90,7 @@ impl TryFrom<v1::Refusal> for CatalogError {
             }
             Reason::GroupGone(id) => Self::GroupGone { id: GroupId(id) },
             Reason::NothingBefore(name) => Self::NothingBefore { name: parse(&name)? },
+            Reason::ChangeInProgress(name) => Self::ChangeInProgress { name: parse(&name)? },
             Reason::NoUpgrade(name) => Self::NoUpgrade { name: parse(&name)? },
             Reason::KindChanged(changed) => {
                 Self::KindChanged { group: parse(&changed.group)?, reference: parse(&changed.reference)? }

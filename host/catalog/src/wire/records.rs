@@ -1,12 +1,13 @@
 //! What the catalog holds.
 
 use super::{
-    checkpoints, digest, digest_bytes, kind, limits, malformed, members, nodes, numbers, parse, status,
-    wire_checkpoints, wire_kind, wire_limits, wire_status,
+    checkpoints, digest, digest_bytes, execution, kind, malformed, members, nodes, numbers, optional, parse,
+    status, wire_checkpoints, wire_kind, wire_status,
 };
 use crate::{AuditRecord, CatalogError, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
 use quorate_types::{FolderId, GroupId, NodeId, Position};
+use std::sync::Arc;
 
 impl From<&Node> for v1::Node {
     fn from(node: &Node) -> Self {
@@ -89,7 +90,9 @@ impl From<&Group> for v1::Group {
             upgrades: group.upgrades.iter().map(Into::into).collect(),
             freeze_after_traps: group.freeze_after_traps,
             alarms: members::wire_alarms(&group.alarms),
-            limits: Some(wire_limits(&group.limits)),
+            execution: group.execution.to_wire(),
+            limits: Some((&group.limits).into()),
+            initial_settings: group.initial_settings.as_deref().map(Into::into),
             checkpoints: wire_checkpoints(group.checkpoints),
             created_ms: group.created_ms,
         }
@@ -122,7 +125,9 @@ impl TryFrom<v1::Group> for Group {
             upgrades: group.upgrades.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             freeze_after_traps: group.freeze_after_traps,
             alarms: members::alarms(group.alarms),
-            limits: limits(&group.limits.ok_or_else(|| malformed("a group has no limits"))?),
+            execution: execution(group.execution)?,
+            limits: group.limits.ok_or_else(|| malformed("a group has no limits"))?.into(),
+            initial_settings: optional(group.initial_settings)?.map(Arc::new),
             checkpoints,
             created_ms: group.created_ms,
         })

@@ -1,18 +1,25 @@
 //! Changes of the version that a group runs.
 
-use super::{digest, digest_bytes, nodes, numbers, parse};
+use super::{digest, digest_bytes, nodes, numbers, optional, parse};
 use crate::{CatalogError, Change, Upgrade, UpgradeOutcome};
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::ActivationRecord;
-use quorate_types::GroupId;
+use quorate_types::{GroupId, GroupSettings};
+use std::sync::Arc;
 
 /// A text that is missing when it is empty.
 pub(super) fn text(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-pub(super) fn wire_activation(group: GroupId, record: &ActivationRecord) -> v1::NoteActivation {
+pub(super) fn wire_activation(
+    group: GroupId,
+    record: &ActivationRecord,
+    settings: Option<&GroupSettings>,
+) -> v1::NoteActivation {
     v1::NoteActivation {
+        edit: record.edit.as_ref().map(Into::into),
+        settings: settings.map(Into::into),
         group: group.0,
         number: record.number,
         digest: digest_bytes(record.plugin),
@@ -23,10 +30,11 @@ pub(super) fn wire_activation(group: GroupId, record: &ActivationRecord) -> v1::
 }
 
 pub(super) fn activation(note: v1::NoteActivation) -> Result<Change, CatalogError> {
-    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure } = note;
+    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure, edit, settings } = note;
     let plugin = digest(&plugin)?;
-    let record = ActivationRecord { number, plugin, index, time_ms, failure: text(failure) };
-    Ok(Change::NoteActivation { group: GroupId(group), record })
+    let record =
+        ActivationRecord { number, plugin, edit: optional(edit)?, index, time_ms, failure: text(failure) };
+    Ok(Change::NoteActivation { group: GroupId(group), record, settings: optional(settings)?.map(Arc::new) })
 }
 
 impl From<&Upgrade> for v1::Upgrade {
@@ -37,6 +45,7 @@ impl From<&Upgrade> for v1::Upgrade {
             to: upgrade.to.to_string(),
             digest: digest_bytes(upgrade.digest),
             is_rollback: upgrade.is_rollback,
+            edit: upgrade.edit.as_ref().map(Into::into),
             actor: upgrade.actor.clone(),
             asked_ms: upgrade.asked_ms,
             prepared: numbers(&upgrade.prepared),
@@ -59,6 +68,7 @@ impl TryFrom<v1::Upgrade> for Upgrade {
             to: parse(&upgrade.to)?,
             digest: digest(&upgrade.digest)?,
             is_rollback: upgrade.is_rollback,
+            edit: optional(upgrade.edit)?,
             actor: upgrade.actor,
             asked_ms: upgrade.asked_ms,
             prepared: nodes(upgrade.prepared),

@@ -28,6 +28,23 @@ pub struct PluginLimits {
     pub components_max: u32,
 }
 
+impl PluginLimits {
+    /// For plugins that were accepted at upload: a lower limit must not stop the groups that already run them.
+    pub(crate) const NONE: Self = Self {
+        bytes_max: usize::MAX,
+        modules_max: u32::MAX,
+        instances_max: u32::MAX,
+        memories_max: u32::MAX,
+        tables_max: u32::MAX,
+        functions_max: u32::MAX,
+        function_bytes_max: u32::MAX,
+        function_effort_max: u64::MAX,
+        effort_max: u64::MAX,
+        loop_depth_max: u32::MAX,
+        components_max: u32::MAX,
+    };
+}
+
 impl Default for PluginLimits {
     /// Room for interpreters of Python and JavaScript, which are the largest plugins known: some 40 MB in
     /// some dozen modules.

@@ -1,5 +1,6 @@
 //! What is known of a plugin before any of its code is compiled or run.
 
+mod composition;
 mod contract;
 mod effort;
 mod features;
@@ -10,13 +11,14 @@ mod type_text;
 #[cfg(test)]
 mod tests;
 
+pub use composition::newest_execution_version;
 pub(crate) use contract::{HOST, LIFECYCLE, MACHINE, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE};
 pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
 
 use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::shown};
 use contract::{EXPORTS, IMPORTS, Interface, PACKAGE};
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use structure::Structure;
 use wasmparser::component_types::{ComponentAnyTypeId, ComponentEntityType, ComponentInstanceTypeId};
 
@@ -37,6 +39,8 @@ pub struct CheckedPlugin {
     pub has_timers: bool,
     /// Whether it takes over states of other versions.
     pub has_upgrade: bool,
+    /// The newest execution version that can run it.
+    pub newest_execution: ExecutionVersion,
 }
 
 /// The most foreign imports that a refusal names.
@@ -60,6 +64,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         has_lifecycle: plugin.exports.contains(&LIFECYCLE.full_name()),
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
+        newest_execution: newest_execution_version(bytes),
     })
 }
 

@@ -7,9 +7,8 @@
 mod file;
 mod processor;
 
-use crate::EngineFingerprint;
 use file::Refused;
-use quorate_types::PluginDigest;
+use quorate_types::{CodeId, ExecutionVersion, PluginDigest};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -52,15 +51,15 @@ pub(crate) struct CodeCache {
 }
 
 impl CodeCache {
-    /// Opens the folder, and removes from it what its owner cannot use.
-    pub(crate) fn open(config: &CodeCacheConfig, fingerprint: &EngineFingerprint) -> io::Result<Self> {
+    /// Opens the directory, and removes the files that its owner cannot use. `build` identifies the engine build.
+    pub(crate) fn open(config: &CodeCacheConfig, build: &str) -> io::Result<Self> {
         create_private(&config.folder)?;
         if config.owner.is_none() {
             // People say where it is.
             check_private(&config.folder)?;
         }
         let owner = config.owner.as_deref().unwrap_or("all programs of one user");
-        let terms = format!("{fingerprint}\n{}\n{owner}", processor::features());
+        let terms = format!("{build}\n{}\n{owner}", processor::features());
         let suffix = file::suffix(&terms);
         for entry in fs::read_dir(&config.folder)? {
             let entry = entry?;
@@ -111,7 +110,7 @@ impl CodeCache {
     }
 
     /// The component of this plugin, if it was compiled here before.
-    pub(crate) fn load(&self, engine: &Engine, plugin: PluginDigest) -> Option<Component> {
+    pub(crate) fn load(&self, engine: &Engine, plugin: CodeId) -> Option<Component> {
         let path = self.path(plugin);
         let loaded = match file::read(&path, &self.header(plugin)) {
             Ok(code) => load_code(engine, &code).map_err(|error| Refused::Engine(error.to_string())),
@@ -132,13 +131,13 @@ impl CodeCache {
     }
 
     /// Keeps a component's code. What fails costs the time of compiling it again, and is told.
-    pub(crate) fn keep(&self, plugin: PluginDigest, component: &Component) {
+    pub(crate) fn keep(&self, plugin: CodeId, component: &Component) {
         if let Err(error) = self.try_keep(plugin, component) {
             tracing::warn!(%plugin, error = %format!("{error:#}"), "compiled code is not kept; the plugin will be compiled again");
         }
     }
 
-    fn try_keep(&self, plugin: PluginDigest, component: &Component) -> Result<()> {
+    fn try_keep(&self, plugin: CodeId, component: &Component) -> Result<()> {
         let code = component.serialize()?;
         let path = self.path(plugin);
         file::write(&path, &self.header(plugin), &code)?;
@@ -149,15 +148,17 @@ impl CodeCache {
 
     /// Removes the code of this plugin, if it is there. What cannot be removed goes once its room is needed.
     pub(crate) fn remove(&self, plugin: PluginDigest) {
-        let _ = fs::remove_file(self.path(plugin));
+        for execution in ExecutionVersion::ALL {
+            let _ = fs::remove_file(self.path(CodeId { plugin, execution }));
+        }
     }
 
-    fn path(&self, plugin: PluginDigest) -> PathBuf {
-        self.folder.join(format!("{plugin}{}", file::suffix(&self.terms)))
+    fn path(&self, CodeId { plugin, execution }: CodeId) -> PathBuf {
+        self.folder.join(format!("{plugin}-v{execution}{}", file::suffix(&self.terms)))
     }
 
-    fn header(&self, plugin: PluginDigest) -> String {
-        format!("{plugin}\n{}", self.terms)
+    fn header(&self, CodeId { plugin, execution }: CodeId) -> String {
+        format!("{plugin}\n{execution}\n{}", self.terms)
     }
 }
 

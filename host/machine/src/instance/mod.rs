@@ -4,10 +4,12 @@ mod trapped_on_start;
 mod upgrade;
 
 use crate::{
+    execution::Rules,
     fuel,
     instance_pool::InstancePermit,
     outcome::{Watchdog, classify, with_words},
     plugin::Inner,
+    stack,
     state::{Phase, State},
 };
 use bytes::Bytes;
@@ -18,7 +20,7 @@ use quorate_replica::{
         Outcome, StoreView, Trap, TrapKind,
     },
 };
-use quorate_types::{MachineKind, Position};
+use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     mem,
@@ -103,12 +105,13 @@ impl WasmInstance {
         store.set_epoch_deadline(plugin.config.apply_ticks_max);
         let starting = |error: wasmtime::Error| HostFault::because(format!("starting a plugin: {error:#}"));
         store.set_fuel(fuel::START).map_err(starting)?;
-        let instance = plugin.pre.instantiate(&mut store);
+        let instance = run(plugin.execution, &mut store, |store| plugin.pre.instantiate(store));
         let instance = match instance {
             Ok(instance) => instance,
             // Memories and tables that begin too large for the group are refused without a trap.
             Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
-                return classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)));
+                return classify(error, store.data_mut(), Watchdog::IsFault, plugin.execution)
+                    .map(|trap| Some(Err(trap)));
             }
             Err(error) if error.is::<PoolConcurrencyLimitError>() => return Ok(None),
             Err(error) => return Err(starting(error)),
@@ -161,13 +164,14 @@ impl WasmInstance {
         self.store.data_mut().begin(terms.phase, terms.position);
         self.store.set_epoch_deadline(terms.ticks);
         self.store.set_fuel(terms.fuel).map_err(calling)?;
-        match function.call(&mut self.store, parameters) {
+        let execution = self.plugin.execution;
+        match run(execution, &mut self.store, |store| function.call(store, parameters)) {
             Ok(result) => {
                 let left = self.store.get_fuel().map_err(calling)?;
                 self.spent = false;
                 Ok(Ok((result, terms.fuel.saturating_sub(left))))
             }
-            Err(error) => classify(error, self.store.data_mut(), terms.watchdog).map(Err),
+            Err(error) => classify(error, self.store.data_mut(), terms.watchdog, execution).map(Err),
         }
     }
 
@@ -259,6 +263,20 @@ impl WasmInstance {
         state.logs = logs;
         CallFailure::Trapped(trap)
     }
+}
+
+/// Runs code of a plugin under the rules of its execution version.
+fn run<T>(
+    execution: ExecutionVersion,
+    store: &mut Store<State>,
+    call: impl FnOnce(&mut Store<State>) -> wasmtime::Result<T>,
+) -> wasmtime::Result<T> {
+    let result = stack::call(execution, || call(store))?;
+    // The engine checks fuel only at some instructions, and which ones differs between its releases.
+    if Rules::of(execution).pins_fuel && store.get_fuel()? == 0 {
+        return Err(wasmtime::Trap::OutOfFuel.into());
+    }
+    Ok(result)
 }
 
 /// The pool must have room for whatever the group allows, or a growth would fail on this node alone.
@@ -387,6 +405,13 @@ impl Instance for WasmInstance {
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
         self.tell(at, event, store)
+    }
+
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        self.store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
+        let state = self.store.data_mut();
+        state.memory.set_limits(limits);
+        state.limits = Arc::new(limits.clone());
     }
 
     fn take_logs(&mut self) -> Vec<LogLine> {

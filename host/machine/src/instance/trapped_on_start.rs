@@ -28,6 +28,10 @@ impl TrappedOnStart {
 }
 
 impl Instance for TrappedOnStart {
+    fn start_trap(&self) -> Option<&Trap> {
+        Some(&self.trap)
+    }
+
     fn apply(&mut self, _: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         Ok((self.call(), store))
     }

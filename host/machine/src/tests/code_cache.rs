@@ -68,6 +68,40 @@ fn the_code_of_one_plugin_is_removed_and_that_of_others_stays() {
 }
 
 #[test]
+fn each_execution_version_has_its_own_code() {
+    let (folder, bytes) = (folder(), guest(7).bytes());
+    let engine = engine(&folder, "node 1", ROOM);
+    for origin in [CodeOrigin::Compiled, CodeOrigin::Cached] {
+        for version in quorate_types::ExecutionVersion::ALL {
+            assert_eq!(engine.load(&bytes, version).expect("it compiles").origin(), origin);
+        }
+    }
+    engine.remove_code(quorate_types::PluginDigest::of(&bytes));
+    assert_eq!(files(&folder).len(), 0);
+}
+
+#[test]
+fn code_of_another_engine_build_is_never_loaded() {
+    use crate::{code_cache::CodeCache, settings};
+    use quorate_types::{CodeId, ExecutionVersion::V1, PluginDigest};
+    use wasmtime::{ModuleVersionStrategy, component::Component};
+
+    let (folder, bytes) = (folder(), guest(7).bytes());
+    let code = CodeId { plugin: PluginDigest::of(&bytes), execution: V1 };
+    let mut settings = settings::config(&small(), V1).expect("valid settings");
+    let current = wasmtime::Engine::new(&settings).expect("it starts");
+    settings.module_version(ModuleVersionStrategy::Custom("48.0.7/1".to_owned())).expect("a short version");
+    let older = wasmtime::Engine::new(&settings).expect("it starts");
+    let open = |build| CodeCache::open(&cache(&folder, None, ROOM), build).expect("it opens");
+
+    open("old").keep(code, &Component::new(&current, &bytes).expect("it compiles"));
+    assert!(open("old").load(&current, code).is_some());
+    assert!(open("new").load(&current, code).is_none(), "the cache key names the build");
+    open("new").keep(code, &Component::new(&older, &bytes).expect("it compiles"));
+    assert!(open("new").load(&current, code).is_none(), "the code names its wasmtime release too");
+}
+
+#[test]
 fn what_another_node_compiled_is_never_loaded() {
     let folder = folder();
     compile(&engine(&folder, "node 1", ROOM), 7);

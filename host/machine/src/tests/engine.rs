@@ -1,5 +1,5 @@
 use super::kit::{Guest, Run as _, apply, engine, group, reply, small, trapped, wat};
-use crate::{Engine, EngineConfig, PluginRefusal, check::FEATURES, settings};
+use crate::{Engine, EngineConfig, PluginRefusal, WASMTIME_VERSION};
 use quorate_replica::ports::{GroupLimits, Plugin, TrapKind};
 use quorate_types::{MachineKind, PluginDigest};
 
@@ -21,26 +21,15 @@ fn a_command_gets_its_reply_on_both_kinds() {
 }
 
 #[test]
-fn engines_of_the_same_settings_have_the_same_fingerprint() {
-    let first = Engine::new(&small()).expect("starts");
-    let second =
-        Engine::new(&EngineConfig { instances_max: 8, apply_ticks_max: 1, ..small() }).expect("starts");
-    assert_eq!(first.fingerprint(), second.fingerprint(), "what only this machine feels is not in it");
-    let deeper = EngineConfig { wasm_stack_bytes: 2 * small().wasm_stack_bytes, ..small() };
-    assert_ne!(
-        *first.fingerprint(),
-        settings::fingerprint(&deeper, FEATURES),
-        "the stack decides where commands trap"
-    );
-    let fingerprint = first.fingerprint().as_str();
-    assert!(fingerprint.starts_with("wasmtime-48.0."), "{fingerprint}");
+#[cfg(all(target_arch = "x86_64", target_os = "linux"))]
+fn the_fingerprint_is_the_one_that_released_groups_store() {
+    assert_eq!(engine().fingerprint().as_str(), "wasmtime-48.0.8/x86_64-unknown-linux-gnu/6f0cba947235a787");
 }
 
 #[test]
-fn the_fingerprint_names_the_wasmtime_that_is_linked() {
+fn the_wasmtime_version_is_the_one_that_is_linked() {
     let lock = include_str!("../../../../Cargo.lock");
-    let version = engine().fingerprint().as_str().split(['-', '/']).nth(1).expect("a version").to_owned();
-    assert!(lock.contains(&format!("name = \"wasmtime\"\nversion = \"{version}\"\n")), "{version}");
+    assert!(lock.contains(&format!("name = \"wasmtime\"\nversion = \"{WASMTIME_VERSION}\"\n")));
 }
 
 #[test]
@@ -107,7 +96,8 @@ fn a_group_that_allows_more_than_the_engine_has_room_for_does_not_start() {
 
 #[test]
 fn settings_that_cannot_be_are_an_error() {
-    let error = Engine::new(&EngineConfig { wasm_stack_bytes: 0, ..small() }).expect_err("no stack at all");
+    let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small() })
+        .expect_err("256 TiB of tables");
     assert!(error.to_string().contains("does not start"), "{error}");
 }
 

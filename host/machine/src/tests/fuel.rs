@@ -5,6 +5,7 @@ use quorate_replica::{
     Overlay,
     ports::{GroupLimits, Instance, Plugin},
 };
+use quorate_types::ExecutionVersion;
 
 /// Burns fuel in proportion to the first byte of the command, after a few calls of the host.
 fn worker() -> Guest {
@@ -27,11 +28,17 @@ fn burnt(instance: &mut dyn Instance, command: &'static [u8]) -> u64 {
 
 #[test]
 fn the_fuel_of_a_command_is_known_to_the_unit() {
-    // These numbers are part of what replicas agree on. When a change of the engine or of the costs moves
-    // them, the fingerprint must have changed with it.
-    let echo = burnt(Guest::store().start().as_mut(), b"abc");
-    let work = [&b"\x01abc"[..], b"\x09abc"].map(|command| burnt(worker().start().as_mut(), command));
-    assert_eq!((echo, work), (38, [3_889, 7_889]));
+    // Replicas agree on these numbers: other costs need a new execution version.
+    for (version, expected) in
+        [(ExecutionVersion::V1, (38, [3_889, 7_889])), (ExecutionVersion::V2, (62, [3_913, 7_913]))]
+    {
+        let burn = |guest: Guest, command| {
+            let plugin = engine().load(&guest.bytes(), version).expect("compiles");
+            burnt(plugin.start(&group(), &GroupLimits::default()).expect("starts").as_mut(), command)
+        };
+        let work = [&b"\x01abc"[..], b"\x09abc"].map(|command| burn(worker(), command));
+        assert_eq!((burn(Guest::store(), b"abc"), work), expected);
+    }
 }
 
 #[test]
@@ -68,12 +75,12 @@ fn a_command_that_just_fits_its_budget_replies_and_one_unit_less_traps() {
         let limits = GroupLimits { fuel_per_command, ..GroupLimits::default() };
         apply(worker().start_with(&limits).as_mut(), b"\xffabc")
     };
-    let call = with(fuel);
+    // A call must return with fuel left.
+    let call = with(fuel + 1);
     assert_eq!(call.fuel, fuel);
     reply(call);
-    // Fuel is looked at where loops begin and functions are entered, so the last few units may go unseen.
-    let call = with(fuel - 50);
-    assert_eq!(call.fuel, fuel - 50, "a trap costs the whole budget");
+    let call = with(fuel);
+    assert_eq!(call.fuel, fuel, "a trap costs the whole budget");
     super::kit::trapped(&call);
 }
 

@@ -3,20 +3,18 @@
 //! Replicas agree on outcomes only where they count fuel alike, so these numbers are part of what a group
 //! relies on.
 
-use super::kit::{Guest, MapView, Run as _, Sink, at, data, group};
-use crate::{fuel, instance::WasmInstance};
+use super::kit::{Guest, MapView, Sink, at, data, engine, group};
+use crate::{CompiledPlugin, fuel, instance::WasmInstance};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
     ports::{GroupLimits, Instance, LifecycleEvent, Outcome},
 };
-use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
-use std::io::Cursor;
+use quorate_types::{ExecutionVersion, Member, MemberRole, NodeId, ReplicaId};
+use std::{io::Cursor, sync::Arc};
 
 const ON_CHANGE: &str = "fuel is counted otherwise than before, so commands that just fitted their budget may trap now, and \
-    the other way round. If an update of the engine or a change of its settings or costs did that on purpose: see that \
-    the engine's fingerprint has changed with it (raise COSTS_VERSION for costs), so that no group runs on both; write \
-    the new numbers here; and say in the changelog that outcomes near the limits of fuel change. If not: find what did";
+    the other way round. Execution version 1 must not change: different costs need a new execution version";
 
 const BUDGET: u64 = 1_000_000_000;
 
@@ -71,6 +69,10 @@ fn memory_guest() -> Guest {
         .timers(&format!("{EFFECTS} {DONE}"))
 }
 
+fn on_version_1(guest: &Guest) -> Arc<CompiledPlugin> {
+    engine().load(&guest.bytes(), ExecutionVersion::V1).expect("it compiles")
+}
+
 fn limits() -> GroupLimits {
     GroupLimits {
         fuel_per_command: BUDGET,
@@ -100,7 +102,7 @@ fn events() -> Vec<LifecycleEvent> {
 /// What each call of one instance burns, by name.
 fn burnt(guest: &Guest) -> Vec<(String, u64)> {
     let view = || MapView::of(&[("hello", "world"), ("help", "me")]);
-    let mut instance = guest.compile().start_measured(&group(), &limits());
+    let mut instance = on_version_1(guest).start_measured(&group(), &limits());
     let mut burnt = vec![("start".to_owned(), fuel::START - instance.fuel_left())];
     let mut note = |name: &str, instance: &WasmInstance| {
         burnt.push((name.to_owned(), BUDGET - instance.fuel_left()));
@@ -177,7 +179,7 @@ fn a_memory_machine_burns_what_it_always_did() {
 
 #[test]
 fn saving_and_loading_burn_what_they_always_did() {
-    let plugin = memory_guest().compile();
+    let plugin = on_version_1(&memory_guest());
     let mut instance = plugin.start_measured(&group(), &limits());
     let sink = Sink::default();
     instance.save(at(20), Box::new(sink.clone())).expect("no fault").expect("it saves");

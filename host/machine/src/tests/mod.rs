@@ -3,6 +3,7 @@
 
 mod code_cache;
 mod engine;
+mod execution;
 mod fuel;
 mod golden_fuel;
 mod host;

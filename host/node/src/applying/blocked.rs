@@ -3,14 +3,14 @@
 use super::{ApplyEffect, Notice, Wake, checkpoints::Checkpoints, effect::Effects};
 use quorate_consensus::EntryBody;
 use quorate_replica::Replica;
-use quorate_types::PluginDigest;
+use quorate_types::CodeId;
 use std::{fmt, time::Duration};
 
 /// What a replica waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockedOn {
     /// A plugin that is not compiled here yet.
-    Plugin(PluginDigest),
+    Plugin(CodeId),
     /// Room for its instance.
     Room,
     /// The checkpoint at this entry, which is being prepared, and whose successor is to take over now.
@@ -20,8 +20,8 @@ pub enum BlockedOn {
 impl fmt::Display for BlockedOn {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Plugin(digest) => {
-                write!(formatter, "it waits for the plugin {digest}, which is fetched and compiled")
+            Self::Plugin(code) => {
+                write!(formatter, "it waits for the plugin {code}, which is fetched and compiled")
             }
             Self::Room => formatter.write_str(
                 "it waits for room for its instance: as many live on this node as may (plugin_instances_max)",
@@ -71,7 +71,7 @@ impl Blocked {
     pub(super) fn block<W>(&mut self, on: BlockedOn, effects: &mut Effects<W>) {
         self.on = Some(on);
         match on {
-            BlockedOn::Plugin(digest) => effects.push(ApplyEffect::Compile(digest)),
+            BlockedOn::Plugin(code) => effects.push(ApplyEffect::Compile(code)),
             BlockedOn::Room => self.look_later(effects),
             // A moment, and nothing that anybody could do something about.
             BlockedOn::Preparation(_) => return,

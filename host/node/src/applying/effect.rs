@@ -5,7 +5,7 @@ use quorate_replica::{
     BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StoreSnapshot,
     ports::{CallFailure, LifecycleEvent, SnapshotInfo},
 };
-use quorate_types::{Attestation, NodeId, PluginDigest};
+use quorate_types::{Attestation, CodeId, NodeId, PluginDigest, SettingsEdit};
 use std::time::Duration;
 
 pub(super) type Effects<W> = Vec<ApplyEffect<W>>;
@@ -91,7 +91,7 @@ pub enum ApplyEffect<W> {
     PrepareCheckpoint(BackgroundCheckpoint),
     /// The replica cannot go on without this plugin. Answered by
     /// [`PluginReady`](super::ApplyInput::PluginReady), however long that takes.
-    Compile(PluginDigest),
+    Compile(CodeId),
     /// Answered by [`Woken`](super::ApplyInput::Woken) after this time. A newer one of the same kind takes
     /// its place.
     WakeAfter {
@@ -201,6 +201,13 @@ pub enum Notice {
         plugin: PluginDigest,
         /// What went wrong.
         why: String,
+    },
+    /// A reconfiguration was applied, or has failed.
+    Reconfigured {
+        /// The requested change.
+        edit: SettingsEdit,
+        /// The reason why the group keeps its settings, if it does.
+        failure: Option<String>,
     },
     /// The plugin could not be checkpointed.
     NotCheckpointed {

@@ -1,7 +1,7 @@
 use crate::RoleChange;
 use quorate_consensus::{CommittedEntry, LogPoint, RequestId};
 use quorate_replica::{PreparedCheckpoint, ReplicaFault, ports::SnapshotInfo};
-use quorate_types::{Attestation, CheckpointMode, PluginDigest};
+use quorate_types::{Attestation, CheckpointMode, CodeId};
 use std::time::Duration;
 
 /// What a replica's applier is told.
@@ -75,7 +75,7 @@ pub enum ApplyInput<W> {
     /// A replica on another node has noted its digest.
     Attested(Attestation),
     /// A plugin that a replica may have to wait for is compiled here.
-    PluginReady(PluginDigest),
+    PluginReady(CodeId),
     /// What [`WakeAfter`](super::ApplyEffect::WakeAfter) asked for.
     Woken(Wake),
     /// The observer could not reach the moment of a callback any more. Answered by

@@ -128,7 +128,7 @@ impl<W> RunningReplica<W> {
             ApplyInput::Attested(attestation) => {
                 self.comparison.take(&attestation, &self.replica, leads, effects);
             }
-            ApplyInput::PluginReady(digest) => self.blocked.unblock(BlockedOn::Plugin(digest), effects),
+            ApplyInput::PluginReady(code) => self.blocked.unblock(BlockedOn::Plugin(code), effects),
             ApplyInput::Woken(Wake::Timers) => {
                 self.timers.reset();
                 self.timers.watch(now, &self.replica, leads, effects);

@@ -13,6 +13,7 @@ use quorate_replica::{
     CheckpointResult, EntryResult,
     ports::{ActivationRecord, LifecycleEvent},
 };
+use quorate_types::MachineKind;
 use std::{collections::VecDeque, mem};
 
 /// One thing that has its turn.
@@ -63,10 +64,16 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying = requests;
+        let execution = self.replica.code().execution;
         match self.replica.apply(&entry) {
             Ok(result) => {
                 let requests = mem::take(&mut self.applying);
                 self.applied(AppliedEntry { entry, requests, result }, effects);
+                // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
+                // its new replicas do not depend on the old execution version.
+                let has_crossed =
+                    self.replica.code().execution != execution && self.replica.kind() == MachineKind::Store;
+                self.snapshots.take_if(has_crossed, &mut self.replica, self.lifecycle.leads(), effects)?;
                 Ok(())
             }
             // Nothing was done, and all of it is done later.
@@ -113,8 +120,12 @@ impl<W> RunningReplica<W> {
         }
     }
 
-    /// The group was to run another plugin from here on.
+    /// The group was to run another plugin, or under other settings, from here on.
     fn activated(&mut self, record: &ActivationRecord, effects: &mut Effects<W>) {
+        if let Some(edit) = record.edit.clone() {
+            effects.push(ApplyEffect::Notice(Notice::Reconfigured { edit, failure: record.failure.clone() }));
+            return;
+        }
         let plugin = record.plugin;
         if let Some(why) = record.failure.clone() {
             effects.push(ApplyEffect::Notice(Notice::NotActivated { plugin, why }));

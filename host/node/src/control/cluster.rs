@@ -2,10 +2,10 @@
 //! grown. Whoever leads the catalog carries it out.
 
 use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Look, NodeIdentity, View};
-use crate::planted::planted;
+use crate::{finalization, planted::planted};
 use quorate_catalog::{Change, NodeStatus};
-use quorate_types::{ClusterId, FolderId, Level, Member, NodeId};
-use std::{collections::BTreeMap, time::Duration};
+use quorate_types::{Level, Member, NodeId};
+use std::time::Duration;
 
 /// What is being done about the cluster's id on this node.
 #[derive(Debug, Default)]
@@ -20,11 +20,15 @@ impl Cluster {
 
     pub(super) fn decide(&mut self, view: &View<'_>, identity: &NodeIdentity, look: &mut Look<'_>) {
         self.keeps.forget_until(look.now);
-        if let (Some(id), None) = (view.catalog.cluster(), view.cluster)
-            && self.keeps.may_begin(())
-        {
+        let level = view.catalog.level();
+        let keep = match (view.catalog.cluster(), view.cluster) {
+            (Some(id), None) => Some(ControlEffect::KeepCluster(id)),
+            _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => Some(ControlEffect::KeepLevel(level)),
+            _ => None,
+        };
+        if let Some(keep) = keep.filter(|_| self.keeps.may_begin(())) {
             self.keeps.begin(());
-            look.push(ControlEffect::KeepCluster(id));
+            look.push(keep);
         }
         look.look_at(self.keeps.next_retry());
         if let Some(catalog) = view.leading.iter().find(|replica| replica.group.is_catalog()) {
@@ -41,7 +45,11 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, l
     let (catalog, own) = (view.catalog, &own.applied.configuration);
     // Founders follow the catalog before they are registered. The id is made of the folders of all.
     let is_registered = |member: &Member| catalog.node(member.node).is_some();
-    if catalog.level() >= Level::READ || !own.members.iter().all(is_registered) {
+    // A cluster that was just bootstrapped has an ID before its catalog has, and no earlier release to go back to.
+    let is_new = view.cluster.is_some() && catalog.cluster().is_none();
+    let waits_for_operator = !(is_new || look.policy.finalizes_upgrades || planted!(FinalizeUnasked));
+    let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::READ };
+    if catalog.level() >= highest || !own.members.iter().all(is_registered) {
         return;
     }
     let is_given_up = |node: NodeId| {
@@ -55,11 +63,8 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, l
     let most = view.reads.values().copied().max().filter(|_| planted!(RaiseEarly));
     let Some(level) = most.or(least).filter(|level| *level > catalog.level()) else { return };
     if look.may_change(view, ChangeId::Level) {
-        let folders: BTreeMap<NodeId, FolderId> =
-            catalog.nodes().map(|node| (node.id, node.folder)).collect();
-        let cluster = view.cluster.unwrap_or_else(|| ClusterId::of(&identity.cluster, &folders));
-        let readers = folders.into_keys().collect();
-        look.change(ChangeId::Level, Change::RaiseLevel { level: level.min(Level::READ), cluster, readers });
+        let raise = finalization::raise_level(catalog, level.min(highest), view.cluster, &identity.cluster);
+        look.change(ChangeId::Level, raise);
     }
 }
 

@@ -1,6 +1,6 @@
 use quorate_catalog::{Change, Group, Renewal};
 use quorate_consensus::Request;
-use quorate_types::{ClusterId, GroupId, Member, NodeId, PluginDigest, PluginReference, ReplicaId};
+use quorate_types::{ClusterId, CodeId, GroupId, Level, Member, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
 /// What is to be done for a node.
@@ -40,6 +40,9 @@ pub enum ControlEffect {
     /// The cluster has this id: it is to be on disk, and in what the node says to others. Answered by
     /// [`ClusterKept`](super::ControlInput::ClusterKept).
     KeepCluster(ClusterId),
+    /// The cluster is finalized at this level: the data directory must refuse releases that do not support it. Answered
+    /// by [`ClusterKept`](super::ControlInput::ClusterKept).
+    KeepLevel(Level),
     /// A replica is to be created on disk. Answered by [`Created`](super::ControlInput::Created).
     Create {
         /// The group, as the catalog has it.
@@ -55,7 +58,7 @@ pub enum ControlEffect {
         /// The replica.
         replica: ReplicaId,
         /// The plugin that it runs; none: it is a witness.
-        plugin: Option<PluginDigest>,
+        plugin: Option<CodeId>,
     },
     /// A replica is to be removed for ever, running or not: out of raft, then off the disk. Answered by
     /// [`Removed`](super::ControlInput::Removed).
@@ -73,9 +76,9 @@ pub enum ControlEffect {
         from: Vec<NodeId>,
     },
     /// A plugin is to be compiled, and kept. Answered by [`Compiled`](super::ControlInput::Compiled).
-    Compile(PluginDigest),
+    Compile(CodeId),
     /// A compiled plugin, or the refusal of one, is to be kept no longer.
-    Release(PluginDigest),
+    Release(CodeId),
     /// Nothing refers to these plugins. Those are to be removed from the disk that nobody runs or has asked for lately:
     /// an upload brings the bytes before the catalog knows of them.
     RemovePlugins(BTreeSet<PluginDigest>),
@@ -84,7 +87,7 @@ pub enum ControlEffect {
         /// The group.
         group: GroupId,
         /// The plugin.
-        plugin: PluginDigest,
+        plugin: CodeId,
     },
     /// What a broken replica had is to be moved aside, before its node removes it. Answered by
     /// [`EvidenceKept`](super::ControlInput::EvidenceKept).
@@ -164,7 +167,7 @@ pub enum Notice {
         group: GroupId,
         /// Which upgrade of it.
         number: u64,
-        /// The version.
-        plugin: PluginReference,
+        /// The plugin version or the new settings.
+        target: String,
     },
 }

@@ -4,7 +4,7 @@
 use super::{ControlEffect, HeldReplica, Look, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
 use crate::{opening::NotOpened, planted::planted};
 use quorate_catalog::{Group, Hosted, Instruction, reconcile};
-use quorate_types::{GroupId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
 /// Of a replica whose records are damaged so that its number cannot be read. None has it.
@@ -35,7 +35,7 @@ pub struct Hosting {
     states: BTreeMap<GroupId, ReplicaState>,
     tasks: Attempts<GroupId>,
     /// The plugins that states on disk are of, where that is not what the catalog says.
-    state_plugins: BTreeMap<GroupId, PluginDigest>,
+    state_plugins: BTreeMap<GroupId, CodeId>,
     /// Until when nothing is done, unless the catalog is known by then.
     patience_ends: Option<Duration>,
     has_caught_up: bool,
@@ -177,8 +177,8 @@ impl Hosting {
             match instruction {
                 Instruction::Remove { group, replica } => self.remove(view, group, replica, look),
                 Instruction::Fetch { digest, from } => plugins.fetch(digest, from, look),
-                Instruction::Prepare { group, number, digest } => {
-                    plugins.prepare(view, (group, number), digest, look);
+                Instruction::Prepare { group, number, code } => {
+                    plugins.prepare(view, (group, number), code, look);
                 }
                 Instruction::Create { group, replica } => self.create(view, &group, replica, look),
                 Instruction::Mismatch { group, engine_fingerprint, .. } => {
@@ -239,9 +239,9 @@ impl Hosting {
             if !is_idle || !self.tasks.may_begin(*id) {
                 continue;
             }
-            let plugin = self.state_plugins.get(id).copied().unwrap_or(group.digest);
+            let plugin = self.state_plugins.get(id).copied().unwrap_or_else(|| group.code());
             let plugin = (!group.is_witness(*replica)).then_some(plugin);
-            let why = if plugin.is_none_or(|plugin| plugins.is_here(view, group, plugin, look)) {
+            let why = if plugin.is_none_or(|code| plugins.is_here(view, group, code.plugin, look)) {
                 self.tasks.begin(*id);
                 look.push(ControlEffect::Open { group: group.clone(), replica: *replica, plugin });
                 "its plugin is being compiled"

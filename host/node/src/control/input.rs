@@ -1,6 +1,6 @@
 use super::ChangeId;
 use crate::opening::NotOpened;
-use quorate_types::{FolderId, GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, FolderId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
 /// What a controller is told.
@@ -25,7 +25,7 @@ pub enum ControlInput {
         /// Why raft did not take the step, if it did not.
         refused: Option<String>,
     },
-    /// What came of [`KeepCluster`](super::ControlEffect::KeepCluster).
+    /// The result of [`KeepCluster`](super::ControlEffect::KeepCluster) or [`KeepLevel`](super::ControlEffect::KeepLevel).
     ClusterKept {
         /// Whether it is on disk.
         is_kept: bool,
@@ -61,7 +61,7 @@ pub enum ControlInput {
     /// What came of [`Compile`](super::ControlEffect::Compile).
     Compiled {
         /// The plugin.
-        plugin: PluginDigest,
+        plugin: CodeId,
         /// What came of it.
         compiled: Result<(), NotCompiled>,
     },
@@ -71,7 +71,7 @@ pub enum ControlInput {
         /// The group.
         group: GroupId,
         /// The plugin.
-        plugin: PluginDigest,
+        plugin: CodeId,
     },
     /// A replica on this node is broken.
     GivenUp(BrokenReplica),

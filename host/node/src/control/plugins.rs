@@ -4,17 +4,17 @@
 use super::{ChangeId, ControlEffect, ControlPolicy, Look, NotCompiled, View, attempts::Attempts};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, holders, unneeded};
-use quorate_types::{GroupId, NodeId, PluginDigest};
+use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
 use std::{collections::BTreeMap, time::Duration};
 
 /// What is known of the plugins that are not, or not yet, run by a replica.
 #[derive(Debug, Default)]
 pub(super) struct Plugins {
     fetches: Attempts<PluginDigest>,
-    compilations: Attempts<PluginDigest>,
-    compiled: BTreeMap<PluginDigest, Compiled>,
+    compilations: Attempts<CodeId>,
+    compiled: BTreeMap<CodeId, Compiled>,
     /// Replicas that apply nothing before they have these plugins.
-    blocked: BTreeMap<GroupId, PluginDigest>,
+    blocked: BTreeMap<GroupId, CodeId>,
     /// When to look next for plugins that nothing refers to; none: the node has just started.
     removal_at: Option<Duration>,
 }
@@ -36,7 +36,7 @@ impl Plugins {
     /// memory.
     pub(super) fn compiled(
         &mut self,
-        plugin: PluginDigest,
+        plugin: CodeId,
         compiled: Result<(), NotCompiled>,
         now: Duration,
         policy: &ControlPolicy,
@@ -61,7 +61,7 @@ impl Plugins {
         self.compiled.insert(plugin, compiled);
     }
 
-    pub(super) fn block(&mut self, group: GroupId, plugin: PluginDigest) {
+    pub(super) fn block(&mut self, group: GroupId, plugin: CodeId) {
         self.blocked.insert(group, plugin);
     }
 
@@ -96,7 +96,7 @@ impl Plugins {
         &mut self,
         view: &View<'_>,
         group: GroupId,
-        plugin: PluginDigest,
+        plugin: CodeId,
         look: &mut Look<'_>,
     ) -> Option<Result<(), String>> {
         if let Some(compiled) = self.compiled.get_mut(&plugin) {
@@ -107,7 +107,7 @@ impl Plugins {
             return Some(Ok(()));
         }
         let group = view.catalog.group(group)?;
-        if self.is_here(view, group, plugin, look) && self.compilations.may_begin(plugin) {
+        if self.is_here(view, group, plugin.plugin, look) && self.compilations.may_begin(plugin) {
             self.compilations.begin(plugin);
             look.push(ControlEffect::Compile(plugin));
         }
@@ -119,10 +119,11 @@ impl Plugins {
         &mut self,
         view: &View<'_>,
         (group, number): (GroupId, u64),
-        plugin: PluginDigest,
+        plugin: CodeId,
         look: &mut Look<'_>,
     ) {
-        if let Some(compiled) = self.is_compiled(view, group, plugin, look) {
+        let unfit = view.catalog.group(group).and_then(|group| exceeded_capacity(group, look.policy));
+        if let Some(compiled) = unfit.map(Err).or_else(|| self.is_compiled(view, group, plugin, look)) {
             let change = Change::NotePrepared { group, number, node: view.node, failure: compiled.err() };
             look.change(ChangeId::Prepared(group), change);
         }
@@ -171,8 +172,16 @@ impl Plugins {
     }
 }
 
+/// Why this node cannot provide the limits of a group's pending reconfiguration. Its replica would stop at that entry.
+fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
+    let wanted = group.upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
+    let max = policy.group_memory_bytes_max;
+    (wanted > max)
+        .then(|| format!("its address space allows a memory_bytes_max of {max}, and not of {wanted}"))
+}
+
 /// Whether a group with a replica on this node is about to run this plugin.
-fn is_upgrade(view: &View<'_>, plugin: PluginDigest) -> bool {
+fn is_upgrade(view: &View<'_>, plugin: CodeId) -> bool {
     let mut upgrades = view.catalog.groups().filter(|group| group.replica_on(view.node).is_some());
-    upgrades.any(|group| group.upgrade().is_some_and(|upgrade| upgrade.digest == plugin))
+    upgrades.any(|group| group.upgrade().is_some() && group.wanted_code() == plugin)
 }

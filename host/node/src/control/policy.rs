@@ -29,6 +29,10 @@ pub struct ControlPolicy {
     /// An activation that was proposed and is not applied after so long is proposed again: one of the two
     /// does nothing.
     pub activation_retry_pause: Duration,
+    /// Whether an upgrade of Quorate is finalized without an operator, as soon as all nodes run the new release.
+    pub finalizes_upgrades: bool,
+    /// The largest `memory_bytes_max` that this node's engine can give a group.
+    pub group_memory_bytes_max: u64,
 }
 
 impl Default for ControlPolicy {
@@ -45,6 +49,8 @@ impl Default for ControlPolicy {
             catch_up_lag_entries_max: 256,
             absent_patience: Duration::from_secs(5),
             activation_retry_pause: Duration::from_secs(2),
+            finalizes_upgrades: false,
+            group_memory_bytes_max: u64::MAX,
         }
     }
 }

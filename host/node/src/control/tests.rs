@@ -5,8 +5,8 @@ use quorate_catalog::{CatalogCommand, CatalogState, Change, MembersEdit, PluginT
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
 use quorate_replica::ports::{AppliedPoint, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, FolderId, Level, MachineKind, Member, MemberRole, NodeId, PluginDigest,
-    Position, ReplicaId,
+    CheckpointMode, ClusterId, CodeId, ExecutionVersion, FolderId, Level, MachineKind, Member, MemberRole,
+    NodeId, PluginDigest, Position, ReplicaId,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,6 +41,7 @@ struct Node {
     plugins: BTreeSet<PluginDigest>,
     reads: BTreeMap<NodeId, Level>,
     cluster: Option<ClusterId>,
+    stored_level: Level,
 }
 
 impl Node {
@@ -71,6 +72,7 @@ impl Node {
             reachable: (1..=4).map(NodeId).collect(),
             reads: (1..=4).map(|node| (NodeId(node), Level::READ)).collect(),
             cluster: None,
+            stored_level: Level::AUTOMATIC_MAX,
         };
         for id in 1..=4 {
             node.change(Change::RegisterNode {
@@ -87,6 +89,7 @@ impl Node {
             plugin: plugin(1).reference,
             nodes: (1..=3).map(NodeId).collect(),
             witnesses: Vec::new(),
+            execution: ExecutionVersion::V1,
             limits: GroupLimits::default(),
             checkpoints: CheckpointMode::Inline,
             freeze_after_traps: 0,
@@ -144,6 +147,7 @@ impl Node {
             plugins: &self.plugins,
             reads: &self.reads,
             cluster: self.cluster,
+            stored_level: self.stored_level,
         };
         self.controller.decide(self.now, &view, &mut effects);
         effects.retain(|effect| !matches!(effect, ControlEffect::Notice(_)));
@@ -446,16 +450,16 @@ fn a_replica_of_a_group_on_another_engine_is_not_opened() {
 fn a_replica_is_opened_with_the_plugin_that_its_state_is_of() {
     let mut node = Node::new(3);
     assert!(opens(&node.decide(true)));
-    let other = plugin(2).digest;
+    let other = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
     let opened = Err(NotOpened::Lacks(other));
     node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened });
-    node.plugins.remove(&other);
+    node.plugins.remove(&other.plugin);
     assert!(matches!(
         node.decide(true).as_slice(),
-        [ControlEffect::Fetch { plugin, from }] if *plugin == other && !from.contains(&NodeId(3))
+        [ControlEffect::Fetch { plugin, from }] if *plugin == other.plugin && !from.contains(&NodeId(3))
     ));
-    node.plugins.insert(other);
-    node.controller.take(node.now, ControlInput::Fetched { plugin: other, is_here: true });
+    node.plugins.insert(other.plugin);
+    node.controller.take(node.now, ControlInput::Fetched { plugin: other.plugin, is_here: true });
     let again = node.decide(true);
     assert!(
         matches!(again.as_slice(), [ControlEffect::Open { plugin: Some(plugin), .. }] if *plugin == other)
@@ -507,7 +511,7 @@ fn a_plugin_that_the_engine_refuses_is_compiled_again_after_growing_pauses() {
     let mut node = Node::new(3);
     node.decide(true);
     node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened: Ok(()) });
-    let wanted = plugin(2).digest;
+    let wanted = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
     node.controller.take(node.now, ControlInput::Blocked { group: GROUP, plugin: wanted });
     let mut pause = ControlPolicy::default().compiled_kept;
     for _ in 0..3 {
@@ -581,13 +585,27 @@ fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
     let Some(Change::RaiseLevel { level, cluster, readers }) = node.changes_cluster() else {
         panic!("all read it")
     };
-    assert_eq!((level, readers.len()), (Level::READ, 4));
+    assert_eq!((level, readers.len()), (Level::AUTOMATIC_MAX, 4));
     assert!(node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
     assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)), "it is being kept");
     node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
     node.cluster = Some(cluster);
     assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
-    assert_eq!(node.changes_cluster(), None);
+    assert_eq!(node.changes_cluster(), None, "higher levels wait for the operator");
+
+    node.change(crate::finalization::raise_level(&node.catalog, Level::READ, node.cluster, "test"));
+    assert!(node.decide(false).contains(&ControlEffect::KeepLevel(Level::READ)));
+    node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
+    node.stored_level = Level::READ;
+    assert!(!node.decide(false).contains(&ControlEffect::KeepLevel(Level::READ)));
+}
+
+#[test]
+fn a_new_cluster_needs_no_finalization() {
+    let mut node = Node::new(1);
+    node.cluster = Some(ClusterId::of("test", &BTreeMap::new()));
+    node.leads_catalog(&[1, 2, 3, 4]);
+    assert!(matches!(node.changes_cluster(), Some(Change::RaiseLevel { level: Level::READ, .. })));
 }
 
 #[test]

@@ -64,7 +64,8 @@ impl Versions {
             if let Some(record) = unknown_activation(group, replica) {
                 let id = ChangeId::Activation(group.id);
                 if look.may_change(view, id) {
-                    look.change(id, Change::NoteActivation { group: group.id, record: record.clone() });
+                    let (record, settings) = (record.clone(), replica.applied.settings.clone());
+                    look.change(id, Change::NoteActivation { group: group.id, record, settings });
                 }
             } else if let Some(upgrade) = pending_upgrade(group, replica) {
                 pending.insert(group.id);
@@ -83,11 +84,15 @@ impl Versions {
         }
         let Some(under_way) = self.under_way.get_mut(&id) else { return };
         if under_way.is_due(nodes_to_wait_for(view, group, upgrade), look) {
-            look.notice(Notice::Activates { group: id, number, plugin: upgrade.to.clone() });
+            look.notice(Notice::Activates { group: id, number, target: upgrade.target() });
             let activation = Activation { number, plugin: upgrade.digest };
             // Older nodes do not know what is asked for by the second, and would make something else of it.
             let is_read = view.catalog.level() >= Level::NAMED;
-            let order = if is_read { Order::ActivateWhole(activation) } else { Order::Activate(activation) };
+            let order = match &upgrade.edit {
+                Some(edit) => Order::Reconfigure { number, edit: edit.clone() },
+                None if is_read => Order::ActivateWhole(activation),
+                None => Order::Activate(activation),
+            };
             look.push(ControlEffect::Request { group: id, request: Request::ProposeOrder(order) });
         }
     }

@@ -30,6 +30,8 @@ pub struct View<'a> {
     pub reads: &'a BTreeMap<NodeId, Level>,
     /// The cluster that the node's data folder belongs to, if it has an id.
     pub cluster: Option<ClusterId>,
+    /// The level that a release must support to open the node's data directory.
+    pub stored_level: Level,
 }
 
 /// A replica that leads its group.

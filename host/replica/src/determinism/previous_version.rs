@@ -1,5 +1,5 @@
 use crate::ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin};
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::sync::Arc;
 
 /// The plugin itself, as one that keeps another version of the state: to migrate from. What it keeps is not
@@ -17,6 +17,10 @@ impl PreviousVersion {
 impl Plugin for PreviousVersion {
     fn kind(&self) -> MachineKind {
         self.0.kind()
+    }
+
+    fn execution(&self) -> ExecutionVersion {
+        self.0.execution()
     }
 
     fn has_lifecycle(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::{
     Overlay, ReplicaFault, ReplicaStart,
-    ports::{Call, CallFailure, HostFault, Instance, LogSink},
+    ports::{Call, CallFailure, GroupLimits, HostFault, Instance, LogSink},
 };
 use bytes::Bytes;
 use quorate_types::Position;
@@ -56,6 +56,11 @@ impl ApplyInstance {
     pub(crate) fn start(start: &ReplicaStart) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.instance()?, start.log_sink.clone());
         Ok(Self { instance, log_sink, last: Position::default() })
+    }
+
+    /// As [`Instance::set_limits`].
+    pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
+        self.instance.set_limits(limits);
     }
 
     /// As [`Instance::load`].

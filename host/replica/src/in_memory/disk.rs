@@ -3,7 +3,7 @@ use crate::{
     CheckpointPolicy, Configuration, ReplicaStart,
     ports::{AppliedPoint, GroupLimits, NoLogSink, Plugin, Plugins},
 };
-use quorate_types::{Member, MemberRole, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupSettings, Member, MemberRole, NodeId, PluginDigest, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -11,18 +11,19 @@ use std::{
 
 /// Plugins that are compiled and at hand, by their digests. Clones share them.
 #[derive(Clone, Default)]
-pub struct CompiledPlugins(Arc<Mutex<BTreeMap<PluginDigest, Arc<dyn Plugin>>>>);
+pub struct CompiledPlugins(Arc<Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>>);
 
 impl CompiledPlugins {
     /// Adds one.
     pub fn add(&self, digest: PluginDigest, plugin: Arc<dyn Plugin>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(digest, plugin);
+        let code = CodeId { plugin: digest, execution: plugin.execution() };
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(code, plugin);
     }
 }
 
 impl Plugins for CompiledPlugins {
-    fn compiled(&self, digest: PluginDigest) -> Option<Arc<dyn Plugin>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&digest).cloned()
+    fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&code).cloned()
     }
 }
 
@@ -45,6 +46,10 @@ impl MemoryDisk {
         let member = Member { replica: ReplicaId(1), node: NodeId(1), role: MemberRole::Voter };
         ReplicaStart {
             group: group(),
+            initial_settings: Arc::new(GroupSettings {
+                execution: plugin.execution(),
+                limits: limits.clone(),
+            }),
             limits,
             plugin,
             plugin_digest: digest,

@@ -1,7 +1,7 @@
 //! Which plugin a group runs, and what came of the last order to run another.
 
 use super::Plugin;
-use quorate_types::PluginDigest;
+use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
 
 /// The plugin whose state a group has, since it no longer runs the one it began with.
@@ -12,13 +12,15 @@ pub struct ActivePlugin {
     pub state_version: u32,
 }
 
-/// What came of an order to run another plugin, the same on every replica.
+/// The outcome of an order to run another plugin or to change the settings. It is the same on every replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActivationRecord {
     /// Number of the upgrade in the group.
     pub number: u64,
-    /// The plugin that was to run.
+    /// The plugin that was to run. For a reconfiguration, the plugin that the group keeps.
     pub plugin: PluginDigest,
+    /// The requested change, if the order was a reconfiguration.
+    pub edit: Option<SettingsEdit>,
     /// Where the order stands in the log.
     pub index: u64,
     /// When, by the leader's stamp.
@@ -29,8 +31,8 @@ pub struct ActivationRecord {
 
 /// The plugins that are compiled on this node and at hand.
 pub trait Plugins: Send + Sync {
-    /// The plugin with these bytes; none as long as it is not compiled.
-    fn compiled(&self, digest: PluginDigest) -> Option<Arc<dyn Plugin>>;
+    /// The plugin with this code; none as long as it is not compiled.
+    fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>>;
 }
 
 /// No plugin but the one a replica was opened with: for groups that are never given another.
@@ -38,7 +40,7 @@ pub trait Plugins: Send + Sync {
 pub struct NoOtherPlugins;
 
 impl Plugins for NoOtherPlugins {
-    fn compiled(&self, _digest: PluginDigest) -> Option<Arc<dyn Plugin>> {
+    fn compiled(&self, _code: CodeId) -> Option<Arc<dyn Plugin>> {
         None
     }
 }

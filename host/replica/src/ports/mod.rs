@@ -9,7 +9,6 @@ mod fault;
 mod full;
 mod group;
 mod history;
-mod limits;
 mod log_sink;
 mod plugin;
 mod point;
@@ -27,11 +26,11 @@ pub use fault::HostFault;
 pub use full::{Full, StoreGrowth};
 pub use group::GroupInfo;
 pub use history::History;
-pub use limits::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
 pub use log_sink::{LogSink, NoLogSink};
 pub use plugin::{Instance, Plugin};
 pub use point::{AppliedPoint, Attested, StateDigest};
 pub use poison::Poison;
+pub use quorate_types::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
 pub(crate) use sessions::{Kept, Turn};
 pub use sessions::{
     OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, SessionRows, Sessions,

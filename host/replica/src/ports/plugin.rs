@@ -1,9 +1,9 @@
 use super::{
-    Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, LifecycleEvent, LogLine, StoreView,
+    Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, LifecycleEvent, LogLine, StoreView, Trap,
 };
 use crate::Overlay;
 use bytes::Bytes;
-use quorate_types::{MachineKind, Position};
+use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -13,6 +13,11 @@ use std::{
 pub trait Plugin: Send + Sync {
     /// Where it keeps its state.
     fn kind(&self) -> MachineKind;
+
+    /// The execution version that this code implements.
+    fn execution(&self) -> ExecutionVersion {
+        ExecutionVersion::V1
+    }
 
     /// Whether it wants to be told of its replica's life.
     fn has_lifecycle(&self) -> bool;
@@ -56,6 +61,14 @@ pub trait Plugin: Send + Sync {
 ///
 /// An `Err` is always the host's own failure; how the plugin ended stands in the value.
 pub trait Instance: Send {
+    /// The trap that the instance met while it started, if any. Every call then returns this trap.
+    fn start_trap(&self) -> Option<&Trap> {
+        None
+    }
+
+    /// Replaces the limits for all later calls. Used only to save the state when a group is reconfigured.
+    fn set_limits(&mut self, _limits: &GroupLimits) {}
+
     /// Applies one committed command. `store` holds what the commands before it in the entry changed and
     /// takes what this one changes; it comes back whatever the outcome, and the replica keeps or drops the
     /// command's changes. A memory machine is handed an overlay of nothing, and hands it back.

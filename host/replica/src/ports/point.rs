@@ -1,7 +1,9 @@
 use super::{ActivationRecord, ActivePlugin, Full, HostFault, PendingTimers, Poison, Sessions};
 use prost::Message;
-use quorate_proto::{entry::Configuration, log::v1 as wire};
-use quorate_types::{PluginDigest, Position};
+use quorate_proto::{
+    catalog::v1 as settings_wire, entry::Configuration, log::v1 as wire, settings::SettingsError,
+};
+use quorate_types::{GroupSettings, PluginDigest, Position};
 use std::{fmt, sync::Arc};
 
 /// The rolling SHA-256 over every outcome and every change a replica has made, in order.
@@ -38,7 +40,9 @@ pub struct AppliedPoint {
     pub timers: PendingTimers,
     /// Plugin that the group runs as of there; none: the one that it began with.
     pub active: Option<ActivePlugin>,
-    /// What came of the newest order to run another.
+    /// The settings for the entries after this point; none: those that the group was created with.
+    pub settings: Option<Arc<GroupSettings>>,
+    /// The outcome of the newest order to run another plugin or to change the settings.
     pub activation: Option<Arc<ActivationRecord>>,
     /// What is done about commands that trap.
     pub poison: Poison,
@@ -78,6 +82,7 @@ impl AppliedPoint {
             configuration,
             timers: PendingTimers::default(),
             active: None,
+            settings: None,
             activation: None,
             poison: Poison::default(),
             full: None,
@@ -129,6 +134,7 @@ impl AppliedPoint {
                 .attested
                 .map(|attested| StoredAttested { index: attested.index, digest: attested.digest.0.to_vec() }),
             sessions_opened: self.sessions.opened(),
+            settings: self.settings.as_deref().map(Into::into),
         }
         .encode_to_vec()
     }
@@ -168,6 +174,12 @@ impl AppliedPoint {
             sessions: Sessions::none_of(stored.sessions_opened),
             timers: stored.timers.into_iter().map(|timer| (timer.id, timer.at_ms)).collect(),
             active,
+            settings: stored
+                .settings
+                .map(TryInto::try_into)
+                .transpose()
+                .map_err(unreadable_settings)?
+                .map(Arc::new),
             activation: activation.map(Arc::new),
             poison: Poison {
                 freeze_after: stored.freeze_after,
@@ -177,6 +189,10 @@ impl AppliedPoint {
             full: stored.full.map(|full| Full { bytes: full.bytes, grown: full.grown }),
         })
     }
+}
+
+fn unreadable_settings(error: SettingsError) -> HostFault {
+    HostFault::damage("decoding the settings in an applied point", error)
 }
 
 fn read_digest(bytes: Vec<u8>) -> Result<StateDigest, HostFault> {
@@ -219,6 +235,9 @@ struct StoredPoint {
     /// From level 5 of the catalog on.
     #[prost(message, optional, tag = "15")]
     full: Option<StoredFull>,
+    /// From level 9 of the catalog on.
+    #[prost(message, optional, tag = "16")]
+    settings: Option<settings_wire::GroupSettings>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -249,12 +268,21 @@ struct StoredActivation {
     time_ms: u64,
     #[prost(string, optional, tag = "5")]
     failure: Option<String>,
+    #[prost(message, optional, tag = "6")]
+    edit: Option<settings_wire::SettingsEdit>,
 }
 
 impl From<&ActivationRecord> for StoredActivation {
     fn from(record: &ActivationRecord) -> Self {
-        let ActivationRecord { number, plugin, index, time_ms, failure } = record.clone();
-        Self { number, plugin: plugin.as_bytes().to_vec(), index, time_ms, failure }
+        let ActivationRecord { number, plugin, edit, index, time_ms, failure } = record.clone();
+        Self {
+            number,
+            plugin: plugin.as_bytes().to_vec(),
+            index,
+            time_ms,
+            failure,
+            edit: edit.as_ref().map(Into::into),
+        }
     }
 }
 
@@ -262,8 +290,9 @@ impl TryFrom<StoredActivation> for ActivationRecord {
     type Error = HostFault;
 
     fn try_from(stored: StoredActivation) -> Result<Self, HostFault> {
-        let StoredActivation { number, plugin, index, time_ms, failure } = stored;
-        Ok(Self { number, plugin: plugin_digest(&plugin)?, index, time_ms, failure })
+        let StoredActivation { number, plugin, index, time_ms, failure, edit } = stored;
+        let edit = edit.map(TryInto::try_into).transpose().map_err(unreadable_settings)?;
+        Ok(Self { number, plugin: plugin_digest(&plugin)?, edit, index, time_ms, failure })
     }
 }
 
@@ -291,7 +320,7 @@ struct StoredTimer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
+    use quorate_types::{ExecutionVersion, Member, MemberRole, NodeId, ReplicaId, SettingsEdit};
 
     fn point() -> AppliedPoint {
         let member = |number, role| Member { replica: ReplicaId(number), node: NodeId(number + 100), role };
@@ -307,7 +336,14 @@ mod tests {
             },
             timers: [(0, 1_700_000_000_500), (u64::MAX, u64::MAX)].into_iter().collect(),
             active: Some(ActivePlugin { plugin: PluginDigest::of(b"second"), state_version: 2 }),
+            settings: Some(Arc::new(GroupSettings {
+                execution: ExecutionVersion::V2,
+                ..GroupSettings::default()
+            })),
             activation: Some(Arc::new(ActivationRecord {
+                edit: Some(
+                    SettingsEdit::new(Some(ExecutionVersion::V1), [("timers_max", 0)]).expect("a limit"),
+                ),
                 number: 3,
                 plugin: PluginDigest::of(b"third"),
                 index: 6,

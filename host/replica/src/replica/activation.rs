@@ -1,4 +1,4 @@
-//! Orders of an operator: another plugin from here on, and what is done about commands that trap.
+//! Orders of an operator: another plugin or other settings from here on, and what is done about commands that trap.
 
 use super::{CheckpointResult, EntryResult, Machine, Replica, ReplicaStart, store};
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
     ports::{ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges},
 };
 use quorate_proto::entry::{Activation, EntryBody, Order};
+use quorate_types::{CodeId, SettingsEdit};
 use std::sync::Arc;
 
 /// What is kept of why a plugin could not be activated.
@@ -21,6 +22,22 @@ pub(super) enum StateMigration {
     Unchanged { whole: bool },
     /// The next plugin migrates the state from this version.
     Migrate { from: u32 },
+    /// The plugin stays, and continues under other settings.
+    Reconfigure,
+}
+
+/// The change that a numbered order asks for.
+#[derive(Clone, Copy)]
+enum Requested<'a> {
+    /// Another plugin. `whole`: it must read all of the state.
+    Plugin {
+        activation: Activation,
+        whole: bool,
+    },
+    Settings {
+        number: u64,
+        edit: &'a SettingsEdit,
+    },
 }
 
 /// How the state gets to `next`, or why it cannot.
@@ -66,8 +83,13 @@ impl Replica {
         };
         digest.add_order(&encoded);
         match order {
-            Order::Activate(activation) => self.activate(*activation, false, point, digest),
-            Order::ActivateWhole(activation) => self.activate(*activation, true, point, digest),
+            Order::Activate(activation) | Order::ActivateWhole(activation) => {
+                let whole = matches!(order, Order::ActivateWhole(_));
+                self.activate(Requested::Plugin { activation: *activation, whole }, point, digest)
+            }
+            Order::Reconfigure { number, edit } => {
+                self.activate(Requested::Settings { number: *number, edit }, point, digest)
+            }
             Order::Unfreeze => {
                 point.poison.unfreeze();
                 self.ordered(point, digest)
@@ -111,17 +133,20 @@ impl Replica {
 
     fn activate(
         &mut self,
-        activation: Activation,
-        whole: bool,
+        requested: Requested<'_>,
         point: AppliedPoint,
         digest: EntryDigest,
     ) -> Result<EntryResult, ReplicaFault> {
-        let Activation { number, plugin } = activation;
+        let (number, plugin, edit) = match requested {
+            Requested::Plugin { activation, .. } => (activation.number, activation.plugin, None),
+            Requested::Settings { number, edit } => (number, self.start.plugin_digest, Some(edit)),
+        };
         let (index, time_ms) = (point.index, point.time_ms);
         let with = |failure: Option<String>| {
             let mut digest = EntryDigest::clone(&digest);
             digest.add_activation(failure.is_none());
-            let record = Arc::new(ActivationRecord { number, plugin, index, time_ms, failure });
+            let record =
+                Arc::new(ActivationRecord { number, plugin, edit: edit.cloned(), index, time_ms, failure });
             let activation = Some(record.clone());
             (AppliedPoint { digest: digest.finish(), activation, ..point.clone() }, record)
         };
@@ -136,12 +161,25 @@ impl Replica {
             result.activation = Some(Arc::new(record));
             return Ok(result);
         }
-        let next = self.start.running(plugin)?;
         let (mut after, record) = with(None);
-        after.active = Some(ActivePlugin { plugin, state_version: next.plugin.state_version() });
-        after.poison.unfreeze();
+        let migration = match requested {
+            Requested::Plugin { whole, .. } => {
+                let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
+                after.active = Some(ActivePlugin { plugin, state_version: next.state_version() });
+                after.poison.unfreeze();
+                migration(self.start.plugin.as_ref(), next.as_ref(), whole)
+            }
+            Requested::Settings { edit, .. } => {
+                after.settings = Some(Arc::new(edit.applied_to(self.start.settings_at(&point))));
+                Ok(StateMigration::Reconfigure)
+            }
+        };
         let mut result = EntryResult { index, activation: Some(record), ..EntryResult::default() };
-        match self.migrate(next, whole, &after)? {
+        let migrated = match migration {
+            Ok(migration) => self.migrate(migration, &after)?,
+            Err(failure) => Err(failure),
+        };
+        match migrated {
             Ok(Migrated { next, changes, snapshot }) => {
                 self.commit(changes, &after)?;
                 self.start = Arc::new(next);
@@ -160,18 +198,13 @@ impl Replica {
         Ok(result)
     }
 
-    /// Takes the state over to the plugin of `next`, as of the entry at `after`; or says why it stays as it
-    /// is. `whole`: the plugin must read all of it.
+    /// Moves the state to the plugin and settings that `after` names, or returns the reason why it stays as it is.
     fn migrate(
         &mut self,
-        next: ReplicaStart,
-        whole: bool,
+        migration: StateMigration,
         after: &AppliedPoint,
     ) -> Result<Result<Migrated, String>, ReplicaFault> {
-        let migration = match migration(self.start.plugin.as_ref(), next.plugin.as_ref(), whole) {
-            Ok(migration) => migration,
-            Err(failure) => return Ok(Err(failure)),
-        };
+        let next = self.start.at(after)?;
         let migrated = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 *empty_ranges = EmptyRangeCache::default();

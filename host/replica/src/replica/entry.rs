@@ -34,8 +34,7 @@ impl Replica {
             return Err(ReplicaFault::Gap { index: entry.index, expected });
         }
         assert!(entry.term >= self.applied.term, "the term of entry {expected} is that of an earlier leader");
-        let plugin = self.applied.plugin(self.start.initial_plugin);
-        assert_eq!(plugin, self.start.plugin_digest, "it runs another plugin than its log says");
+        assert_eq!(self.start.code_at(&self.applied), self.code(), "it runs other code than its log says");
         let point = self.point_of(entry)?;
         self.growth.add(entry);
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);
@@ -108,12 +107,13 @@ impl Replica {
                 (commands, StoreChanges::default())
             }
         };
+        let execution = start.plugin.execution();
         for (place, command) in (0..).zip(&commands) {
-            digest.add_call(place, command);
+            digest.add_call(place, command, execution);
         }
         digest.add_changes(&changes);
         changes.sessions = sessions.finish();
-        digest.add_sessions(&changes.sessions);
+        digest.add_sessions(&changes.sessions, execution);
         let checkpoint = match &mut self.machine {
             Machine::Store(_) => {
                 point.digest = digest.finish();

@@ -26,8 +26,8 @@ pub(crate) use memory::MemoryPoint;
 pub(crate) use shared_view::READ_POINTS_PER_VIEW_MAX;
 
 use memory::MemoryMachine;
-use quorate_proto::entry::EntryBody;
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_proto::entry::{EntryBody, Order};
+use quorate_types::{CodeId, MachineKind, PluginDigest};
 use shared_view::SharedView;
 use spare::Spare;
 use std::sync::Arc;
@@ -123,20 +123,31 @@ impl Replica {
         self.start.plugin_digest
     }
 
-    /// The plugin that must be compiled here before this entry can be applied; none when nothing is missing.
+    /// The plugin and the execution version that it runs.
     #[must_use]
-    pub fn lacks_for(&self, body: &EntryBody) -> Option<PluginDigest> {
+    pub fn code(&self) -> CodeId {
+        self.start.code()
+    }
+
+    /// The code that must be compiled here before this entry can be applied; none when nothing is missing.
+    #[must_use]
+    pub fn lacks_for(&self, body: &EntryBody) -> Option<CodeId> {
         match body {
-            EntryBody::Order { order, .. } => self.lacks(order.activation()?.plugin),
+            EntryBody::Order { order: Order::Reconfigure { edit, .. }, .. } => {
+                self.lacks(CodeId { execution: edit.execution()?, ..self.code() })
+            }
+            EntryBody::Order { order, .. } => {
+                self.lacks(CodeId { plugin: order.activation()?.plugin, ..self.code() })
+            }
             _ => None,
         }
     }
 
     /// The plugin that must be compiled here before the snapshot at `index` can be installed.
-    pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<PluginDigest>, ReplicaFault> {
+    pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
         let opened = self.start.snapshots.open(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
-        Ok(self.lacks(header.point.plugin(self.start.initial_plugin)))
+        Ok(self.lacks(self.start.code_at(&header.point)))
     }
 
     /// Whether this entry has to wait because a machine that sleeps must be woken for it, and the node has no
@@ -165,8 +176,8 @@ impl Replica {
         matches!(&self.machine, Machine::Memory(machine) if machine.sleeps())
     }
 
-    fn lacks(&self, digest: PluginDigest) -> Option<PluginDigest> {
-        self.start.running(digest).err().map(|_| digest)
+    fn lacks(&self, code: CodeId) -> Option<CodeId> {
+        self.start.compiled(code).is_err().then_some(code)
     }
 
     /// Lets go of the instance of a memory machine, which is made again when there is something to apply:

@@ -6,20 +6,22 @@ use crate::{
     },
 };
 use quorate_proto::entry::Configuration;
-use quorate_types::PluginDigest;
+use quorate_types::{CodeId, GroupSettings, PluginDigest};
 use std::sync::Arc;
 
 /// What a replica is made of.
 #[derive(Clone)]
 pub struct ReplicaStart {
     pub group: GroupInfo,
-    /// What the plugin may use.
+    /// The limits in effect. Opening a replica replaces them, like the plugin, with those that its state names.
     pub limits: GroupLimits,
     /// The plugin the replica's state is of, as far as is known before its disk is read.
     pub plugin: Arc<dyn Plugin>,
     pub plugin_digest: PluginDigest,
     /// The plugin the group began with.
     pub initial_plugin: PluginDigest,
+    /// The settings that the group was created with.
+    pub initial_settings: Arc<GroupSettings>,
     /// Plugins that the state on disk is of, and those that the group is to run later.
     pub plugins: Arc<dyn Plugins>,
     /// Where a store machine's state is; not touched for a memory machine.
@@ -56,13 +58,33 @@ impl ReplicaStart {
         instance.map_err(ReplicaFault::while_doing("starting an instance"))
     }
 
-    /// Changes the plugin.
-    pub(crate) fn running(&self, digest: PluginDigest) -> Result<Self, ReplicaFault> {
-        if digest == self.plugin_digest {
-            return Ok(self.clone());
+    /// The code that runs.
+    pub(crate) fn code(&self) -> CodeId {
+        CodeId { plugin: self.plugin_digest, execution: self.plugin.execution() }
+    }
+
+    /// The settings for the entries after a point.
+    pub(crate) fn settings_at<'a>(&'a self, point: &'a AppliedPoint) -> &'a GroupSettings {
+        point.settings.as_ref().unwrap_or(&self.initial_settings)
+    }
+
+    /// The code for the entries after a point.
+    pub(crate) fn code_at(&self, point: &AppliedPoint) -> CodeId {
+        CodeId { plugin: point.plugin(self.initial_plugin), execution: self.settings_at(point).execution }
+    }
+
+    /// The compiled plugin with this code.
+    pub(crate) fn compiled(&self, code: CodeId) -> Result<Arc<dyn Plugin>, ReplicaFault> {
+        if code == self.code() {
+            return Ok(self.plugin.clone());
         }
-        let plugin = self.plugins.compiled(digest).ok_or(ReplicaFault::PluginMissing { digest })?;
-        Ok(Self { plugin, plugin_digest: digest, ..self.clone() })
+        self.plugins.compiled(code).ok_or(ReplicaFault::PluginMissing { code })
+    }
+
+    /// Changes the plugin and the limits to those that a point names.
+    pub(crate) fn at(&self, point: &AppliedPoint) -> Result<Self, ReplicaFault> {
+        let (code, limits) = (self.code_at(point), self.settings_at(point).limits.clone());
+        Ok(Self { plugin: self.compiled(code)?, plugin_digest: code.plugin, limits, ..self.clone() })
     }
 
     /// Changes the plugin to that of the snapshot at `index`.
@@ -70,7 +92,7 @@ impl ReplicaStart {
         let opened = self.snapshots.open(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
         // A snapshot of another plugin than it should be is refused by whoever opens it.
-        self.running(header.point.plugin(self.initial_plugin))
+        self.at(&header.point)
     }
 
     /// Changes the plugin to that of a snapshot; none when that is not of the plugin that the group ran
@@ -78,7 +100,7 @@ impl ReplicaStart {
     /// the way was done.
     pub(crate) fn running_snapshot(&self, header: &SnapshotHeader) -> Result<Option<Self>, ReplicaFault> {
         let point = &header.point;
-        let running = self.running(point.plugin(self.initial_plugin))?;
+        let running = self.at(point)?;
         let is_activation = || point.activation.as_ref().is_some_and(|last| last.index == point.index);
         let is_of_it = header.plugin == running.plugin_digest;
         Ok((is_of_it || !is_activation()).then_some(running))

@@ -22,11 +22,11 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
         // The store may have lost commits that were not yet durable, and the log may be cut up to the
         // snapshot.
         (Some(applied), newest) if newest.is_none_or(|newest| newest <= applied.index) => {
-            Ok((start.running(applied.plugin(start.initial_plugin))?, applied))
+            Ok((start.at(&applied)?, applied))
         }
         (_, Some(newest)) => load(start, newest),
         (_, None) => {
-            let start = start.running(start.initial_plugin)?;
+            let start = start.at(&start.initial)?;
             let begin = || start.state.begin_load()?.finish(&start.initial);
             begin().map_err(ReplicaFault::while_doing("starting an empty state"))?;
             let applied = start.initial.clone();
@@ -150,7 +150,9 @@ impl EntryMachine for StoreEntry<'_> {
             if let Outcome::Trapped(trap) = &call.outcome {
                 (self.instance, self.is_used) = (None, false);
                 // The verdict on a command must not depend on what its neighbours did to the instance.
-                if trap.kind.depends_on_history() && !was_fresh {
+                // From execution version 2 on, the kind of a trap is not replicated and so cannot decide this.
+                let ignores_kind = !self.start.plugin.execution().depends_on_engine();
+                if !was_fresh && (ignores_kind || trap.kind.depends_on_history()) {
                     continue;
                 }
             }
@@ -174,6 +176,13 @@ pub(super) fn migrate(
     migration: StateMigration,
     position: Position,
 ) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
+    // Without this check the entry would succeed, and every command after it would trap. Upgrades on execution version 1
+    // have always done that, and their replay must not change.
+    let checks_start =
+        migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
+    if checks_start && let Some(trap) = next.instance()?.start_trap() {
+        return Ok(Err(CallFailure::Trapped(trap.clone())));
+    }
     let StateMigration::Migrate { from } = migration else { return Ok(Ok(StoreChanges::default())) };
     let view = next.state.view().map_err(ReplicaFault::while_doing("taking a view of the state"))?;
     let overlay = Overlay::for_migration(view, &next.limits);

@@ -85,7 +85,9 @@ pub struct ShadowRun {
 #[derive(Debug, thiserror::Error)]
 pub enum ShadowFailure {
     /// The log to be replayed changes the plugin itself.
-    #[error("entry {index} of its log, behind its newest snapshot, changed the version of its plugin")]
+    #[error(
+        "entry {index} of its log, behind its newest snapshot, changed the version of its plugin or its settings"
+    )]
     Activated { index: u64 },
     /// A copy met a failure of the host.
     #[error("{0}")]
@@ -184,7 +186,9 @@ impl ShadowRun {
         let CommittedEntry { index, term, body } = entry;
         let nothing = |time_ms| EntryBody::Commands { time_ms, commands: Vec::new() };
         let body = match body {
-            EntryBody::Order { time_ms, order } if order.activation().is_some() => {
+            EntryBody::Order { time_ms, order }
+                if order.activation().is_some() || matches!(order, Order::Reconfigure { .. }) =>
+            {
                 if !self.idle_activations.contains(&index) {
                     return Err(ShadowFailure::Activated { index });
                 }

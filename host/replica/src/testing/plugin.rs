@@ -8,7 +8,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use quorate_types::{MachineKind, Position};
+use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     collections::BTreeMap,
     io::{Read, Write},
@@ -34,26 +34,37 @@ use std::{
 pub struct NativePlugin {
     kind: MachineKind,
     state_version: u32,
+    execution: ExecutionVersion,
 }
 
 impl NativePlugin {
     /// Makes a machine of this kind.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
-        Self { kind, state_version: 0 }
+        Self::with_state_version(kind, 0)
     }
 
     /// Makes a machine whose state has another version. It migrates any state: all numbers become ten times
     /// as large. `break-migrate` and `refuse-migrate` (from then on) keep it from that.
     #[must_use]
     pub fn with_state_version(kind: MachineKind, state_version: u32) -> Self {
-        Self { kind, state_version }
+        Self { kind, state_version, execution: ExecutionVersion::V1 }
+    }
+
+    /// The same machine as code for another execution version.
+    #[must_use]
+    pub fn on(self, execution: ExecutionVersion) -> Self {
+        Self { execution, ..self }
     }
 }
 
 impl Plugin for NativePlugin {
     fn kind(&self) -> MachineKind {
         self.kind
+    }
+
+    fn execution(&self) -> ExecutionVersion {
+        self.execution
     }
 
     fn has_lifecycle(&self) -> bool {
@@ -347,6 +358,10 @@ impl NativeInstance {
 }
 
 impl Instance for NativeInstance {
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        self.limits = limits.clone();
+    }
+
     fn apply(
         &mut self,
         position: Position,

@@ -38,7 +38,7 @@ fn record(result: &EntryResult) -> &ActivationRecord {
 
 /// Opens what is on the disk once more, and what a snapshot brings to a new disk: both stand where the first
 /// one does.
-fn is_the_same_everywhere(host: &mut Host) {
+pub(super) fn is_the_same_everywhere(host: &mut Host) {
     let applied = host.replica.applied().clone();
     let plugin = host.replica.plugin_digest();
     host.restart();
@@ -210,12 +210,12 @@ fn a_replica_waits_for_a_plugin_that_is_not_compiled() {
 
         let late = Host::with_history(kind, host.disk.history.clone());
         let order = activate(1, digest(0));
-        assert_eq!(late.replica.lacks_for(&order), Some(digest(0)));
+        assert_eq!(late.replica.lacks_for(&order).map(|code| code.plugin), Some(digest(0)));
         assert_eq!(late.replica.lacks_for(&entry_of(&["add a 1"])), None);
         // Its disk is of a plugin that is not there.
         let disk = MemoryDisk { plugins: CompiledPlugins::default(), ..host.disk.clone() };
         let fault = Host::on(kind, disk).err().expect("it needs the second version");
-        assert!(matches!(fault, ReplicaFault::PluginMissing { digest: lacks } if lacks == digest(0)));
+        assert!(matches!(fault, ReplicaFault::PluginMissing { code } if code.plugin == digest(0)));
         let mut late = Host::on(kind, host.disk.clone()).expect("now it is there");
         late.catch_up().expect("no fault");
         assert_eq!(late.replica.applied(), host.replica.applied());

@@ -9,6 +9,7 @@ mod observer;
 mod output;
 mod plugin_log;
 mod poison;
+mod reconfiguration;
 mod record;
 mod room;
 mod sessions;

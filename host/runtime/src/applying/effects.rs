@@ -13,6 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{EntryBody, Input, RequestId};
+use quorate_machine::on_plugin_stack;
 use quorate_node::{
     applying::{
         Answer, AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Submitted, Wake,
@@ -115,7 +116,8 @@ impl ApplyWorker {
             drop(progress);
             return self.shared.events.end();
         };
-        progress.plugin = replica.plugin_digest();
+        progress.plugin = replica.code();
+        self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
         progress.state_version = replica.plugin().state_version();
         progress.applied = replica.applied_point();
         progress.bytes_since = replica.bytes_since_snapshot();
@@ -215,10 +217,11 @@ fn prepare_checkpoint(shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
     let (index, shared) = (work.index(), Arc::downgrade(shared));
     let Some(runtime) = shared.upgrade().map(|shared| shared.services.runtime.clone()) else { return };
     runtime.spawn_blocking(move || {
-        let prepared = catch_unwind(AssertUnwindSafe(|| work.run())).unwrap_or_else(|panic| {
-            let fault = HostFault::because(panic_message(panic.as_ref()));
-            Err(ReplicaFault::Host { doing: "preparing a checkpoint", fault })
-        });
+        let prepared =
+            catch_unwind(AssertUnwindSafe(|| on_plugin_stack(|| work.run()))).unwrap_or_else(|panic| {
+                let fault = HostFault::because(panic_message(panic.as_ref()));
+                Err(ReplicaFault::Host { doing: "preparing a checkpoint", fault })
+            });
         if let Some(shared) = shared.upgrade() {
             shared.tell_apply(ApplyWork::from(ApplyInput::CheckpointPrepared { index, prepared }));
         }

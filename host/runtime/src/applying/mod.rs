@@ -21,7 +21,7 @@ use gathering::{GATHERED_FOR, Gathering};
 use load::note_load;
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_types::{CodeId, MachineKind};
 use std::{
     collections::BTreeMap,
     mem,
@@ -39,7 +39,7 @@ pub(crate) enum ApplyWork {
     /// Something for the applier.
     Input(ApplyInput<Caller>),
     /// A plugin that the replica may wait for is compiled. Held until the replica has been told.
-    PluginReady { digest: PluginDigest, plugin: Arc<dyn Plugin> },
+    PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
     /// The state has gathered its commits for long enough.
     EndGathering,
     /// The replica goes: everything that it holds is let go, and then this is told.
@@ -173,9 +173,9 @@ impl Worker for ApplyWorker {
     fn work(&mut self, work: ApplyWork) {
         match work {
             ApplyWork::Input(input) => self.take(input),
-            ApplyWork::PluginReady { digest, plugin } => {
+            ApplyWork::PluginReady { code, plugin } => {
                 self.ready = Some(plugin);
-                self.take(ApplyInput::PluginReady(digest));
+                self.take(ApplyInput::PluginReady(code));
             }
             ApplyWork::EndGathering => self.end_gathering(),
             ApplyWork::Close(done) => {

@@ -24,6 +24,12 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::NotActivated { plugin, why } => {
             tracing::warn!(%group, %plugin, why, "the group goes on with the plugin that it ran");
         }
+        Notice::Reconfigured { edit, failure: None } => {
+            tracing::info!(%group, %edit, "the group is reconfigured")
+        }
+        Notice::Reconfigured { edit, failure: Some(why) } => {
+            tracing::warn!(%group, %edit, why, "the reconfiguration failed, and the group keeps its settings");
+        }
         Notice::NotCheckpointed { failure } => {
             tracing::warn!(%group, %failure, "the plugin could not be checkpointed");
         }

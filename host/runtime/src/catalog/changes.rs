@@ -229,6 +229,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         }
         CatalogError::NameTaken { name, .. } => RequestError::NameTaken { name },
         CatalogError::NothingBefore { name } => RequestError::NothingToRollBack { name },
+        CatalogError::ChangeInProgress { name } => RequestError::ChangeInProgress { name },
         CatalogError::NoUpgrade { name } => RequestError::NoUpgrade { name },
         CatalogError::KindChanged { group, reference } => RequestError::UpgradeRefused {
             name: group,

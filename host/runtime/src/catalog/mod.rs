@@ -111,6 +111,8 @@ impl Catalog {
             plugin: group.plugin.clone(),
             digest: group.digest,
             kind: group.kind,
+            execution: group.execution,
+            required_engine: group.required_engine().map(str::to_owned),
             limits: group.limits.clone(),
             checkpoints: group.checkpoints,
             alarms: group.alarms.clone(),

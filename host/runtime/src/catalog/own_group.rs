@@ -47,6 +47,8 @@ impl Catalog {
             plugin: CATALOG_PLUGIN.parse().map_err(|_| internal("the catalog's name is none"))?,
             digest: catalog_digest(),
             kind: MachineKind::Memory,
+            execution: quorate_types::ExecutionVersion::default(),
+            required_engine: None,
             limits: GroupLimits::default(),
             checkpoints: CheckpointMode::default(),
             upgrades: Vec::new(),

@@ -4,14 +4,14 @@ use super::{
     notices,
     task::{ANSWER_TIMEOUT, ControlTask},
 };
-use crate::{Deadline, clock, requests::Waiter};
+use crate::{Deadline, blocking::run_blocking, clock, requests::Waiter};
 use quorate_catalog::Change;
 use quorate_consensus::{Input, Request};
 use quorate_node::{
     control::{ChangeId, ControlEffect, ControlInput},
     requests::Unanswered,
 };
-use quorate_types::{ClusterId, ClusterIdentity, GroupId, Member};
+use quorate_types::{ClusterId, ClusterIdentity, GroupId, Level, Member};
 use std::{collections::BTreeMap, time::Instant};
 use tokio::{sync::oneshot, time::timeout};
 
@@ -29,6 +29,9 @@ impl ControlTask {
             }
             ControlEffect::KeepCluster(id) => {
                 tasks.spawn(async move { task.keep_cluster(id).await });
+            }
+            ControlEffect::KeepLevel(level) => {
+                tasks.spawn(async move { task.keep_level(level).await });
             }
             ControlEffect::Create { group, replica } => {
                 tasks.spawn(async move { hosting.create(group, replica).await });
@@ -80,6 +83,20 @@ impl ControlTask {
         match &kept {
             Ok(()) => tracing::info!(%id, "the cluster has an id"),
             Err(why) => tracing::warn!(%id, why, "the id of the cluster cannot be kept"),
+        }
+        self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
+    }
+
+    async fn keep_level(&self, level: Level) {
+        let folder = self.joining.opener.folder.clone();
+        let kept = run_blocking(move || folder.finalize(level)).await;
+        match &kept {
+            Ok(()) => {
+                tracing::info!(%level, "the data directory is finalized: earlier releases refuse it from now on")
+            }
+            Err(why) => {
+                tracing::warn!(%level, why, "the finalization cannot be recorded in the data directory")
+            }
         }
         self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
     }

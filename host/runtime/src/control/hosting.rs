@@ -15,7 +15,7 @@ use quorate_node::{
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_storage::{DataFolder, NewReplica, RaftBatch};
-use quorate_types::{GroupId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{fmt::Display, sync::Arc};
 use tokio::{
     sync::{Semaphore, oneshot},
@@ -76,7 +76,7 @@ impl Hosting {
         self.services.control.tell(ControlInput::Created { group: group.id, created });
     }
 
-    pub(super) async fn open(&self, group: Group, replica: ReplicaId, plugin: Option<PluginDigest>) {
+    pub(super) async fn open(&self, group: Group, replica: ReplicaId, plugin: Option<CodeId>) {
         // The semaphore is never closed.
         let Ok(_permit) = self.openings.acquire().await else { return };
         if self.stopping.is_cancelled() {
@@ -100,8 +100,8 @@ impl Hosting {
         self.services.control.tell(ControlInput::Opened { group: id, opened });
     }
 
-    async fn open_with_plugin(&self, group: Group, plugin_digest: PluginDigest) -> Result<(), NotOpened> {
-        let plugin = self.plugins.get(plugin_digest).await;
+    async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), NotOpened> {
+        let plugin = self.plugins.get(code).await;
         let plugin = plugin.map_err(|error| match error {
             PluginFailure::Refused { .. } => NotOpened::Refused(error.to_string()),
             PluginFailure::Missing(_) | PluginFailure::Storage(_) => {
@@ -110,10 +110,10 @@ impl Hosting {
         })?;
         let spec = ReplicaSpec {
             info: group.info(),
-            limits: group.limits,
+            initial_settings: group.initial_settings(),
             checkpoint_mode: group.checkpoints,
             plugin,
-            plugin_digest,
+            plugin_digest: code.plugin,
             initial_plugin: group.initial_plugin,
             plugins: self.plugins.clone(),
             freeze_after_traps: group.freeze_after_traps,

@@ -25,9 +25,9 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
             let group = name(catalog, *group);
             tracing::warn!(%group, why, "a change of the members was refused; trying again");
         }
-        Notice::Activates { group, number, plugin } => {
+        Notice::Activates { group, number, target } => {
             let group = name(catalog, *group);
-            tracing::info!(%group, %plugin, number, "activating another version");
+            tracing::info!(%group, plugin = %target, number, "activating another version or other settings");
         }
     }
 }

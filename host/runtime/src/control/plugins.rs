@@ -8,9 +8,9 @@ use crate::{
     services::Services,
 };
 use quorate_node::control::{ControlInput, NotCompiled};
-use quorate_replica::ports::{Plugin, Plugins};
+use quorate_replica::ports::Plugin;
 use quorate_storage::StorageError;
-use quorate_types::{GroupId, NodeId, PluginDigest};
+use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -24,7 +24,7 @@ pub(crate) struct HeldPlugins {
     registry: Arc<Registry>,
     services: Services,
     /// Plugins that are held although no replica runs them yet.
-    compiled: Mutex<BTreeMap<PluginDigest, Arc<dyn Plugin>>>,
+    compiled: Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>,
 }
 
 impl HeldPlugins {
@@ -37,7 +37,7 @@ impl HeldPlugins {
         Self { bytes, cache, registry, services, compiled: Mutex::default() }
     }
 
-    fn compiled(&self) -> MutexGuard<'_, BTreeMap<PluginDigest, Arc<dyn Plugin>>> {
+    fn compiled(&self) -> MutexGuard<'_, BTreeMap<CodeId, Arc<dyn Plugin>>> {
         self.compiled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -47,7 +47,7 @@ impl HeldPlugins {
     }
 
     /// Compiles a plugin, and holds it: else it would be compiled again when it is needed.
-    pub(super) async fn compile(&self, plugin: PluginDigest) {
+    pub(super) async fn compile(&self, plugin: CodeId) {
         let compiled = match self.cache.get(plugin).await {
             Ok(held) => {
                 self.compiled().insert(plugin, held);
@@ -68,7 +68,7 @@ impl HeldPlugins {
     /// the same.
     pub(super) async fn remove(&self, mut unneeded: BTreeSet<PluginDigest>, at: Instant) {
         // Groups may run what the catalog does not know, after it was recovered without its latest changes.
-        unneeded.retain(|plugin| self.cache.compiled(*plugin).is_none());
+        unneeded.retain(|plugin| !self.cache.is_in_use(*plugin));
         let (stored, cache) = (self.bytes.stored.clone(), self.cache.clone());
         let removed = run_blocking(move || {
             let mut is_any_gone = false;
@@ -89,15 +89,15 @@ impl HeldPlugins {
         }
     }
 
-    pub(super) fn release(&self, plugin: PluginDigest) {
+    pub(super) fn release(&self, plugin: CodeId) {
         self.compiled().remove(&plugin);
     }
 
     /// Hands a replica the plugin that it waits for.
-    pub(super) fn provide(&self, group: GroupId, digest: PluginDigest) {
-        let plugin = self.compiled().get(&digest).cloned();
+    pub(super) fn provide(&self, group: GroupId, code: CodeId) {
+        let plugin = self.compiled().get(&code).cloned();
         if let (Some(replica), Some(plugin)) = (self.registry.get(group), plugin) {
-            replica.apply(ApplyWork::PluginReady { digest, plugin });
+            replica.apply(ApplyWork::PluginReady { code, plugin });
         }
     }
 }

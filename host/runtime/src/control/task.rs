@@ -118,6 +118,7 @@ impl ControlTask {
             reachable: &self.cluster.reachable(),
             reads: &self.cluster.reads(),
             cluster: self.cluster.id(),
+            stored_level: self.joining.opener.folder.level(),
         };
         let mut effects = Vec::new();
         let pause = self.services.control.lock().decide(now, &view, &mut effects);

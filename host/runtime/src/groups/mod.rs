@@ -1,7 +1,9 @@
 //! Groups: created where there is room, found by name, shown, deleted.
 
+mod execution_choice;
 mod node_choice;
 
+pub(crate) use execution_choice::ExecutionChoice;
 pub(crate) use node_choice::NodeChoice;
 
 use crate::{
@@ -38,6 +40,7 @@ pub struct Groups {
     pub(crate) router: Arc<Router>,
     pub(crate) views: Arc<ReplicaViews>,
     pub(crate) choice: NodeChoice,
+    pub(crate) execution: ExecutionChoice,
     pub(crate) quotas: Arc<TenantQuotas>,
     /// Whether the node has applied all of the catalog that there was when it started.
     pub(crate) has_caught_up: AtomicBool,
@@ -81,9 +84,11 @@ impl Groups {
             checkpoints,
             freeze_after_traps,
         } = create;
-        let kind =
-            self.catalog.find(deadline, |state| state.plugin(&plugin).map(|plugin| plugin.kind)).await?;
-        let kind = kind.ok_or_else(|| plugin_not_found(&plugin))?;
+        let published = self
+            .catalog
+            .find(deadline, |state| state.plugin(&plugin).map(|plugin| (plugin.kind, plugin.digest)))
+            .await?;
+        let (kind, digest) = published.ok_or_else(|| plugin_not_found(&plugin))?;
         if self.cluster.catalog_state().group_named(&name).is_some() {
             // What this node has applied may be old, and that group be deleted by now.
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -112,8 +117,17 @@ impl Groups {
         } else {
             self.choice.named(witness_nodes, deadline).await?
         };
-        let change =
-            Change::CreateGroup { name, plugin, nodes, witnesses, limits, checkpoints, freeze_after_traps };
+        let execution = self.execution.of(digest, deadline).await?;
+        let change = Change::CreateGroup {
+            name,
+            plugin,
+            nodes,
+            witnesses,
+            execution,
+            limits,
+            checkpoints,
+            freeze_after_traps,
+        };
         let changed = match self.catalog.change(change, deadline).await {
             // By another node, of which this one had not heard.
             Err(RequestError::NameTaken { name }) => {

@@ -1,6 +1,7 @@
 //! The metrics of the process, its disk, its clock and its connections to other nodes.
 
 use super::{Family, Labels, NodeMetrics, family::label};
+use quorate_types::Level;
 use rustix::{
     fs::statvfs,
     param::{clock_ticks_per_second, page_size},
@@ -60,6 +61,11 @@ impl NodeMetrics {
                 "process_start_time_seconds",
                 "Start of the process, since the Unix epoch.",
                 started.as_secs_f64(),
+            ),
+            Family::gauge(
+                "quorate_upgrade_unfinalized",
+                "1 while the node runs a newer release than its cluster is finalized at, else 0.",
+                u64::from(self.views.folder.level() < Level::READ),
             ),
             Family::gauge(
                 "quorate_plugin_instances",

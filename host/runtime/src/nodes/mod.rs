@@ -1,19 +1,23 @@
 //! The nodes of the cluster: which there are, how this one is, and which are to be emptied.
 
 mod alarms;
+mod catch_up;
 mod client_addresses;
 mod clock_alarm;
 mod cluster;
 mod disk_room;
+mod finalization;
 mod joining;
 mod passed_on;
 mod removal;
 mod standing;
 mod troubles;
 
+pub(crate) use catch_up::CatchUp;
 pub(crate) use client_addresses::ClientAddresses;
 pub(crate) use clock_alarm::log_clocks;
 pub(crate) use cluster::{Cluster, is_majority_gone};
+pub use finalization::ClusterVersion;
 pub(crate) use joining::Joining;
 pub(crate) use standing::Standing;
 pub(crate) use troubles::{HeardTroubles, TroubleReporter};
@@ -45,6 +49,7 @@ pub struct Nodes {
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) connections_max: usize,
+    pub(crate) catch_up: Arc<CatchUp>,
 }
 
 impl Nodes {
@@ -81,6 +86,13 @@ impl Nodes {
         self.requests.is_driven()
     }
 
+    /// The reason why this node's replicas have not all caught up since it started; none once they have. Failed
+    /// replicas and groups without a quorum do not count. The first call starts the check, so callers poll.
+    #[must_use]
+    pub fn catches_up(&self) -> Option<String> {
+        self.catch_up.waits_for()
+    }
+
     /// Whether a node of the cluster is reached at this host, as the configuration or the catalog says.
     #[must_use]
     pub fn is_host(&self, host: &str) -> bool {
@@ -103,6 +115,7 @@ impl Nodes {
             cluster: self.config.cluster.clone(),
             node: self.cluster.node(),
             address: self.config.address.clone(),
+            data_format: self.views.folder.format(),
             registered: self.control.lock().is_registered(&self.cluster.catalog_state()),
             failure,
             alarms: self.alarms_of(self.cluster.node()),

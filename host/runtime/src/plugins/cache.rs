@@ -3,7 +3,7 @@
 use quorate_machine::{CodeOrigin, Engine};
 use quorate_replica::ports::{Plugin, Plugins};
 use quorate_storage::RaftStore;
-use quorate_types::PluginDigest;
+use quorate_types::{CodeId, ExecutionVersion, PluginDigest};
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
@@ -17,18 +17,27 @@ pub trait PluginLoader: Send + Sync {
     ///
     /// # Errors
     /// In words, when it cannot be run here.
-    fn load(&self, bytes: &[u8]) -> Result<Arc<dyn Plugin>, String>;
+    fn load(&self, bytes: &[u8], execution: ExecutionVersion) -> Result<Arc<dyn Plugin>, String>;
+
+    /// The newest execution version for which it can load this plugin.
+    fn newest_execution(&self, _bytes: &[u8]) -> ExecutionVersion {
+        ExecutionVersion::V1
+    }
 
     /// Removes what is kept on disk of a plugin whose bytes are gone.
     fn forget(&self, _plugin: PluginDigest) {}
 }
 
 impl PluginLoader for Engine {
-    fn load(&self, bytes: &[u8]) -> Result<Arc<dyn Plugin>, String> {
-        let plugin = self.compile(bytes).map_err(|refusal| refusal.to_string())?;
+    fn load(&self, bytes: &[u8], execution: ExecutionVersion) -> Result<Arc<dyn Plugin>, String> {
+        let plugin = Self::load(self, bytes, execution).map_err(|refusal| refusal.to_string())?;
         let was_compiled = plugin.origin() == CodeOrigin::Compiled;
-        tracing::debug!(plugin = %plugin.digest(), was_compiled, "plugin loaded");
+        tracing::debug!(plugin = %plugin.digest(), %execution, was_compiled, "plugin loaded");
         Ok(plugin)
+    }
+
+    fn newest_execution(&self, bytes: &[u8]) -> ExecutionVersion {
+        quorate_machine::newest_execution_version(bytes)
     }
 
     fn forget(&self, plugin: PluginDigest) {
@@ -61,12 +70,14 @@ type Cell = Arc<OnceCell<Weak<dyn Plugin>>>;
 pub(crate) struct PluginCache {
     loader: Arc<dyn PluginLoader>,
     store: Arc<RaftStore>,
-    loaded: Mutex<HashMap<PluginDigest, Cell>>,
+    loaded: Mutex<HashMap<CodeId, Cell>>,
+    /// Saves reading a large plugin again for each new group.
+    newest_executions: Mutex<HashMap<PluginDigest, ExecutionVersion>>,
 }
 
 impl Plugins for PluginCache {
-    fn compiled(&self, digest: PluginDigest) -> Option<Arc<dyn Plugin>> {
-        let cell = self.lock().get(&digest)?.clone();
+    fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
+        let cell = self.lock().get(&code)?.clone();
         let plugin = cell.get()?.upgrade()?;
         Some(plugin)
     }
@@ -75,39 +86,66 @@ impl Plugins for PluginCache {
 impl PluginCache {
     /// Makes plugins with this loader, of the bytes that are stored here.
     pub(crate) fn new(loader: Arc<dyn PluginLoader>, store: Arc<RaftStore>) -> Self {
-        Self { loader, store, loaded: Mutex::default() }
+        Self { loader, store, loaded: Mutex::default(), newest_executions: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<PluginDigest, Cell>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<CodeId, Cell>> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn newest_executions(&self) -> MutexGuard<'_, HashMap<PluginDigest, ExecutionVersion>> {
+        self.newest_executions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The newest execution version that can run a plugin.
+    pub(crate) async fn newest_execution(
+        &self,
+        digest: PluginDigest,
+    ) -> Result<ExecutionVersion, PluginFailure> {
+        if let Some(known) = self.newest_executions().get(&digest) {
+            return Ok(*known);
+        }
+        let newest = self.with_bytes(digest, |loader, bytes| Ok(loader.newest_execution(bytes))).await?;
+        self.newest_executions().insert(digest, newest);
+        Ok(newest)
+    }
+
+    /// Whether a plugin is compiled for any execution version.
+    pub(crate) fn is_in_use(&self, plugin: PluginDigest) -> bool {
+        ExecutionVersion::ALL
+            .into_iter()
+            .any(|execution| self.compiled(CodeId { plugin, execution }).is_some())
+    }
+
     /// Where a plugin is, or will be. Those that nobody runs or loads any more are forgotten when a new one comes.
-    fn cell(&self, digest: PluginDigest) -> Cell {
+    fn cell(&self, code: CodeId) -> Cell {
         let mut cells = self.lock();
-        if let Some(cell) = cells.get(&digest) {
+        if let Some(cell) = cells.get(&code) {
             return cell.clone();
         }
         cells.retain(|_, cell| {
             Arc::strong_count(cell) > 1 || cell.get().is_some_and(|plugin| plugin.strong_count() > 0)
         });
-        cells.entry(digest).or_default().clone()
+        cells.entry(code).or_default().clone()
     }
 
     /// Removes what the loader keeps of a plugin whose bytes are gone.
     pub(crate) fn forget(&self, digest: PluginDigest) {
+        self.newest_executions().remove(&digest);
         self.loader.forget(digest);
     }
 
     /// The plugin; whoever comes second waits for the first.
-    pub(crate) async fn get(&self, digest: PluginDigest) -> Result<Arc<dyn Plugin>, PluginFailure> {
+    pub(crate) async fn get(&self, code: CodeId) -> Result<Arc<dyn Plugin>, PluginFailure> {
         loop {
-            let cell = self.cell(digest);
+            let cell = self.cell(code);
             // Held until the weak one in the cell has been made strong by whoever waits.
             let mut made = None;
             let loaded = cell
                 .get_or_try_init(|| async {
-                    let plugin = load(digest, self.loader.clone(), self.store.clone()).await?;
+                    let plugin = self
+                        .with_bytes(code.plugin, move |loader, bytes| loader.load(bytes, code.execution))
+                        .await?;
                     let weak = Arc::downgrade(&plugin);
                     made = Some(plugin);
                     Ok(weak)
@@ -118,28 +156,30 @@ impl PluginCache {
             }
             // Nobody ran it any more: forget it, and load it anew.
             let mut cells = self.lock();
-            if cells.get(&digest).is_some_and(|known| Arc::ptr_eq(known, &cell)) {
-                cells.remove(&digest);
+            if cells.get(&code).is_some_and(|known| Arc::ptr_eq(known, &cell)) {
+                cells.remove(&code);
             }
         }
     }
-}
 
-async fn load(
-    digest: PluginDigest,
-    loader: Arc<dyn PluginLoader>,
-    store: Arc<RaftStore>,
-) -> Result<Arc<dyn Plugin>, PluginFailure> {
-    let loaded = tokio::task::spawn_blocking(move || {
-        let bytes = store
-            .plugin(digest)
-            .map_err(|error| PluginFailure::Storage(error.to_string()))?
-            .ok_or(PluginFailure::Missing(digest))?;
-        loader.load(&bytes).map_err(|why| PluginFailure::Refused { digest, why })
-    });
-    loaded.await.unwrap_or_else(|error| {
-        Err(PluginFailure::Refused { digest, why: format!("the compiler broke: {error}") })
-    })
+    /// Runs the loader on the stored bytes of a plugin, on a thread that may block.
+    async fn with_bytes<T: Send + 'static>(
+        &self,
+        digest: PluginDigest,
+        work: impl FnOnce(&dyn PluginLoader, &[u8]) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, PluginFailure> {
+        let (loader, store) = (self.loader.clone(), self.store.clone());
+        let loaded = tokio::task::spawn_blocking(move || {
+            let bytes = store
+                .plugin(digest)
+                .map_err(|error| PluginFailure::Storage(error.to_string()))?
+                .ok_or(PluginFailure::Missing(digest))?;
+            work(loader.as_ref(), &bytes).map_err(|why| PluginFailure::Refused { digest, why })
+        });
+        loaded.await.unwrap_or_else(|error| {
+            Err(PluginFailure::Refused { digest, why: format!("the compiler broke: {error}") })
+        })
+    }
 }
 
 #[cfg(test)]
@@ -153,7 +193,7 @@ mod tests {
     struct Native;
 
     impl PluginLoader for Native {
-        fn load(&self, bytes: &[u8]) -> Result<Arc<dyn Plugin>, String> {
+        fn load(&self, bytes: &[u8], _: ExecutionVersion) -> Result<Arc<dyn Plugin>, String> {
             if bytes == b"refused" {
                 return Err("it is of another engine".to_owned());
             }
@@ -169,14 +209,14 @@ mod tests {
         let [running, ended, refused, next] = [&b"running"[..], b"ended", b"refused", b"next"].map(|bytes| {
             let digest = PluginDigest::of(bytes);
             store.put_plugin(digest, &Bytes::from_static(bytes)).expect("there is room");
-            digest
+            CodeId { plugin: digest, execution: ExecutionVersion::V1 }
         });
         let cache = PluginCache::new(Arc::new(Native), store);
         let kept = cache.get(running).await.expect("it is taken");
         drop(cache.get(ended).await.expect("it is taken"));
         assert!(cache.get(refused).await.is_err());
         drop(cache.get(next).await.expect("it is taken"));
-        let known: Vec<PluginDigest> = cache.lock().keys().copied().collect();
+        let known: Vec<CodeId> = cache.lock().keys().copied().collect();
         assert!(known.len() == 2 && known.contains(&running) && known.contains(&next), "{known:?}");
         assert!(Arc::ptr_eq(&kept, &cache.get(running).await.expect("it is there")));
     }

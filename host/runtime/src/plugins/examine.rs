@@ -8,6 +8,7 @@ use quorate_replica::{
     determinism::{DeterminismFailure, DeterminismReport, check_determinism_and_log, derived_commands},
     ports::LogLine,
 };
+use quorate_types::ExecutionVersion;
 
 /// A plugin that passed.
 pub struct Examined {
@@ -23,21 +24,22 @@ pub struct Examined {
 /// # Errors
 /// Why it must not be published.
 pub fn examine(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<Examined, RequestError> {
-    examine_and_log(engine, bytes, commands, &mut |_| {})
+    examine_and_log(engine, bytes, ExecutionVersion::LATEST, commands, &mut |_| {})
 }
 
 /// Does what [`examine`] does, and tells what the plugin printed and logged, whatever comes of it: as
-/// [`check_determinism_and_log`].
+/// [`check_determinism_and_log`]. The trial uses no newer execution version than `newest`.
 ///
 /// # Errors
 /// As [`examine`].
 pub fn examine_and_log(
     engine: &Engine,
     bytes: &[u8],
+    newest: ExecutionVersion,
     commands: &[Bytes],
     tell: &mut dyn FnMut(&[LogLine]),
 ) -> Result<Examined, RequestError> {
-    let plugin = engine.for_trials().compile(bytes)?;
+    let plugin = engine.for_trials().compile_up_to(bytes, newest)?;
     let checked = plugin.checked().clone();
     let derived = if commands.is_empty() { derived_commands() } else { Vec::new() };
     let commands = if commands.is_empty() { &derived } else { commands };

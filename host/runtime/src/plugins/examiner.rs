@@ -1,7 +1,7 @@
-//! Uploads are [examined](examine()) as work of their tenant: a tenant that uploads one plugin after the other gives way
+//! Uploads are [examined](super::examine()) as work of their tenant: a tenant that uploads one plugin after the other gives way
 //! as one does that keeps its groups busy.
 
-use super::examine;
+use super::examine_and_log;
 use crate::{
     Deadline, RequestError,
     blocking::run_blocking,
@@ -11,6 +11,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_machine::{CheckedPlugin, Engine};
+use quorate_types::ExecutionVersion;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::Mutex,
@@ -39,9 +40,11 @@ impl Examiner {
         &self,
         tenant: &str,
         bytes: Bytes,
+        newest: ExecutionVersion,
         deadline: Deadline,
     ) -> Result<CheckedPlugin, RequestError> {
-        let examining = self.on_own_threads(tenant, move |engine| examine(engine, &bytes, &[]));
+        let examining = self
+            .on_own_threads(tenant, move |engine| examine_and_log(engine, &bytes, newest, &[], &mut |_| {}));
         let examined = timeout(deadline.remaining(), examining).await.map_err(|_| {
             let what = "the plugin to be checked".to_owned();
             RequestError::DeadlineExceeded { what, waited: deadline.waited() }

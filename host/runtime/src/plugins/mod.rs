@@ -62,7 +62,8 @@ impl PublishedPlugins {
             return Ok(published);
         }
         // Compiled and tried as well: what fails in that must not be published.
-        let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), deadline).await?;
+        let newest = self.catalog.newest_execution(deadline).await;
+        let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;
         if let Some(published) = published(digest) {
             return Ok(published);
@@ -88,6 +89,20 @@ impl PublishedPlugins {
             CatalogReply::Plugin(published) => {
                 tracing::info!(plugin = %published.reference, %digest, "plugin published");
                 Ok(published)
+            }
+            _ => Err(RequestError::unexpected_reply()),
+        }
+    }
+
+    /// Removes a published version. Nodes delete its bytes later, once no group's history refers to them.
+    ///
+    /// # Errors
+    /// When it is not published, or a group runs it, is being upgraded to it or can be rolled back to it.
+    pub async fn remove(&self, reference: PluginReference, deadline: Deadline) -> Result<(), RequestError> {
+        match self.catalog.change(Change::RemovePlugin { reference }, deadline).await? {
+            CatalogReply::PluginRemoved(reference) => {
+                tracing::info!(plugin = %reference, "plugin removed");
+                Ok(())
             }
             _ => Err(RequestError::unexpected_reply()),
         }

@@ -19,9 +19,12 @@ use quorate_node::{
 };
 use quorate_replica::ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo};
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
-use quorate_types::{CheckpointMode, GroupId, MachineKind, PluginDigest, ReplicaId};
+use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, ReplicaId};
 use std::{
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak, atomic::AtomicBool},
+    sync::{
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 
@@ -30,7 +33,7 @@ use std::{
 pub(crate) struct Progress {
     pub(crate) state: ReplicaState,
     /// The plugin that the replica runs, and the version of its state.
-    pub(crate) plugin: PluginDigest,
+    pub(crate) plugin: CodeId,
     pub(crate) state_version: u32,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) snapshot: Option<SnapshotInfo>,
@@ -56,7 +59,8 @@ pub(crate) struct ReplicaShared {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) info: GroupInfo,
-    pub(crate) limits: GroupLimits,
+    /// The group's limit of this name, as of the last entry that is applied.
+    pub(crate) command_bytes_max: AtomicU64,
     pub(crate) kind: MachineKind,
     /// The way in which the replica proposes checkpoints while it leads, as apply was last told.
     checkpoint_mode: Mutex<CheckpointMode>,
@@ -90,7 +94,7 @@ impl ReplicaShared {
     pub(crate) fn new(
         replica: ReplicaId,
         info: GroupInfo,
-        limits: GroupLimits,
+        limits: &GroupLimits,
         kind: MachineKind,
         check_entries: u64,
         services: Services,
@@ -105,7 +109,7 @@ impl ReplicaShared {
             group: info.id,
             replica,
             info,
-            limits,
+            command_bytes_max: AtomicU64::new(limits.command_bytes_max),
             kind,
             checkpoint_mode: Mutex::default(),
             check_entries,

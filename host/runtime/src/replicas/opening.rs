@@ -16,7 +16,7 @@ use quorate_consensus::LogPoint;
 use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaDisk, ReplicaSpec, open, open_witness};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault,
-    ports::{GroupLimits, History, HostFault, LogSink, NoOtherPlugins, SnapshotInfo, Snapshots, StateStore},
+    ports::{History, HostFault, LogSink, NoOtherPlugins, SnapshotInfo, Snapshots, StateStore},
 };
 use quorate_storage::{DataFolder, GroupHistory, NewReplica, RaftBatch, StorageError};
 use quorate_types::{
@@ -113,7 +113,7 @@ pub(crate) struct ReplicaOpener {
 impl ReplicaOpener {
     /// Opens a replica that has a machine.
     pub(crate) fn open(&self, spec: ReplicaSpec) -> Result<(), OpenError> {
-        let (info, limits) = (spec.info.clone(), spec.limits.clone());
+        let info = spec.info.clone();
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
         let log = Arc::new(PluginLog::new(info.clone(), self.config.plugin_log_lines_per_second_max));
         let (number, stores, opened) =
@@ -126,7 +126,7 @@ impl ReplicaOpener {
         }
         let progress = Progress {
             state: ReplicaState::Running,
-            plugin: replica.plugin_digest(),
+            plugin: replica.code(),
             state_version: replica.plugin().state_version(),
             applied: replica.applied_point(),
             snapshot: stores.snapshots.latest(),
@@ -137,7 +137,7 @@ impl ReplicaOpener {
         let shared = Arc::new(ReplicaShared::new(
             number,
             info,
-            limits,
+            replica.limits(),
             kind,
             self.config.check_entries,
             self.services.clone(),
@@ -207,7 +207,7 @@ impl ReplicaOpener {
         }
         self.open(ReplicaSpec {
             info: catalog_group(),
-            limits: GroupLimits::default(),
+            initial_settings: Arc::default(),
             checkpoint_mode: CheckpointMode::Inline,
             plugin: Arc::new(CatalogPlugin::new(catalog)),
             plugin_digest: catalog_digest(),

@@ -217,7 +217,7 @@ fn refuse_catalog(group: GroupId) -> Result<(), RequestError> {
 /// Refuses what the group would not take.
 fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     let (group, bytes) = (replica.group, command.size());
-    let bytes_max = usize::try_from(replica.limits.command_bytes_max).unwrap_or(usize::MAX);
+    let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
     if bytes > bytes_max {
         return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
     }

@@ -62,7 +62,8 @@ impl Requests {
         let shared = &replica.shared;
         shared.meter.load().note_request();
         shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
-        let bytes_max = usize::try_from(shared.limits.command_bytes_max).unwrap_or(usize::MAX);
+        let bytes_max =
+            usize::try_from(shared.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
         drop(replica);
         let fitting = match requests.iter().position(|request| request.len() > bytes_max) {
             Some(0) => {

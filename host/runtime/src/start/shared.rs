@@ -16,7 +16,7 @@ use crate::{
 };
 use quorate_catalog::CatalogHandle;
 use quorate_machine::Engine;
-use quorate_node::control::{Controller, NodeIdentity};
+use quorate_node::control::{ControlPolicy, Controller, NodeIdentity};
 use quorate_storage::{DataFolder, StorageError};
 use quorate_tls::Certificates;
 use quorate_transport::{PeerIdentity, PeersHandle};
@@ -79,7 +79,9 @@ fn controller(config: &NodeConfig, folder: &DataFolder, engine: &Engine) -> Resu
         cluster: config.cluster.clone(),
         listed: config.founders.iter().map(|founder| founder.0).collect(),
     };
-    Ok(Controller::new(identity, config.control(), take_stock(folder)?))
+    let policy =
+        ControlPolicy { group_memory_bytes_max: engine.group_memory_bytes_max(), ..config.control() };
+    Ok(Controller::new(identity, policy, take_stock(folder)?))
 }
 
 /// The cluster as a node knows it that has just started, and says so of itself.

@@ -8,7 +8,7 @@ use quorate_consensus::{
 use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaSpec};
 use quorate_replica::{
     CheckpointPolicy, CommittedEntry, EntryBody, Replica, ReplicaFault,
-    ports::{GroupInfo, GroupLimits, NoLogSink, Outcome, Snapshots, StateStore},
+    ports::{GroupInfo, NoLogSink, Outcome, Snapshots, StateStore},
     testing::NativePlugin,
 };
 use quorate_storage::{DataFolder, IncomingSnapshot, NewReplica, NodeIdentity, RaftBatch};
@@ -38,7 +38,7 @@ fn members() -> Vec<Member> {
 fn spec(kind: MachineKind) -> ReplicaSpec {
     ReplicaSpec {
         info: GroupInfo { id: GROUP, name: "acme/numbers".parse().expect("a name") },
-        limits: GroupLimits::default(),
+        initial_settings: Arc::default(),
         checkpoint_mode: CheckpointMode::Inline,
         plugin: Arc::new(NativePlugin::new(kind)),
         plugin_digest: PluginDigest::of(b"native"),

@@ -16,7 +16,7 @@ use crate::{
 use quorate_catalog::Change;
 use quorate_replica::CheckpointPolicy;
 use quorate_transport::Background;
-use quorate_types::{GroupName, PluginReference};
+use quorate_types::{GroupName, Level, PluginReference, SettingsEdit};
 use std::sync::Arc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -50,6 +50,23 @@ impl Versions {
     ) -> Result<GroupView, RequestError> {
         self.catalog.find_group(name, deadline).await?;
         self.catalog.change_group(Change::UpgradeGroup { name: name.clone(), plugin }, deadline).await
+    }
+
+    /// Requests other settings for a group. Returns once the catalog has recorded the request; the group's leader
+    /// carries it out like an upgrade.
+    ///
+    /// # Errors
+    /// When the cluster is not finalized, a limit is out of range or above the tenant's quota, or another upgrade or
+    /// reconfiguration of the group is in progress.
+    pub async fn reconfigure(
+        &self,
+        name: &GroupName,
+        edit: SettingsEdit,
+        deadline: Deadline,
+    ) -> Result<GroupView, RequestError> {
+        self.catalog.find_group(name, deadline).await?;
+        self.catalog.require_finalized(Level::EXECUTION, "reconfiguring a group", deadline).await?;
+        self.catalog.change_group(Change::ReconfigureGroup { name: name.clone(), edit }, deadline).await
     }
 
     /// Gives up an upgrade that is not in the group's log yet.

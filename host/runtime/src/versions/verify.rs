@@ -10,7 +10,7 @@ use quorate_replica::{
     ports::{AppliedPoint, NoLogSink, Plugin, Poison, Snapshots},
     shadow::{ShadowLimits, ShadowReport, ShadowRun},
 };
-use quorate_types::{GroupName, PluginDigest, PluginReference};
+use quorate_types::{CodeId, GroupName, PluginDigest, PluginReference};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -70,15 +70,17 @@ impl Versions {
         let trial = self.trials.begin(name.tenant()).ok_or_else(|| {
             refused("another version is being tried on this node for the same tenant".to_owned())
         })?;
-        let next = self.plugin_to_try(&group, next_digest, deadline).await.map_err(refused)?;
+        let next_code = CodeId { plugin: next_digest, ..replica.shared.progress().plugin };
+        let next = self.plugin_to_try(&group, next_code, deadline).await.map_err(refused)?;
         let turn = trial.turn(deadline.remaining() / SHADOW_PART_OF_DEADLINE).await;
         let turn = turn.ok_or_else(|| {
             refused("versions are being tried on this node for other tenants, whose turn it was".to_owned())
         })?;
         let running = replica.shared.progress().plugin;
         let plugin = self.plugin_to_try(&group, running, deadline).await.map_err(refused)?;
-        let run =
-            self.shadow_run(&group, &replica, (running, plugin), (next_digest, next)).map_err(refused)?;
+        let run = self
+            .shadow_run(&group, &replica, (running.plugin, plugin), (next_digest, next))
+            .map_err(refused)?;
         let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
         let ran = self.background.handle().spawn_blocking(move || {
@@ -102,11 +104,12 @@ impl Versions {
     async fn plugin_to_try(
         &self,
         group: &Group,
-        digest: PluginDigest,
+        code: CodeId,
         deadline: Deadline,
     ) -> Result<Arc<dyn Plugin>, String> {
+        let digest = code.plugin;
         loop {
-            match self.plugins.get(digest).await {
+            match self.plugins.get(code).await {
                 Ok(plugin) => return Ok(plugin),
                 Err(error @ PluginFailure::Missing(_)) => {
                     if deadline.remaining() <= FETCH_PAUSE {
@@ -150,7 +153,7 @@ impl Versions {
         let behind = activation.filter(|activation| activation.index > from);
         if let Some(activation) = behind.as_ref().filter(|activation| activation.failure.is_none()) {
             return Err(format!(
-                "entry {} of its log, behind its newest snapshot, changed the version of its plugin",
+                "entry {} of its log, behind its newest snapshot, changed the version of its plugin or its settings",
                 activation.index
             ));
         }
@@ -165,7 +168,8 @@ impl Versions {
         let snapshots: Arc<dyn Snapshots> = shared.snapshots.clone();
         let start = ReplicaStart {
             group: shared.info.clone(),
-            limits: shared.limits.clone(),
+            limits: group.limits.clone(),
+            initial_settings: group.initial_settings(),
             plugin,
             plugin_digest: running,
             initial_plugin: group.initial_plugin,

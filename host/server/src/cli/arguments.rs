@@ -97,7 +97,7 @@ pub(crate) enum Command {
     Dev(DevArguments),
     /// Shows three nodes and a leader that is killed.
     Demo(DemoArguments),
-    /// Begins, builds, checks, uploads and lists plugins.
+    /// Creates, builds, checks, uploads, lists and removes plugins.
     #[command(subcommand)]
     Plugin(PluginCommand),
     /// Creates, lists, describes, changes and deletes groups.
@@ -121,7 +121,7 @@ pub(crate) enum Command {
     /// Makes, lists and revokes tokens, by which clients say who they are.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Has a cluster ask its clients for tokens, step by step.
+    /// Shows and finalizes upgrades of Quorate, and turns authentication on or off.
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Shows what was changed, and by whom.

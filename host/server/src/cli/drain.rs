@@ -152,7 +152,7 @@ async fn leaving(client: &Client, node: u64) -> Result<Vec<Leaving>, Failure> {
     Ok(all)
 }
 
-/// Where each goes. A group runs on one engine, which is that of the node that it leaves.
+/// Chooses the target node for each replica.
 fn chosen(leaving: &[Leaving], emptied: &Node, nodes: &[Node]) -> Vec<Result<u64, Failure>> {
     let facts: Vec<NodeFacts> = nodes
         .iter()
@@ -174,7 +174,14 @@ fn chosen(leaving: &[Leaving], emptied: &Node, nodes: &[Node]) -> Vec<Result<u64
         .map(|one| Relocation {
             group: GroupId(one.group.id),
             taken: one.taken.clone(),
-            engine_fingerprint: runs(one).then_some(emptied.engine.as_str()),
+            // Releases before 0.3.0 report neither field, and bind every group to the engine of its nodes.
+            engine_fingerprint: Some(if one.group.execution == 0 {
+                &emptied.engine
+            } else {
+                &one.group.engine
+            })
+            .map(String::as_str)
+            .filter(|engine| runs(one) && !engine.is_empty()),
         })
         .collect();
     let failure = |error: PlacementError| {

@@ -5,6 +5,7 @@ mod members;
 mod pause;
 mod rebalance;
 mod recovery;
+mod settings;
 mod snapshots;
 mod traps;
 mod versions;
@@ -39,6 +40,8 @@ pub(crate) enum GroupCommand {
     Describe(GroupNameArguments),
     /// Deletes a group with all its data. There is no way back.
     Delete(GroupNameArguments),
+    /// Changes the execution version or the limits of groups.
+    Set(settings::GroupSetArguments),
     #[command(flatten)]
     Snapshots(snapshots::SnapshotsCommand),
     #[command(flatten)]
@@ -64,6 +67,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::List(arguments) => list(arguments, output).await,
         GroupCommand::Describe(arguments) => describe(&arguments, output).await,
         GroupCommand::Delete(arguments) => delete(&arguments, output).await,
+        GroupCommand::Set(arguments) => settings::run(&arguments, output).await,
         GroupCommand::Snapshots(command) => snapshots::run(command, output).await,
         GroupCommand::Leadership(command) => leadership::run(command, output).await,
         GroupCommand::Rebalance(arguments) => rebalance::run(&arguments, output).await,

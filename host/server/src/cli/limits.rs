@@ -21,6 +21,12 @@ macro_rules! limits {
             message
         }
 
+        /// The limits that a message sets, with their values.
+        #[must_use]
+        pub(crate) fn present(limits: &GroupLimits) -> Vec<(&'static str, u64)> {
+            [$(limits.$name.map(|value| (stringify!($name), value))),*].into_iter().flatten().collect()
+        }
+
         /// Every limit of a group with its value.
         #[must_use]
         pub(crate) fn all(limits: &GroupLimits) -> Vec<(&'static str, u64)> {
@@ -29,7 +35,7 @@ macro_rules! limits {
     };
 }
 
-quorate_replica::with_group_limits!(limits);
+quorate_types::with_group_limits!(limits);
 
 /// Reads `NAME=NUMBER`; digits may be grouped by `_`.
 pub(crate) fn parse(text: &str) -> Result<(String, u64), String> {

@@ -14,6 +14,7 @@ use quorate_machine::{CodeCacheConfig, Engine, EngineConfig};
 use quorate_proto::reason;
 use quorate_runtime::{Examined, examine_and_log};
 use quorate_toolchain::{BuildError, Progress, build_plugin};
+use quorate_types::ExecutionVersion;
 use std::{
     ffi::{OsStr, OsString},
     path::PathBuf,
@@ -108,7 +109,8 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     spinner.set_message("checking, compiling and trying");
     let engine = trial_engine()?;
     let mut logs = PluginLines::default();
-    let examined = examine_and_log(&engine, &bytes, &commands, &mut |lines| logs.add(lines));
+    let examined =
+        examine_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
     spinner.finish_and_clear();
     // Also when it is refused: whoever looks for the cause has the plugin print.
     if let Some(text) = logs.below("the plugin logged").filter(|_| !output.is_json()) {
@@ -116,7 +118,15 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     }
     let Examined { checked, determinism } =
         examined.map_err(|refused| Failure::from(ApiError::from(refused)))?;
+    let execution = checked.newest_execution;
+    if execution < ExecutionVersion::LATEST && !output.is_json() {
+        note(&format!(
+            "warning: the components of this plugin call each other, so it runs only on execution version {execution}, \
+             which depends on wasmtime 48; build it as a single component"
+        ));
+    }
     output.print(&CheckReport {
+        execution: execution.number(),
         file: arguments.file,
         kind: checked.kind.to_string(),
         has_lifecycle: checked.has_lifecycle,

@@ -5,6 +5,7 @@ use super::{
     drain::{self, NodeActivateArguments, NodeDrainArguments},
     exit::Exit,
     failure::Failure,
+    node_wait::{self, NodeWaitArguments},
     output::Output,
     report::{NodeList, NodeRemoved, NodeReport, NodeStatusList},
     server,
@@ -21,6 +22,8 @@ pub(crate) enum NodeCommand {
     List(NodeListArguments),
     /// Shows nodes and the replicas they hold.
     Status(NodeStatusArguments),
+    /// Waits until a restarted node has caught up, so that the next one may be restarted.
+    Wait(NodeWaitArguments),
     /// Moves every replica of a node to others, and gives it no more.
     Drain(NodeDrainArguments),
     /// Has a node be given replicas again.
@@ -63,6 +66,7 @@ pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Fa
     match command {
         NodeCommand::List(arguments) => list(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Status(arguments) => status(&arguments, output).await,
+        NodeCommand::Wait(arguments) => node_wait::run(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Done),

@@ -7,7 +7,7 @@ use super::{
     lines,
     local_plugin::{self, COMPONENT_BYTES_MAX, PluginBuildArguments, PluginCheckArguments},
     new_plugin::{self, PluginNewArguments},
-    output::Output,
+    output::{Output, Report},
     plugin_test::{self, PluginTestArguments},
     report::{PluginList, PluginReport},
     server,
@@ -16,6 +16,7 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_client::{ClientConfig, UploadProgress};
 use quorate_types::PluginReference;
+use serde::Serialize;
 use std::{path::PathBuf, time::Duration};
 
 /// `quorate plugin`
@@ -35,6 +36,35 @@ pub(crate) enum PluginCommand {
     Upload(PluginUploadArguments),
     /// Lists published plugins.
     List(PluginListArguments),
+    /// Removes a published version that no group needs.
+    #[command(alias = "delete")]
+    Remove(PluginRemoveArguments),
+}
+
+/// `quorate plugin remove`
+#[derive(Args, Debug)]
+#[command(
+    after_help = "A group needs the version that it runs, the one that it is being upgraded to, and the one that \
+    `quorate group rollback` would restore."
+)]
+pub(crate) struct PluginRemoveArguments {
+    /// The version: tenant/name@version.
+    #[arg(value_name = "REFERENCE")]
+    pub(crate) reference: PluginReference,
+    #[command(flatten)]
+    pub(crate) server: ServerArguments,
+}
+
+/// The result of `quorate plugin remove`.
+#[derive(Debug, Serialize)]
+struct PluginRemoved {
+    reference: String,
+}
+
+impl Report for PluginRemoved {
+    fn human(&self) -> String {
+        format!("removed plugin {}", self.reference)
+    }
 }
 
 /// `quorate plugin upload`
@@ -69,6 +99,7 @@ pub(super) async fn run(command: PluginCommand, output: Output) -> Result<(), Fa
         PluginCommand::Check(arguments) => local_plugin::check(arguments, output),
         PluginCommand::Upload(arguments) => upload(arguments, output).await,
         PluginCommand::List(arguments) => list(arguments, output).await,
+        PluginCommand::Remove(arguments) => remove(&arguments, output).await,
     }
 }
 
@@ -90,6 +121,13 @@ async fn upload(arguments: PluginUploadArguments, output: Output) -> Result<(), 
     let uploaded = client.upload_plugin(&arguments.reference.to_string(), bytes, on_progress).await;
     bar.finish_and_clear();
     output.print(&PluginReport::from(uploaded?))
+}
+
+async fn remove(arguments: &PluginRemoveArguments, output: Output) -> Result<(), Failure> {
+    let client = server::client(&arguments.server, ClientConfig::default())?;
+    let reference = arguments.reference.to_string();
+    client.remove_plugin(&reference).await?;
+    output.print(&PluginRemoved { reference })
 }
 
 async fn list(arguments: PluginListArguments, output: Output) -> Result<(), Failure> {

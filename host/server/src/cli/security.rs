@@ -28,6 +28,8 @@ pub(crate) enum ClusterCommand {
     Secure(ClusterSecureArguments),
     /// Has the cluster serve everybody again, with or without a token.
     Open(ClusterArguments),
+    #[command(flatten)]
+    Upgrade(super::cluster_upgrade::UpgradeCommand),
 }
 
 /// Commands about the whole cluster.
@@ -63,6 +65,7 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
             output.print(&report)?;
             Ok(if report.nodes.iter().all(|node| node.error.is_none()) { Exit::Done } else { Exit::Failed })
         }
+        ClusterCommand::Upgrade(command) => super::cluster_upgrade::run(command, output).await,
         ClusterCommand::Secure(arguments) => secure(&arguments, output).await,
         ClusterCommand::Open(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;

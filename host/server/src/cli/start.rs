@@ -87,6 +87,7 @@ pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), F
     let founders = vec![(node, reached_at(&arguments.listen))];
     let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), founders);
     config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
+    config.finalizes_upgrades = true;
     // What `plugin test` has compiled need not be compiled again.
     config.compiled_folder = compiled_folder();
     let config = Config { node: config, listen: arguments.listen };

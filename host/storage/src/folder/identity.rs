@@ -1,6 +1,6 @@
 use super::foreign_content;
 use crate::{StorageError, disk::write_file_atomically};
-use quorate_types::{ClusterIdentity, FolderId, NodeId};
+use quorate_types::{ClusterIdentity, FolderId, Level, NodeId};
 use std::{
     collections::BTreeMap,
     fs,
@@ -9,12 +9,19 @@ use std::{
     path::Path,
 };
 
-/// The format of the data folder as a whole that this version writes, and the newest that it reads.
-/// Format 2 is the same without segments of the log.
-pub const FOLDER_FORMAT: u32 = 3;
+/// The newest format of the data directory that this release reads. A directory gets it when the cluster is finalized.
+pub const FOLDER_FORMAT: u32 = format_at(Level::READ);
+
+/// The format before the first finalization. Format 2 is the same without segments of the log.
+const FORMAT_UNFINALIZED: u32 = 3;
+
+/// Each level that needs finalization is one more format, so that every older release refuses the directory.
+pub(super) const fn format_at(level: Level) -> u32 {
+    FORMAT_UNFINALIZED + level.0.saturating_sub(Level::AUTOMATIC_MAX.0)
+}
 /// The format of a folder that belongs to no cluster with an id, and has no segments. As older versions read it, a node
 /// can go back to one of them until then.
-const FORMAT_WITHOUT_CLUSTER: u32 = 1;
+pub(super) const FORMAT_WITHOUT_CLUSTER: u32 = 1;
 /// The longest name of a cluster.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 128;
 
@@ -54,11 +61,13 @@ pub(super) struct Found {
     pub(super) id: FolderId,
     /// The cluster that it belongs to, if that has an id.
     pub(super) cluster: Option<ClusterIdentity>,
+    /// The level that its cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
+    pub(super) level: Level,
 }
 
 impl Found {
     fn new() -> Self {
-        Self { standing: Standing::New, id: draw(), cluster: None }
+        Self { standing: Standing::New, id: draw(), cluster: None, level: Level::AUTOMATIC_MAX }
     }
 
     /// What is in this folder, or why it cannot be this node's.
@@ -132,7 +141,8 @@ impl Found {
             });
         }
         let standing = if complete { Standing::Complete } else { Standing::Incomplete };
-        Ok(Self { standing, id, cluster: member_of })
+        let level = Level(Level::AUTOMATIC_MAX.0 + format.saturating_sub(FORMAT_UNFINALIZED));
+        Ok(Self { standing, id, cluster: member_of, level })
     }
 }
 
@@ -164,6 +174,7 @@ impl NodeIdentity {
         id: FolderId,
         complete: bool,
         member_of: Option<&ClusterIdentity>,
+        level: Level,
     ) -> Result<(), StorageError> {
         let Self { cluster, node } = self;
         let (format, member_of) = match member_of {
@@ -172,7 +183,7 @@ impl NodeIdentity {
                 let founders = founders.iter().map(|(node, folder)| format!("{node}:{folder}"));
                 let founders = Some(founders.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
                 let founders = founders.as_deref().unwrap_or(UNKNOWN);
-                (FOLDER_FORMAT, format!("cluster-id = {id}\nfounders = {founders}\n"))
+                (format_at(level), format!("cluster-id = {id}\nfounders = {founders}\n"))
             }
         };
         let text = format!(

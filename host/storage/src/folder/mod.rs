@@ -22,13 +22,16 @@ use crate::{
     state::StateDatabase,
 };
 use identity::{Found, Standing};
-use quorate_types::{ClusterIdentity, FolderId, GroupId, ReplicaId};
+use quorate_types::{ClusterIdentity, FolderId, GroupId, Level, ReplicaId};
 use rocksdb::Cache;
 use std::{
     collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU32, Ordering},
+    },
 };
 
 const RAFT: &str = "raft";
@@ -73,6 +76,8 @@ pub struct DataFolder {
     id: FolderId,
     /// The cluster that it belongs to, as its file says.
     cluster: Mutex<Option<ClusterIdentity>>,
+    /// The level that its format stands for. Written under the lock of `cluster`, and read without waiting for the disk.
+    level: AtomicU32,
     raft: Arc<RaftStore>,
     states: Arc<StateDatabase>,
     snapshots: SnapshotFolders,
@@ -108,10 +113,10 @@ impl DataFolder {
         Found::in_folder(path, &identity)?;
         create_folder(path)?;
         let lock = Arc::new(FolderLock::take(path)?);
-        let Found { standing, id, cluster } = Found::in_folder(path, &identity)?;
+        let Found { standing, id, cluster, level } = Found::in_folder(path, &identity)?;
         let complete = standing == Standing::Complete;
         // Also when it is there: the process that wrote it may have ended before it was durable.
-        identity.write(path, id, complete, cluster.as_ref())?;
+        identity.write(path, id, complete, cluster.as_ref(), level)?;
 
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let budget = DatabaseBudget { cache, table_files_max: options.table_files_max.into() };
@@ -130,13 +135,14 @@ impl DataFolder {
         create_folder(&snapshots)?;
         if !complete {
             // From here on a database that is missing has been lost, and is not created anew.
-            identity.write(path, id, true, cluster.as_ref())?;
+            identity.write(path, id, true, cluster.as_ref(), level)?;
         }
         Ok(Self {
             path: path.to_owned(),
             identity,
             id,
             cluster: Mutex::new(cluster),
+            level: AtomicU32::new(level.0),
             raft: Arc::new(raft),
             states: Arc::new(states),
             snapshots: SnapshotFolders::new(snapshots, options.snapshots_kept.max(SNAPSHOTS_KEPT_MIN), lock),
@@ -182,9 +188,35 @@ impl DataFolder {
             }
             None => {}
         }
-        self.identity.write(&self.path, self.id, true, Some(cluster))?;
+        self.identity.write(&self.path, self.id, true, Some(cluster), self.level())?;
         *own = Some(cluster.clone());
         self.raft.begin_segments()
+    }
+
+    /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        Level(self.level.load(Ordering::Relaxed))
+    }
+
+    /// The format that the file `identity` names.
+    #[must_use]
+    pub fn format(&self) -> u32 {
+        self.cluster().map_or(identity::FORMAT_WITHOUT_CLUSTER, |_| identity::format_at(self.level()))
+    }
+
+    /// Records that the cluster is finalized at this level. Releases that do not support it then refuse the directory.
+    /// Does nothing if the directory has this level already, or belongs to no cluster yet.
+    ///
+    /// # Errors
+    /// When the file `identity` cannot be written.
+    pub fn finalize(&self, level: Level) -> Result<(), StorageError> {
+        let cluster = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        if cluster.is_some() && level > self.level() {
+            self.identity.write(&self.path, self.id, true, cluster.as_ref(), level)?;
+            self.level.store(level.0, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// The folder of the engine's compiled code: nothing that cannot be made again.

@@ -101,6 +101,23 @@ fn an_empty_file_system_with_its_own_folder_is_taken_for_empty() {
 }
 
 #[test]
+fn the_format_rises_only_when_the_cluster_is_finalized() {
+    let disk = Disk::new();
+    let has_format = |format: u32| {
+        assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains(&format!("format = {format}\n")));
+        assert_eq!(disk.open().format(), format);
+    };
+    disk.open().join(&founded()).unwrap();
+    disk.open().finalize(Level::AUTOMATIC_MAX).unwrap();
+    has_format(3);
+    disk.open().finalize(Level::EXECUTION).unwrap();
+    has_format(4);
+    disk.open().finalize(Level::AUTOMATIC_MAX).unwrap();
+    has_format(4);
+    assert_eq!(disk.open().level(), Level::EXECUTION);
+}
+
+#[test]
 fn the_folder_of_another_node_is_refused() {
     let disk = Disk::new();
     drop(disk.open());

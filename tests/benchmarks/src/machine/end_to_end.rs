@@ -34,7 +34,7 @@ const ROUNDS_FIRST: usize = 2;
 struct NativeLoader(Vec<(PluginDigest, Arc<dyn Plugin>)>);
 
 impl PluginLoader for NativeLoader {
-    fn load(&self, bytes: &[u8]) -> Result<Arc<dyn Plugin>, String> {
+    fn load(&self, bytes: &[u8], _: quorate_types::ExecutionVersion) -> Result<Arc<dyn Plugin>, String> {
         let digest = PluginDigest::of(bytes);
         let known = self.0.iter().find(|(known, _)| *known == digest);
         known.map(|(_, plugin)| plugin.clone()).ok_or_else(|| "no native code for this plugin".to_owned())

@@ -75,9 +75,10 @@ json("Access.DeleteTenant", name="acme")
 assert json("Access.ListAudit", count=1)["records"]
 json("Access.ListRefusals", count=1)
 
-for version, file in [("test", PLUGIN), ("next", SECOND)]:
+for version, file in [("test", PLUGIN), ("next", SECOND), ("unused", PLUGIN)]:
     component = pathlib.Path(file).read_bytes()
     call("uploadPlugin", component, {"tenant": "test", "plugin": f"counter@{version}"})
+json("Plugins.Remove", reference="test/counter@unused")
 assert json("Plugins.List", tenant="test")["plugins"]
 group = "test/count"
 json("Groups.Create", name=group, plugin="test/counter@test", replicas=1)
@@ -102,6 +103,8 @@ json("Groups.VerifyUpgrade", name=group, plugin="test/counter@next")
 json("Groups.Upgrade", name=group, plugin="test/counter@next")
 until("the group is upgraded", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
 json("Groups.Rollback", name=group)
+until("the group is rolled back", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
+assert json("Groups.Reconfigure", name=group, limits={"timersMax": "7"})["number"] == "3"
 json("Groups.SetPoisonPolicy", name=group, freezeAfterTraps=9)
 json("Groups.SetCheckpoints", name=group, checkpoints="CHECKPOINT_MODE_BACKGROUND")
 json("Groups.Unfreeze", name=group)
@@ -116,6 +119,9 @@ json("Groups.CancelUpgrade", name="test/wide")
 
 # Without the node that is gone.
 status = json("Nodes.Status")
+assert json("Nodes.ClusterVersion")["finalized"]
+assert json("Nodes.Finalize")["level"] == status["level"]
+json("Nodes.CatchUp")
 left = [node["id"] for node in json("Nodes.List")["nodes"] if node["id"] != GONE]
 json("Groups.Recover", name="test/lost", survivorNodes=[status["id"]], acceptLoss=True)
 for wide in ["test/wide", "quorate/catalog"]:

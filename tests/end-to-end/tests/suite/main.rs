@@ -41,6 +41,7 @@ mod power_cuts;
 mod process;
 mod queries;
 mod rebalance;
+mod reconfiguration;
 mod recovery;
 mod reflection_and_health;
 mod refused_plugins;

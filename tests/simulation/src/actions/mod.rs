@@ -7,6 +7,7 @@ mod members;
 mod quotas;
 mod reads;
 mod recovery;
+mod releases;
 mod removal;
 mod sessions;
 mod stalls;
@@ -31,7 +32,7 @@ use crate::{
 use quorate_catalog::{Change, PluginToPublish};
 use quorate_consensus::{Input, Request};
 use quorate_placement::{NodeFacts, Wanted, place, place_witnesses};
-use quorate_types::{CheckpointMode, GroupId, MachineKind, NodeId};
+use quorate_types::{CheckpointMode, ExecutionVersion, GroupId, Level, MachineKind, NodeId};
 use std::{collections::BTreeSet, time::Duration};
 
 /// So often a machine is suspended when something goes wrong.
@@ -77,6 +78,7 @@ impl Simulation {
         }
         let (what, node, group) = (self.random.actions.below(1_000), self.some_node(), self.some_group());
         self.look_at_quotas(group);
+        self.maybe_finalize();
         match what {
             0..550 => {
                 self.submit_somewhere(group);
@@ -95,6 +97,7 @@ impl Simulation {
             890..920 if !self.plan.members_by_catalog => self.destroy_removed(),
             920..930 => self.if_has(FaultKind::Versions, |simulation| simulation.want_version(group)),
             930..950 => self.unfreeze(group),
+            950..956 => self.if_has(FaultKind::Versions, |simulation| simulation.want_settings(group)),
             _ => self.change_groups(),
         }
     }
@@ -373,12 +376,15 @@ impl Simulation {
         self.groups_named += 1;
         let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
         let freeze_after_traps = self.freeze_after_traps();
+        let execution =
+            if catalog.level() >= Level::EXECUTION { self.some_execution() } else { ExecutionVersion::V1 };
         self.coverage.groups_created += 1;
         self.change_catalog(Change::CreateGroup {
             name: format!("acme/group-{}", self.groups_named).parse().expect("a name"),
             plugin: reference(kind, 1),
             nodes,
             witnesses,
+            execution,
             limits: Plan::limits(),
             freeze_after_traps,
             checkpoints: if self.groups_named.is_multiple_of(2) {

@@ -1,11 +1,12 @@
-//! Which version a group is to run, as an operator says it.
+//! An operator changes the plugin version or the settings of a group.
 
 use crate::{
     cluster::Simulation,
     machine::{VERSIONS, reference},
+    plan::FUEL,
 };
 use quorate_catalog::Change;
-use quorate_types::GroupId;
+use quorate_types::{ExecutionVersion, GroupId, Level, SettingsEdit};
 
 impl Simulation {
     /// Wants another version of a group, the one before, or what is under way no more.
@@ -22,5 +23,25 @@ impl Simulation {
             70..90 => Change::UpgradeGroup { name, plugin: None },
             _ => Change::CancelUpgrade { name },
         });
+    }
+
+    /// Requests another execution version, another fuel limit, or both.
+    pub(super) fn want_settings(&mut self, group: GroupId) {
+        let catalog = self.catalog();
+        let Some(group) = catalog.group(group).filter(|_| catalog.level() >= Level::EXECUTION) else {
+            return;
+        };
+        let execution = self.random.settings.chance(700).then(|| self.some_execution());
+        let fuel = self
+            .random
+            .settings
+            .chance(500)
+            .then(|| ("fuel_per_command", FUEL + self.random.settings.below(500)));
+        let edit = SettingsEdit::new(execution, fuel).expect("the limit exists");
+        self.change_catalog(Change::ReconfigureGroup { name: group.name.clone(), edit });
+    }
+
+    pub(super) fn some_execution(&mut self) -> ExecutionVersion {
+        self.random.settings.pick(&ExecutionVersion::ALL).unwrap_or_default()
     }
 }

@@ -87,6 +87,8 @@ invariants! {
     CallbacksInOrder = "callbacks come in order";
     /// A version is activated when most of those that are to run it have compiled it.
     VersionsReady = "versions are ready when activated";
+    /// Until the operator finalizes an upgrade, nothing is written that the previous release cannot read.
+    WayBack = "the previous release can be put back";
     /// Who is let vote has caught up.
     MembersReady = "members vote when they have caught up";
     /// A change of members is done when most voters know of it.

@@ -4,7 +4,7 @@
 use super::{session_model::SessionModel, version_model::VersionModel};
 use crate::{random::mix, trace::fingerprint};
 use bytes::Bytes;
-use quorate_consensus::{Activation, EntryBody};
+use quorate_consensus::{Activation, EntryBody, Order};
 use quorate_replica::ports::{AppliedPoint, Call, Outcome};
 use std::collections::BTreeMap;
 
@@ -76,6 +76,10 @@ impl Model {
             EntryBody::Timers { .. } => {
                 self.timers_fired(calls);
                 return Ok(());
+            }
+            EntryBody::Order { order: Order::Reconfigure { number, edit }, .. } => {
+                let numbers = &self.numbers;
+                return self.version.reconfigure(*number, edit, point, |name| numbers.contains_key(name));
             }
             EntryBody::Order { order, .. } => {
                 return order.activation().map_or(Ok(()), |activation| self.activate(activation, point));

@@ -3,7 +3,8 @@
 use crate::machine::{state_version, with_digest};
 use quorate_consensus::Activation;
 use quorate_replica::ports::AppliedPoint;
-use quorate_types::MachineKind;
+use quorate_types::{GroupSettings, MachineKind, SettingsEdit};
+use std::sync::Arc;
 
 /// The version of one group.
 #[derive(Debug)]
@@ -11,15 +12,61 @@ pub(super) struct VersionModel {
     pub(super) running: u32,
     /// The last upgrade of which something came.
     number: u64,
+    /// The settings after the last reconfiguration that succeeded.
+    settings: Option<Arc<GroupSettings>>,
 }
 
 impl Default for VersionModel {
     fn default() -> Self {
-        Self { running: 1, number: 0 }
+        Self { running: 1, number: 0, settings: None }
     }
 }
 
 impl VersionModel {
+    /// Checks the outcome of an order to reconfigure. `has`: whether there is a number of this name.
+    pub(super) fn reconfigure(
+        &mut self,
+        number: u64,
+        edit: &SettingsEdit,
+        point: &AppliedPoint,
+        has: impl Fn(&str) -> bool,
+    ) -> Result<(), String> {
+        let record = point.activation.as_ref().filter(|record| record.index == point.index);
+        let record = match record {
+            None if number <= self.number => return self.keeps_settings(point),
+            Some(record)
+                if number > self.number && (record.number, record.edit.as_ref()) == (number, Some(edit)) =>
+            {
+                record
+            }
+            _ => {
+                return Err(format!("reconfiguration {number} after change {} gave {record:?}", self.number));
+            }
+        };
+        self.number = number;
+        let is_memory = with_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
+        let fails = is_memory && (has("break-save") || has("break-load"));
+        if fails != record.failure.is_some() {
+            return Err(format!(
+                "reconfiguration {number} must {}: {record:?}",
+                if fails { "fail" } else { "succeed" }
+            ));
+        }
+        if !fails {
+            // The model does not know the initial settings, so it takes the unedited ones from the first result.
+            let before = self.settings.as_ref().or(point.settings.as_ref());
+            self.settings = Some(Arc::new(edit.applied_to(before.ok_or("no settings were recorded")?)));
+        }
+        self.keeps_settings(point)
+    }
+
+    fn keeps_settings(&self, point: &AppliedPoint) -> Result<(), String> {
+        if point.settings == self.settings {
+            return Ok(());
+        }
+        Err(format!("the settings are {:?}, and must be {:?}", point.settings, self.settings))
+    }
+
     /// An order to run another version was applied, with this outcome. From which version of the state it was
     /// migrated, if it was. `has`: whether there is a number of this name.
     pub(super) fn activate(
@@ -28,6 +75,7 @@ impl VersionModel {
         point: &AppliedPoint,
         has: impl Fn(&str) -> bool,
     ) -> Result<Option<u32>, String> {
+        self.keeps_settings(point)?;
         let Activation { number, plugin } = activation;
         let record = point.activation.as_ref().filter(|record| record.index == point.index);
         if number <= self.number {

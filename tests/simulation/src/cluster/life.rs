@@ -20,8 +20,6 @@ use std::{
     time::Duration,
 };
 
-/// So often a node of the first version starts with the newest.
-const UPGRADED_PER_MILLE: u64 = 400;
 /// So often a crash tears what is on its way to the disk.
 const TORN_PER_MILLE: u64 = 600;
 
@@ -45,6 +43,7 @@ impl Simulation {
                 stalled_until: Duration::ZERO,
                 cluster: None,
                 reads: if is_old { Level::FIRST } else { Level::READ },
+                stored_level: Level::FIRST,
                 plugins,
                 has_compiled: BTreeSet::new(),
                 running: None,
@@ -73,12 +72,7 @@ impl Simulation {
             return;
         }
         self.disturbed = now;
-        if self.nodes[&id].reads < Level::READ
-            && (self.healing || self.random.levels.chance(UPGRADED_PER_MILLE))
-        {
-            self.node(id).reads = Level::READ;
-            self.coverage.nodes_upgraded += 1;
-        }
+        self.choose_release(id);
         let (life, mut config) = (self.node(id).life, self.plan.shard(id, self.nodes[&id].life));
         if self.settings.bug == Some(Bug::StallUnseen) {
             config.disk_patience = Duration::MAX;

@@ -63,6 +63,8 @@ pub(crate) struct Simulation {
     pub(crate) coverage: Coverage,
     /// Faults are over.
     pub(crate) healing: bool,
+    /// Whether the previous release may be put back: the cluster began with it, and no operator has finalized.
+    pub(crate) may_roll_back: bool,
     /// The last fault, that nobody hears anybody, has begun.
     pub(crate) ends_alone: bool,
     requests: u64,
@@ -106,6 +108,7 @@ impl Simulation {
             trace: Trace::new(settings.keeps_trace),
             coverage: Coverage::default(),
             healing: false,
+            may_roll_back: plan.begins_old,
             ends_alone: false,
             requests: 0,
             asked: BTreeMap::new(),

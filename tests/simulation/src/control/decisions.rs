@@ -1,13 +1,21 @@
 //! What must hold of what a node's controller decides, whatever comes of it.
 
 use crate::{checks::Invariant, cluster::Simulation, disk::lock};
-use quorate_types::{GroupId, Member, MemberRole, NodeId, PluginDigest};
+use quorate_consensus::Order;
+use quorate_types::{CodeId, GroupId, Member, MemberRole, NodeId};
 
 impl Simulation {
     /// A version is activated when a majority goes on with it: witnesses, and those that can run it.
-    pub(super) fn check_activation(&mut self, id: NodeId, group: GroupId, plugin: PluginDigest) {
+    pub(super) fn check_activation(&mut self, id: NodeId, group: GroupId, order: &Order) {
         let catalog = self.known_catalog(id);
         let Some(known) = catalog.group(group) else { return };
+        let plugin = match (order, order.activation()) {
+            (_, Some(activation)) => CodeId { plugin: activation.plugin, ..known.code() },
+            (Order::Reconfigure { edit, .. }, _) => {
+                CodeId { execution: edit.execution().unwrap_or(known.execution), ..known.code() }
+            }
+            _ => return,
+        };
         let voters = || known.members.iter().filter(|member| member.role.votes());
         let is_ready = |member: &&Member| {
             member.role.is_witness() || self.nodes[&member.node].has_compiled.contains(&plugin)

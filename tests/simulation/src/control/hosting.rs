@@ -11,7 +11,7 @@ use quorate_node::{
     opening::NotOpened,
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
-use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::time::Duration;
 
 /// Within so many microseconds a plugin is compiled.
@@ -22,7 +22,7 @@ const COMPILE_US_MAX: u64 = 1_500_000;
 pub(crate) enum HostWork {
     Create,
     /// With this plugin; none: it is a witness, or was made without the catalog.
-    Open(Option<PluginDigest>),
+    Open(Option<CodeId>),
 }
 
 impl Simulation {
@@ -111,20 +111,15 @@ impl Simulation {
         is_made.then_some(replica).ok_or_else(|| "it was removed, or another one is there".to_owned())
     }
 
-    fn open_replica(
-        &mut self,
-        id: NodeId,
-        group: &Group,
-        plugin: Option<PluginDigest>,
-    ) -> Result<(), NotOpened> {
+    fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), NotOpened> {
         if self.node(id).disk.log(group.id).is_some_and(|log| lock(log).is_witness) {
             self.open_witness(id, group.id);
             return Ok(());
         }
         self.coverage.replicas_opened += 1;
-        let digest = plugin.unwrap_or(group.digest);
-        self.has_compiled(id, digest);
-        self.open_group(id, &Group { digest, ..group.clone() })
+        let code = plugin.unwrap_or_else(|| group.code());
+        self.has_compiled(id, code);
+        self.open_group(id, group, code)
     }
 
     /// Removes a replica for ever: out of raft, off the log's disk with a tombstone, then all else it had.
@@ -172,7 +167,7 @@ impl Simulation {
         self.tell_controller(id, ControlInput::Fetched { plugin, is_here });
     }
 
-    pub(super) fn compile(&mut self, id: NodeId, plugin: PluginDigest) {
+    pub(super) fn compile(&mut self, id: NodeId, plugin: CodeId) {
         let (now, pause) = (self.clocks(id).monotonic, self.plan.control.retry_pause);
         let not_compiled = self.running(id).and_then(|running| running.not_compiled.remove(&plugin));
         if not_compiled.is_some_and(|failed| now < failed + pause) {
@@ -185,7 +180,7 @@ impl Simulation {
     }
 
     /// The engine has taken a plugin, or now and then not.
-    pub(crate) fn compiled(&mut self, id: NodeId, plugin: PluginDigest) {
+    pub(crate) fn compiled(&mut self, id: NodeId, plugin: CodeId) {
         let fails = !self.healing && self.random.versions.chance(30);
         let compiled = if fails && self.random.versions.chance(500) {
             let now = self.clocks(id).monotonic;
@@ -202,7 +197,7 @@ impl Simulation {
         self.tell_controller(id, ControlInput::Compiled { plugin, compiled });
     }
 
-    fn has_compiled(&mut self, id: NodeId, plugin: PluginDigest) {
+    fn has_compiled(&mut self, id: NodeId, plugin: CodeId) {
         let node = self.node(id);
         node.has_compiled.insert(plugin);
         if let Some(running) = &node.running {
@@ -211,14 +206,14 @@ impl Simulation {
     }
 
     /// A plugin is held no longer, but by the replicas that run it.
-    pub(super) fn release_plugin(&mut self, id: NodeId, plugin: PluginDigest) {
+    pub(super) fn release_plugin(&mut self, id: NodeId, plugin: CodeId) {
         let Some(running) = self.running(id) else { return };
-        if !running.replicas.values().any(|local| local.replica().plugin_digest() == plugin) {
+        if !running.replicas.values().any(|local| local.replica().code() == plugin) {
             lock(&running.compiled).remove(&plugin);
         }
     }
 
-    pub(super) fn provide_plugin(&mut self, id: NodeId, group: GroupId, plugin: PluginDigest) {
+    pub(super) fn provide_plugin(&mut self, id: NodeId, group: GroupId, plugin: CodeId) {
         self.work(id, group, ApplyInput::PluginReady(plugin));
     }
 }

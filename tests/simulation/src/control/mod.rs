@@ -50,6 +50,7 @@ impl Simulation {
             reachable: &reachable,
             reads: &reads,
             cluster: node.cluster,
+            stored_level: node.stored_level,
             plugins: &node.plugins,
         };
         let mut effects = Vec::new();
@@ -94,10 +95,8 @@ impl Simulation {
                 self.expect_answer(id, request, Question::Change(change));
             }
             ControlEffect::Request { group, request: asked } => {
-                if let Request::ProposeOrder(order) = &asked
-                    && let Some(activation) = order.activation()
-                {
-                    self.check_activation(id, group, activation.plugin);
+                if let Request::ProposeOrder(order) = &asked {
+                    self.check_activation(id, group, order);
                 }
                 self.coverage.transfers += u64::from(matches!(asked, Request::TransferLeader { .. }));
                 let request = self.request(id);
@@ -113,6 +112,10 @@ impl Simulation {
             }
             ControlEffect::KeepCluster(cluster) => {
                 self.node(id).cluster = Some(cluster);
+                self.tell_controller(id, ControlInput::ClusterKept { is_kept: true });
+            }
+            ControlEffect::KeepLevel(level) => {
+                self.node(id).stored_level = level;
                 self.tell_controller(id, ControlInput::ClusterKept { is_kept: true });
             }
             ControlEffect::Create { group, replica } => self.host(id, group, replica, HostWork::Create),

@@ -34,9 +34,20 @@ impl Simulation {
             return Some(format!("an upgrade is under way: {upgrade:?}"));
         }
         for id in self.members_of(group) {
-            let runs = self.local(id, group).map(|local| local.replica().plugin_digest());
-            if runs.is_some_and(|runs| runs != known.digest) {
-                return Some(format!("node {id} runs {runs:?}, and the catalog has {:?}", known.digest));
+            let Some(replica) = self.local(id, group).map(|local| local.replica()) else { continue };
+            if replica.code() != known.code() {
+                return Some(format!(
+                    "node {id} runs {}, and the catalog has {}",
+                    replica.code(),
+                    known.code()
+                ));
+            }
+            let settings = replica.applied().settings.clone().unwrap_or_else(|| known.initial_settings());
+            if *settings != known.settings() {
+                return Some(format!(
+                    "node {id} has {settings:?}, and the catalog has {:?}",
+                    known.settings()
+                ));
             }
         }
         None

@@ -16,7 +16,7 @@ use quorate_replica::{
     },
     testing::NativePlugin,
 };
-use quorate_types::{MachineKind, Position};
+use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::{
@@ -32,6 +32,8 @@ type SharedInstance = Arc<Mutex<Box<dyn Instance>>>;
 pub(crate) struct HeldPlugin {
     plugin: NativePlugin,
     version: u32,
+    /// The execution version that decides the cost of its calls.
+    costs: ExecutionVersion,
     /// Whether the node has room for no further instance.
     is_full: Arc<AtomicBool>,
     /// Whether what is started now is for an observer.
@@ -42,9 +44,10 @@ pub(crate) struct HeldPlugin {
 }
 
 impl HeldPlugin {
-    fn new(kind: MachineKind, version: u32, of: &Versions) -> Self {
+    fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, of: &Versions) -> Self {
         Self {
-            plugin: NativePlugin::new(kind),
+            plugin: NativePlugin::new(kind).on(execution),
+            costs: of.always_execution.unwrap_or(execution),
             version,
             is_full: of.is_full.clone(),
             observing: of.observing.clone(),
@@ -80,6 +83,10 @@ impl Plugin for HeldPlugin {
         self.plugin.kind()
     }
 
+    fn execution(&self) -> ExecutionVersion {
+        self.plugin.execution()
+    }
+
     fn has_lifecycle(&self) -> bool {
         true
     }
@@ -111,7 +118,7 @@ impl Plugin for HeldPlugin {
         if !self.observing.load(Ordering::Relaxed) && self.kind() == MachineKind::Memory {
             *lock(&self.applying) = Some(shared.clone());
         }
-        Ok(Box::new(HeldInstance { shared, version: self.version }))
+        Ok(Box::new(HeldInstance { shared, version: self.version, costs: self.costs }))
     }
 }
 
@@ -119,6 +126,7 @@ impl Plugin for HeldPlugin {
 struct HeldInstance {
     shared: SharedInstance,
     version: u32,
+    costs: ExecutionVersion,
 }
 
 /// What a call costs more for every version.
@@ -139,6 +147,10 @@ fn broken(name: &str) -> CallFailure {
 }
 
 impl Instance for HeldInstance {
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        lock(&self.shared).set_limits(limits);
+    }
+
     fn apply(
         &mut self,
         position: Position,
@@ -154,7 +166,7 @@ impl Instance for HeldInstance {
             Outcome::Reply(reply) if asks_for_version => *reply = self.version.to_string().into(),
             _ => {}
         }
-        call.fuel += VERSION_FUEL * u64::from(self.version);
+        call.fuel += VERSION_FUEL * u64::from(self.version) + u64::from(self.costs.number());
         Ok((call, store))
     }
 

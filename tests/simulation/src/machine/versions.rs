@@ -4,7 +4,7 @@
 use super::{HeldPlugin, SharedInstance};
 use crate::disk::lock;
 use quorate_replica::ports::{Plugin, Plugins};
-use quorate_types::{MachineKind, PluginDigest, PluginReference};
+use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest, PluginReference};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex, atomic::AtomicBool},
@@ -14,7 +14,7 @@ use std::{
 pub(crate) const VERSIONS: u32 = 3;
 
 /// What a node has compiled since it started.
-pub(crate) type Compiled = Arc<Mutex<BTreeSet<PluginDigest>>>;
+pub(crate) type Compiled = Arc<Mutex<BTreeSet<CodeId>>>;
 
 /// The version of the state that a version keeps: the first two understand each other, the third has to
 /// migrate.
@@ -48,25 +48,32 @@ pub(crate) struct Versions {
     pub(super) applying: Arc<Mutex<Option<SharedInstance>>>,
     /// A bug: whatever is asked for, it is this one.
     pub(super) always: Option<u32>,
+    /// A bug: all code runs under this execution version.
+    pub(super) always_execution: Option<ExecutionVersion>,
 }
 
 impl Versions {
-    pub(crate) fn new(compiled: Compiled, is_full: Arc<AtomicBool>, always: Option<u32>) -> Self {
+    pub(crate) fn new(
+        compiled: Compiled,
+        is_full: Arc<AtomicBool>,
+        always: Option<u32>,
+        always_execution: Option<ExecutionVersion>,
+    ) -> Self {
         let (observing, fails, applying) = Default::default();
-        Self { compiled, is_full, observing, fails, applying, always }
+        Self { compiled, is_full, observing, fails, applying, always, always_execution }
     }
 
-    /// The plugin with this digest, compiled or not.
-    pub(crate) fn held(&self, digest: PluginDigest) -> Option<HeldPlugin> {
-        let (kind, version) = with_digest(digest)?;
-        Some(HeldPlugin::new(kind, self.always.unwrap_or(version), self))
+    /// The plugin with this code, compiled or not.
+    pub(crate) fn held(&self, code: CodeId) -> Option<HeldPlugin> {
+        let (kind, version) = with_digest(code.plugin)?;
+        Some(HeldPlugin::new(kind, self.always.unwrap_or(version), code.execution, self))
     }
 }
 
 impl Plugins for Versions {
-    fn compiled(&self, digest: PluginDigest) -> Option<Arc<dyn Plugin>> {
-        let is_compiled = lock(&self.compiled).contains(&digest);
-        let held = self.held(digest).filter(|_| is_compiled)?;
+    fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
+        let is_compiled = lock(&self.compiled).contains(&code);
+        let held = self.held(code).filter(|_| is_compiled)?;
         Some(Arc::new(held))
     }
 }

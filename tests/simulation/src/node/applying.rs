@@ -184,8 +184,13 @@ impl Simulation {
             self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point);
         }
         if let Some(record) = &applied.result.activation {
-            self.coverage.activations += 1;
-            self.coverage.activations_failed += u64::from(record.failure.is_some());
+            let coverage = &mut self.coverage;
+            let (all, failed) = match record.edit {
+                Some(_) => (&mut coverage.reconfigurations, &mut coverage.reconfigurations_failed),
+                None => (&mut coverage.activations, &mut coverage.activations_failed),
+            };
+            *all += 1;
+            *failed += u64::from(record.failure.is_some());
         }
         if let Some(configuration) = &applied.result.configuration {
             self.coverage.configurations += 1;

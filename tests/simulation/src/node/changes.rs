@@ -18,6 +18,7 @@ impl Simulation {
         let changes = if group.is_catalog() { changes(body) } else { Vec::new() };
         let needed = match body {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::NAMED,
+            EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
             _ => changes.iter().map(Change::level).max().unwrap_or_default(),
         };
         // A node of an older version would make something else of what it cannot read, and differ for good.
@@ -26,6 +27,11 @@ impl Simulation {
             let what =
                 format!("node {id}, group {group}: it reads level {reads}, and {body:?} is of {needed}");
             self.checks.violate(Invariant::Readable, what);
+        }
+        if needed > Level::AUTOMATIC_MAX && self.may_roll_back {
+            let what =
+                format!("node {id}, group {group}: {body:?} is of level {needed}, and nobody has finalized");
+            self.checks.violate(Invariant::WayBack, what);
         }
         for change in changes {
             if let Change::RemoveNode { node } = change {

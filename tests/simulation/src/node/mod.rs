@@ -35,7 +35,7 @@ use quorate_replica::{
     BackgroundCheckpoint, Replica, StoreSnapshot,
     ports::{AppliedPoint, LifecycleEvent},
 };
-use quorate_types::{ClusterId, GroupId, Level, MachineKind, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{ClusterId, CodeId, GroupId, Level, MachineKind, NodeId, PluginDigest, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, atomic::AtomicBool},
@@ -57,10 +57,12 @@ pub(crate) struct Node {
     pub(crate) cluster: Option<ClusterId>,
     /// What its version reads.
     pub(crate) reads: Level,
+    /// The level that a release must support to open its data directory.
+    pub(crate) stored_level: Level,
     /// The plugins whose bytes are on its disk.
     pub(crate) plugins: BTreeSet<PluginDigest>,
     /// The plugins that it has compiled at any time.
-    pub(crate) has_compiled: BTreeSet<PluginDigest>,
+    pub(crate) has_compiled: BTreeSet<CodeId>,
     /// None while it is down.
     pub(crate) running: Option<Running>,
 }
@@ -90,7 +92,7 @@ pub(crate) struct Running {
     /// What it thinks of all wall clocks.
     pub(crate) clocks: ClockReport,
     /// When a plugin last could not be compiled for now, by its own clock.
-    pub(crate) not_compiled: BTreeMap<PluginDigest, Duration>,
+    pub(crate) not_compiled: BTreeMap<CodeId, Duration>,
     /// The plugins that it has compiled.
     pub(crate) compiled: Compiled,
     /// Whether there is room for no further instance.

@@ -18,9 +18,9 @@ use quorate_node::{
 };
 use quorate_replica::{
     ReplicaFault,
-    ports::{GroupLimits, NoLogSink, NoOtherPlugins},
+    ports::{NoLogSink, NoOtherPlugins},
 };
-use quorate_types::{CheckpointMode, GroupId, MachineKind, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, Member, MemberRole, NodeId, ReplicaId};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -47,7 +47,7 @@ impl Simulation {
         let plugin = Arc::new(CatalogPlugin::new(running.catalog.clone()));
         let spec = ReplicaSpec {
             info: catalog_group(),
-            limits: GroupLimits::default(),
+            initial_settings: Arc::default(),
             checkpoint_mode: CheckpointMode::Inline,
             plugin,
             plugin_digest: catalog_digest(),
@@ -61,18 +61,21 @@ impl Simulation {
     }
 
     /// Starts a replica that is on disk, of a group that the catalog knows.
-    pub(crate) fn open_group(&mut self, id: NodeId, group: &Group) -> Result<(), NotOpened> {
-        let wanted = with_digest(group.digest).map(|(_, version)| version);
+    pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), NotOpened> {
+        let wanted = with_digest(code.plugin).map(|(_, version)| version);
         let always = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
+        let always_execution =
+            (self.settings.bug == Some(Bug::ExecutionOfCatalog)).then_some(group.execution);
         let Some(running) = self.running(id) else { return Ok(()) };
-        let versions = Versions::new(running.compiled.clone(), running.is_full.clone(), always);
-        let Some(held) = versions.held(group.digest) else { return Ok(()) };
+        let versions =
+            Versions::new(running.compiled.clone(), running.is_full.clone(), always, always_execution);
+        let Some(held) = versions.held(code) else { return Ok(()) };
         let spec = ReplicaSpec {
             info: group.info(),
-            limits: group.limits.clone(),
+            initial_settings: group.initial_settings(),
             checkpoint_mode: group.checkpoints,
             plugin: Arc::new(held.clone()),
-            plugin_digest: group.digest,
+            plugin_digest: code.plugin,
             initial_plugin: group.initial_plugin,
             plugins: Arc::new(versions),
             freeze_after_traps: group.freeze_after_traps,

@@ -102,6 +102,8 @@ bugs! {
     /// A replica that starts again runs the version that the catalog knows of, and not the one that its state
     /// is of.
     VersionOfCatalog = "version-of-catalog";
+    /// A replica that restarts replays its log under the execution version in the catalog, not the one in its state.
+    ExecutionOfCatalog = "execution-of-catalog";
     /// A replica that leads again lets no timer fire that was on its way when it lost the lead.
     WakeUpNotReset = "wake-up-not-reset";
     /// A write to the log that was refused is acknowledged like any other.
@@ -140,6 +142,8 @@ bugs! {
     RepeatIsNew = "repeat-is-new";
     /// At a planned stop a group is handed to a member that may never lead.
     AnySuccessor = "any-successor";
+    /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
+    FinalizeUnasked = "finalize-unasked";
 }
 
 impl Bug {
@@ -165,6 +169,7 @@ impl Bug {
             Self::ForgetWaiting => Some(PlantedBug::ForgetWaiting),
             Self::RepeatIsNew => Some(PlantedBug::RepeatIsNew),
             Self::AnySuccessor => Some(PlantedBug::AnySuccessor),
+            Self::FinalizeUnasked => Some(PlantedBug::FinalizeUnasked),
             _ => None,
         }
     }

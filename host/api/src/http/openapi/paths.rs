@@ -149,6 +149,12 @@ pub(super) fn operations() -> Map<String, Value> {
             json!({ "get": {
                 "operationId": "ready",
                 "description": "Whether the node takes requests.",
+                "parameters": [{
+                    "name": "caught-up",
+                    "in": "query",
+                    "description": "Also require that the node's replicas have caught up once since it started. The value may be omitted.",
+                    "schema": { "type": "string" },
+                }],
                 "security": [],
                 "responses": {
                     "200": { "description": "It does", "content": told() },

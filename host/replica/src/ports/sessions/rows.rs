@@ -105,6 +105,11 @@ impl SessionRows {
         self.0.iter().map(|(key, value)| (key, value.as_ref()))
     }
 
+    /// Whether a key is that of a kept reply, and not of a session.
+    pub(crate) fn is_reply(key: &[u8]) -> bool {
+        key.len() == REPLY_KEY_BYTES
+    }
+
     pub(super) fn changed(&mut self, id: SessionId, session: &Session) {
         self.0.insert(session_key(id).freeze(), Some(session_value(session)));
     }

@@ -27,10 +27,17 @@ impl MemoryMachine {
         point: &AppliedPoint,
         growth: &mut Growth,
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
-        let instance = self.take_instance(start, point, growth)?;
+        let mut instance = self.take_instance(start, point, growth)?;
         let migrated = match migration {
             StateMigration::Unchanged { whole: true } => self.hand_over_whole(next, instance, point)?,
             StateMigration::Unchanged { whole: false } => {
+                let saved = save(next, instance, point)?;
+                self.go_on_from(saved, next, point)?
+            }
+            StateMigration::Reconfigure => {
+                // Saving under the new limits proves that they allow checkpoints, and rescues a state that has outgrown
+                // the old ones.
+                instance.set_limits(&next.limits);
                 let saved = save(next, instance, point)?;
                 self.go_on_from(saved, next, point)?
             }

@@ -75,7 +75,7 @@ impl MemoryMachine {
                 }
             }
         }
-        let start = start.running(start.initial_plugin)?;
+        let start = start.at(&start.initial)?;
         let base = Base { has_snapshot: false, ..Base::of_snapshot(&start.initial) };
         let instance = execution::load_base(&start, &base)?
             .map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;

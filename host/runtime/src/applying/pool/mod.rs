@@ -274,7 +274,10 @@ impl Pool {
 fn start_thread(shared: &Arc<Shared>) -> io::Result<()> {
     lock(&shared.ready).threads += 1;
     let working = shared.clone();
-    let started = thread::Builder::new().name(shared.name.clone()).spawn(move || working.work());
+    let started = thread::Builder::new()
+        .name(shared.name.clone())
+        .stack_size(quorate_machine::THREAD_STACK_BYTES)
+        .spawn(move || working.work());
     if started.is_err() {
         lock(&shared.ready).threads -= 1;
     }

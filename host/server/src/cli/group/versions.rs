@@ -24,7 +24,7 @@ pub(crate) enum VersionsCommand {
     Upgrade(UpgradeArguments),
     /// Has a group go back to the version that it ran before.
     Rollback(RollbackArguments),
-    /// Lists the versions that a group was asked to run, and what came of it.
+    /// Lists the upgrades, rollbacks and reconfigurations of a group, with their outcomes.
     History(GroupNameArguments),
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct UpgradeArguments {
     /// The version that it is to run: tenant/name@version, published.
     #[arg(value_name = "REFERENCE", required_unless_present = "cancel", conflicts_with = "cancel")]
     pub(crate) plugin: Option<PluginReference>,
-    /// Give up the upgrade that is under way, if it is not in the group's log yet.
+    /// Cancel the upgrade or reconfiguration that is in progress, unless it is already in the group's log.
     #[arg(long)]
     pub(crate) cancel: bool,
     #[command(flatten)]
@@ -185,7 +185,9 @@ async fn finish(
     let mut told = String::new();
     loop {
         let Gathered { group, replicas, upgrades, .. } = gather(client, name).await?;
-        let upgrade = upgrades.into_iter().find(|upgrade| upgrade.number == taken.upgrades_asked);
+        let upgrade = upgrades
+            .into_iter()
+            .find(|upgrade| upgrade.number == taken.upgrades_asked && upgrade.settings.is_none());
         let report = outcome(taken, &group, upgrade, asked);
         if let Some(why) = report.as_ref().and_then(UpgradeReport::failure) {
             return Err(Failure::new(

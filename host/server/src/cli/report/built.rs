@@ -140,6 +140,8 @@ pub(crate) struct CheckReport {
     pub(crate) logs: PluginLines,
     /// The engine it was checked and compiled by.
     pub(crate) engine: String,
+    /// The newest execution version that can run it.
+    pub(crate) execution: u32,
 }
 
 /// The trial in `plugin check`: the same under different conditions, or it would have been refused.

@@ -20,6 +20,7 @@ pub(crate) struct GroupRow {
     plugin: String,
     plugin_digest: String,
     kind: &'static str,
+    execution: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     checkpoints: Option<&'static str>,
     leader_node: Option<u64>,
@@ -88,6 +89,8 @@ impl From<v1::Group> for GroupRow {
             .collect();
         Self {
             kind: kind_name(group.kind()),
+            // Nodes from before execution versions send 0.
+            execution: group.execution.max(1),
             checkpoints: checkpoints(&group),
             id: group.id,
             plugin_digest: hex(&group.plugin_digest),
@@ -230,11 +233,12 @@ impl Report for GroupReport {
         let group = &self.group;
         let checkpoints = group.checkpoints.map(|mode| format!(", {mode} checkpoints")).unwrap_or_default();
         let mut text = format!(
-            "group   {} (number {})\nplugin  {} ({} machine{checkpoints}, sha256 {})\nleader  {}\n",
+            "group   {} (number {})\nplugin  {} ({} machine{checkpoints}, execution version {}, sha256 {})\nleader  {}\n",
             group.name,
             group.id,
             group.plugin,
             group.kind,
+            group.execution,
             group.plugin_digest,
             group.leader_node.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
         );

@@ -41,6 +41,8 @@ fn plugin() -> v1::Plugin {
 fn group() -> v1::Group {
     let member = |replica, node| v1::Member { replica, node, role: v1::MemberRole::Voter.into() };
     v1::Group {
+        execution: 2,
+        engine: String::new(),
         name: "acme/users".to_owned(),
         id: 7,
         plugin: "acme/kv@1".to_owned(),
@@ -78,6 +80,7 @@ fn group() -> v1::Group {
 
 fn replica(node: u64) -> v1::ReplicaStatus {
     v1::ReplicaStatus {
+        execution: 2,
         group: 7,
         group_name: "acme/users".to_owned(),
         replica: 10 + node,
@@ -223,7 +226,7 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
         failure: None,
         next_page_token: String::new(),
         alarms: vec!["its clock is wrong".to_owned()],
-        certificate_ends_ms: 0,
+        ..v1::NodeStatusResponse::default()
     };
     assert_eq!(NodeStatusList { nodes: vec![status.clone().into()] }.exit(), Exit::Done);
     let error = Failure::new(reason::UNREACHABLE, "nobody listens");

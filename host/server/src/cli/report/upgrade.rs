@@ -1,7 +1,10 @@
 use super::replica::time;
-use crate::{cli::output::Report, cli::output::table, cli::output::table_text, cli::payload::hex};
+use crate::{
+    cli::limits, cli::output::Report, cli::output::table, cli::output::table_text, cli::payload::hex,
+};
 use quorate_proto::v1;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// One change of the version that a group runs.
 #[derive(Clone, Debug, Serialize)]
@@ -11,6 +14,9 @@ pub(crate) struct UpgradeRow {
     to: String,
     digest: String,
     rollback: bool,
+    /// For a reconfiguration: the new values of `execution` and of the limits that change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<BTreeMap<&'static str, u64>>,
     actor: String,
     asked_ms: u64,
     prepared_nodes: Vec<u64>,
@@ -33,6 +39,10 @@ impl From<v1::Upgrade> for UpgradeRow {
             to: upgrade.to,
             digest: hex(&upgrade.digest),
             rollback: upgrade.rollback,
+            settings: upgrade.settings.map(|change| {
+                let execution = (change.execution != 0).then_some(("execution", change.execution.into()));
+                execution.into_iter().chain(limits::present(&change.limits.unwrap_or_default())).collect()
+            }),
             actor: upgrade.actor,
             asked_ms: upgrade.asked_ms,
             prepared_nodes: upgrade.prepared_nodes,
@@ -49,10 +59,20 @@ impl From<v1::Upgrade> for UpgradeRow {
 }
 
 impl UpgradeRow {
+    /// The plugin version or the settings that it leads to.
+    pub(crate) fn target(&self) -> String {
+        let Some(settings) = &self.settings else { return self.to.clone() };
+        settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
+    }
+
     /// In one line, for `group describe`.
     pub(crate) fn text(&self) -> String {
-        let Self { to, actor, .. } = self;
-        let what = if self.rollback { "rollback" } else { "upgrade" };
+        let (to, actor) = (self.target(), &self.actor);
+        let what = match self {
+            Self { settings: Some(_), .. } => "reconfiguration",
+            Self { rollback: true, .. } => "rollback",
+            _ => "upgrade",
+        };
         match (&self.failure, self.time_ms) {
             (Some(why), _) => format!("{what} to {to} failed: {why}"),
             (None, Some(time_ms)) => format!("{what} to {to} done at {}", time(time_ms)),
@@ -132,7 +152,7 @@ impl Report for HistoryReport {
             table.add_row([
                 row.number.to_string(),
                 row.from.clone(),
-                if row.rollback { format!("{} (rollback)", row.to) } else { row.to.clone() },
+                if row.rollback { format!("{} (rollback)", row.to) } else { row.target() },
                 row.actor.clone(),
                 time(row.asked_ms),
                 row.outcome.to_owned(),

@@ -69,6 +69,22 @@ macro_rules! limits {
             /// The name of every limit, with what it may be.
             pub const BOUNDS: &[(&str, RangeInclusive<u64>)] = &[$((stringify!($name), $min..=$max)),*];
 
+            /// The value of a limit; none if there is no limit of this name.
+            #[must_use]
+            pub fn get(&self, name: &str) -> Option<u64> {
+                match name {
+                    $(stringify!($name) => Some(self.$name),)*
+                    _ => None,
+                }
+            }
+
+            pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut u64> {
+                match name {
+                    $(stringify!($name) => Some(&mut self.$name),)*
+                    _ => None,
+                }
+            }
+
             /// Checks every limit against the least and the most it may be.
             pub fn validate(&self) -> Result<(), LimitError> {
                 $(if !($min..=$max).contains(&self.$name) {
@@ -188,7 +204,7 @@ mod tests {
         } else {
             assert!(
                 page == expected,
-                "QUORATE_WRITE_DOCS=1 cargo test -p quorate-replica writes {}",
+                "QUORATE_WRITE_DOCS=1 cargo test -p quorate-types writes {}",
                 path.display()
             );
         }

@@ -1,0 +1,67 @@
+//! Requests to change the execution version or the limits of a group.
+//!
+//! A reconfiguration is recorded as an [`Upgrade`] that keeps the plugin, and is carried out in the same way.
+
+use super::{CatalogState, apply::Changed, members::unfit, upgrades::request};
+use crate::{CatalogError, CatalogReply, Group, Upgrade};
+use quorate_types::{ExecutionVersion, GroupName, GroupSettings, SettingsEdit};
+
+impl CatalogState {
+    pub(super) fn reconfigure_group(
+        &mut self,
+        name: &GroupName,
+        edit: &SettingsEdit,
+        actor: &str,
+        time_ms: u64,
+    ) -> Changed {
+        let group = self.known_group_named(name)?;
+        let current = group.settings();
+        let edit = edit.relative_to(&current);
+        match group.upgrade() {
+            Some(pending) if pending.edit.as_ref() == Some(&edit) => return unchanged(group),
+            // It may already be on its way into the group's log, so a later request cannot safely replace it.
+            Some(pending) if pending.edit.is_some() || !edit.is_empty() => {
+                return Err(CatalogError::ChangeInProgress { name: name.clone() });
+            }
+            _ if edit.is_empty() => return unchanged(group),
+            _ => {}
+        }
+        edit.applied_to(&current).limits.validate()?;
+        // A group that is above a quota, because the quota was lowered later, can still be moved towards it.
+        let raised = edit.limits().iter().filter(|(limit, value)| current.limits.get(limit) < Some(**value));
+        self.check_limit_quotas(name, raised.map(|(limit, value)| (*limit, *value)))?;
+        if edit.execution().is_some_and(ExecutionVersion::depends_on_engine) {
+            self.check_engines(group)?;
+        }
+        let mut group = group.clone();
+        let change = format!("reconfiguration of group {name} requested: {edit}");
+        let upgrade = Upgrade { edit: Some(edit), ..Upgrade::next(&group, actor, time_ms) };
+        request(&mut group, upgrade);
+        self.put_group(&group);
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    /// Checks that all replicas with data are on the engine that the group needs for execution version 1.
+    fn check_engines(&self, group: &Group) -> Result<(), CatalogError> {
+        for member in group.placed().filter(|member| !member.role.is_witness()) {
+            let node = self.known_node(member.node)?;
+            if node.engine_fingerprint != group.engine_fingerprint {
+                return Err(unfit(format!(
+                    "execution version 1 needs the engine {} for all replicas, and node {} has {}",
+                    group.engine_fingerprint, node.id, node.engine_fingerprint
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn unchanged(group: &Group) -> Changed {
+    Ok((CatalogReply::Group(group.clone()), None))
+}
+
+/// Records the settings that the group's own log has put into effect.
+pub(super) fn adopt_settings(group: &mut Group, settings: &GroupSettings) {
+    group.initial_settings = Some(group.initial_settings());
+    (group.execution, group.limits) = (settings.execution, settings.limits.clone());
+}

@@ -1,0 +1,157 @@
+//! Requests for another execution version or other limits.
+
+use super::{
+    changes::refused,
+    fixtures::{activated, cancel, create, furnished, group, must, publish, register_as, rollback, upgrade},
+};
+use crate::{
+    AccessChange, CatalogCommand, CatalogError, CatalogState, Change, Quotas,
+    limits::{RECONFIGURATIONS_MAX, UPGRADES_MAX},
+};
+use prost::Message;
+use quorate_proto::catalog::v1;
+use quorate_replica::ports::ActivationRecord;
+use quorate_types::{ExecutionVersion, GroupId, GroupSettings, Level, SettingsEdit};
+use std::sync::Arc;
+
+const FUEL: &str = "fuel_per_command";
+
+fn with_group() -> CatalogState {
+    let mut state = furnished();
+    must(&mut state, [publish("acme/kv@2", b"kv 2"), create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+    state
+}
+
+fn reconfigure(execution: Option<ExecutionVersion>, limits: &[(&str, u64)]) -> Change {
+    let edit = SettingsEdit::new(execution, limits.iter().copied()).unwrap();
+    Change::ReconfigureGroup { name: "acme/a".parse().unwrap(), edit }
+}
+
+/// The report of the group's leader on the last request.
+fn outcome(state: &CatalogState, failure: Option<&str>) -> Change {
+    let group = group(state, "acme/a");
+    let last = group.upgrades.last().unwrap();
+    let settings =
+        failure.is_none().then(|| Arc::new(last.edit.as_ref().unwrap().applied_to(&group.settings())));
+    let record = ActivationRecord {
+        number: last.number,
+        plugin: group.digest,
+        edit: last.edit.clone(),
+        index: 100 + last.number,
+        time_ms: 5_000,
+        failure: failure.map(str::to_owned),
+    };
+    Change::NoteActivation { group: GroupId(1), record, settings }
+}
+
+fn carry_out(state: &mut CatalogState, request: Change) {
+    must(state, [request]);
+    let report = outcome(state, None);
+    must(state, [report]);
+}
+
+#[test]
+fn settings_change_once_the_group_has_applied_them() {
+    let mut state = with_group();
+    let request = reconfigure(Some(ExecutionVersion::V2), &[(FUEL, 20_000)]);
+    must(&mut state, [request.clone(), request.clone()]);
+    let pending = group(&state, "acme/a");
+    assert_eq!((pending.settings(), pending.upgrades.len()), (GroupSettings::default(), 1));
+    assert_eq!(pending.wanted_code().execution, ExecutionVersion::V2);
+
+    let report = outcome(&state, None);
+    for change in [request.clone(), report.clone()] {
+        assert_eq!(change.level(), Level::EXECUTION);
+        let command = CatalogCommand { actor: "ada".into(), change, requester: None };
+        assert_eq!(CatalogCommand::decode(&command.encode()), Ok(command));
+    }
+    must(&mut state, [report]);
+    let done = group(&state, "acme/a");
+    assert_eq!(
+        (done.execution, done.limits.fuel_per_command, done.upgrade()),
+        (ExecutionVersion::V2, 20_000, None)
+    );
+    assert_eq!(
+        *done.initial_settings(),
+        GroupSettings::default(),
+        "a new replica replays the log under these"
+    );
+    assert_eq!(CatalogState::decode(&state.encode()).as_ref(), Ok(&state));
+
+    let before = state.clone();
+    must(&mut state, [request]);
+    assert_eq!(state, before, "the group has these settings already");
+}
+
+#[test]
+fn a_failed_or_cancelled_request_changes_no_setting() {
+    let mut state = with_group();
+    must(&mut state, [reconfigure(None, &[(FUEL, 20_000)])]);
+    let report = outcome(&state, Some("it trapped"));
+    must(&mut state, [report, reconfigure(None, &[(FUEL, 30_000)]), cancel("acme/a")]);
+    let after = group(&state, "acme/a");
+    assert_eq!((after.settings(), after.upgrade()), (GroupSettings::default(), None));
+
+    // The cancelled request was already on its way into the group's log.
+    let report = outcome(&state, None);
+    must(&mut state, [report]);
+    assert_eq!(group(&state, "acme/a").limits.fuel_per_command, 30_000);
+}
+
+#[test]
+fn one_change_is_in_progress_at_a_time() {
+    let (settings, plugin) = (reconfigure(None, &[(FUEL, 20_000)]), upgrade("acme/a", "acme/kv@2"));
+    let other = reconfigure(None, &[(FUEL, 30_000)]);
+    for (first, second) in [(&settings, &other), (&settings, &plugin), (&plugin, &settings)] {
+        let mut state = with_group();
+        must(&mut state, [first.clone()]);
+        assert!(matches!(refused(&mut state, second.clone()), CatalogError::ChangeInProgress { .. }));
+    }
+}
+
+#[test]
+fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
+    let mut state = with_group();
+    assert!(refused(&mut state, reconfigure(None, &[(FUEL, 1)])).to_string().contains(FUEL));
+    let name = || "acme".parse().unwrap();
+    let quotas = Some(Quotas { limits_max: [(FUEL.to_owned(), 50_000)].into(), ..Quotas::default() });
+    let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
+    must(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
+    carry_out(&mut state, reconfigure(None, &[(FUEL, 60_000)]));
+    carry_out(&mut state, reconfigure(None, &[(FUEL, 40_000)]));
+    assert!(matches!(
+        refused(&mut state, reconfigure(None, &[(FUEL, 60_000)])),
+        CatalogError::QuotaExceeded { .. }
+    ));
+}
+
+#[test]
+fn version_1_needs_the_same_engine_on_all_replicas() {
+    let mut state = with_group();
+    carry_out(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
+    must(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
+    assert_eq!(group(&state, "acme/a").required_engine(), None);
+    let error = refused(&mut state, reconfigure(Some(ExecutionVersion::V1), &[]));
+    assert!(error.to_string().contains("node 2 has wasmtime 60"), "{error}");
+}
+
+#[test]
+fn reconfigurations_never_displace_the_rollback_target() {
+    let mut state = with_group();
+    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
+    for fuel in (20_000..).take(UPGRADES_MAX + 1) {
+        carry_out(&mut state, reconfigure(None, &[(FUEL, fuel)]));
+    }
+    assert_eq!(group(&state, "acme/a").upgrades.len(), 1 + RECONFIGURATIONS_MAX);
+    must(&mut state, [rollback("acme/a")]);
+    assert_eq!(group(&state, "acme/a").upgrade().unwrap().to.to_string(), "acme/kv@1");
+}
+
+/// Replicas of two releases compare their snapshots of the catalog during an upgrade.
+#[test]
+fn no_new_field_is_written_before_it_is_used() {
+    let mut state = with_group();
+    must(&mut state, [upgrade("acme/a", "acme/kv@2"), activated(1, 1, b"kv 2", None)]);
+    let written = v1::State::decode(&state.encode()[..]).unwrap().groups.remove(0);
+    assert_eq!((written.execution, written.initial_settings, &written.upgrades[0].edit), (0, None, &None));
+}

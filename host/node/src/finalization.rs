@@ -1,0 +1,55 @@
+//! Finalizing an upgrade: the operator's decision to use formats that the previous release cannot read.
+
+use quorate_catalog::{CatalogState, Change};
+use quorate_types::{ClusterId, FolderId, Level, NodeId};
+use std::{collections::BTreeMap, fmt};
+
+/// A node that prevents finalization.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Blocker {
+    /// The node.
+    pub node: NodeId,
+    /// The level that it supports; none if it is unreachable, so that nobody knows which release it will return with.
+    pub reads: Option<Level>,
+}
+
+impl fmt::Display for Blocker {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.reads {
+            Some(_) => write!(formatter, "node {} runs an older release", self.node),
+            None => write!(formatter, "node {} is unreachable", self.node),
+        }
+    }
+}
+
+/// Those of the cluster's `nodes` that prevent finalization. `reads` has the levels of the connected nodes.
+#[must_use]
+pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, reads: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
+    let states = nodes.into_iter().map(|node| Blocker { node, reads: reads.get(&node).copied() });
+    states.filter(|state| state.reads < Some(Level::READ)).collect()
+}
+
+/// The change that raises the catalog's level, once all its nodes are known to support that level.
+///
+/// `id` is the cluster ID in this node's data directory. A cluster without one gets an ID from its `name` and its nodes.
+/// The catalog ignores the change if another node has registered in the meantime.
+#[must_use]
+pub fn raise_level(catalog: &CatalogState, level: Level, id: Option<ClusterId>, name: &str) -> Change {
+    let folders: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
+    let cluster = id.unwrap_or_else(|| ClusterId::of(name, &folders));
+    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_and_unreachable_nodes_block_and_newer_ones_do_not() {
+        let levels = [(1, Level::READ), (2, Level::AUTOMATIC_MAX), (4, Level(Level::READ.0 + 1))];
+        let reads = levels.map(|(node, level)| (NodeId(node), level)).into();
+        let named: Vec<String> =
+            blockers([1, 2, 3, 4].map(NodeId), &reads).iter().map(Blocker::to_string).collect();
+        assert_eq!(named, ["node 2 runs an older release", "node 3 is unreachable"]);
+    }
+}

@@ -1,0 +1,168 @@
+//! Other settings from one entry on, and the rules of execution version 2 that the replica implements.
+
+use super::{
+    activation::is_the_same_everywhere,
+    harness::{BOTH, FUEL, Host, entry_of, limits, text, trap_kind},
+};
+use crate::{
+    Command, EntryBody, Order, ReplicaFault, Ticket,
+    in_memory::InMemoryReplica,
+    interception::{InterceptedPlugin, Interceptor, Request},
+    ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
+    testing::NativePlugin,
+};
+use quorate_types::{ExecutionVersion, MachineKind, PluginDigest, Position, SettingsEdit};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+fn order(number: u64, execution: Option<ExecutionVersion>, limits: &[(&str, u64)]) -> EntryBody {
+    let edit = SettingsEdit::new(execution, limits.iter().copied()).unwrap();
+    EntryBody::Order { time_ms: 7, order: Order::Reconfigure { number, edit } }
+}
+
+fn compile(host: &Host, execution: ExecutionVersion) {
+    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).on(execution)));
+}
+
+/// A replica on version 1, on a node that has the plugin's code for both versions.
+fn host(kind: MachineKind) -> Host {
+    let host = Host::new(kind);
+    ExecutionVersion::ALL.into_iter().for_each(|execution| compile(&host, execution));
+    host
+}
+
+/// Applies an order, and returns the reason why it failed.
+fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
+    host.append(order).activation.expect("the order has an outcome").failure.clone()
+}
+
+#[test]
+fn new_limits_apply_from_their_entry_on_also_in_a_replay() {
+    let burn = format!("burn {}", 2 * FUEL);
+    for kind in BOTH {
+        let mut host = host(kind);
+        host.apply(&["add a 1"]);
+        assert_eq!(trap_kind(&host.apply_one(&burn)), Some(TrapKind::OutOfFuel));
+        let raised = [("fuel_per_command", 3 * FUEL), ("fuel_per_query", 3 * FUEL)];
+        assert_eq!(failure(&mut host, order(1, None, &raised)), None);
+        assert_eq!(trap_kind(&host.apply_one(&burn)), None);
+        assert_eq!(trap_kind(&host.query(&burn)), None, "queries follow");
+        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        is_the_same_everywhere(&mut host);
+        assert_eq!(trap_kind(&host.apply_one(&burn)), None, "the limits survive a restart");
+
+        assert_eq!(failure(&mut host, order(2, None, &[("fuel_per_command", FUEL)])), None);
+        assert_eq!(trap_kind(&host.apply_one(&burn)), Some(TrapKind::OutOfFuel));
+        assert_eq!(trap_kind(&host.query(&burn)), None, "other limits stay");
+        is_the_same_everywhere(&mut host);
+    }
+}
+
+#[test]
+fn a_group_moves_to_another_execution_version_and_back() {
+    for kind in BOTH {
+        let mut host = host(kind);
+        for (number, execution) in [(1, ExecutionVersion::V2), (2, ExecutionVersion::V1)] {
+            host.apply(&["add a 1", "trap"]);
+            assert_eq!(failure(&mut host, order(number, Some(execution), &[])), None);
+            host.apply(&["trap"]);
+            is_the_same_everywhere(&mut host);
+            assert_eq!((host.replica.code().execution, host.get("a")), (execution, number.to_string()));
+        }
+    }
+}
+
+#[test]
+fn a_repeated_order_does_nothing() {
+    let mut host = host(MachineKind::Store);
+    failure(&mut host, order(1, Some(ExecutionVersion::V2), &[]));
+    failure(&mut host, order(2, Some(ExecutionVersion::V1), &[]));
+    assert_eq!(host.append(order(1, Some(ExecutionVersion::V2), &[])).activation, None);
+    assert_eq!(host.replica.code().execution, ExecutionVersion::V1);
+}
+
+#[test]
+fn a_state_that_cannot_be_moved_keeps_its_settings() {
+    for fault in ["break-save", "break-load"] {
+        let mut host = host(MachineKind::Memory);
+        host.apply(&["add a 1", fault]);
+        assert!(
+            failure(&mut host, order(1, Some(ExecutionVersion::V2), &[("fuel_per_command", 1)])).is_some()
+        );
+        assert_eq!(
+            (host.replica.code().execution, &host.replica.applied().settings),
+            (ExecutionVersion::V1, &None)
+        );
+        assert_eq!(text(&host.apply_one("add a 1")), "2");
+        is_the_same_everywhere(&mut host);
+    }
+}
+
+#[test]
+fn a_replica_waits_for_the_code_of_the_new_version() {
+    for kind in BOTH {
+        let mut host = Host::new(kind);
+        host.apply(&["add a 1"]);
+        let before = host.replica.applied().clone();
+        let waited = InMemoryReplica::append(&mut host, order(1, Some(ExecutionVersion::V2), &[]));
+        assert!(
+            matches!(waited, Err(ReplicaFault::PluginMissing { code }) if code.execution == ExecutionVersion::V2)
+        );
+        assert_eq!(*host.replica.applied(), before);
+        compile(&host, ExecutionVersion::V2);
+        host.catch_up().unwrap();
+        assert_eq!((host.replica.code().execution, host.get("a")), (ExecutionVersion::V2, "1".to_owned()));
+    }
+}
+
+/// The digest after a command, once without and once in a session.
+fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -> StateDigest {
+    let mut host = host(kind);
+    failure(&mut host, order(1, Some(execution), &[]));
+    let mut apply =
+        |command| host.append(EntryBody::Commands { time_ms: 9, commands: vec![command] }).commands.remove(0);
+    let Outcome::Session(SessionAnswer::Opened(opened)) =
+        apply(Command::OpenSession { timeout_ms: 10_000 }).outcome
+    else {
+        panic!("no session was opened")
+    };
+    for ticket in [None, Some(Ticket { session: opened.session, sequence: 1, answered_below: 0 })] {
+        apply(Command::Apply { bytes: command.to_owned().into(), ticket });
+    }
+    host.replica.applied().digest
+}
+
+#[test]
+fn the_kind_of_a_trap_is_replicated_only_on_version_1() {
+    for kind in BOTH {
+        let are_equal =
+            |execution, other| digest_after(kind, execution, "trap") == digest_after(kind, execution, other);
+        assert!(!are_equal(ExecutionVersion::V1, "burn 99999"));
+        assert!(are_equal(ExecutionVersion::V2, "burn 99999"));
+        assert!(!are_equal(ExecutionVersion::V2, "reject"), "a trap still differs from other outcomes");
+    }
+}
+
+#[derive(Clone, Default)]
+struct CommandCount(Arc<AtomicU64>);
+
+impl Interceptor for CommandCount {
+    fn before(&self, request: Request, at: Position, _: &mut dyn Instance) -> Result<Position, HostFault> {
+        self.0.fetch_add(matches!(request, Request::Command).into(), Ordering::Relaxed);
+        Ok(at)
+    }
+}
+
+#[test]
+fn on_version_2_every_trap_of_a_used_store_instance_is_retried() {
+    for (execution, calls) in [(ExecutionVersion::V1, 2), (ExecutionVersion::V2, 3)] {
+        let count = CommandCount::default();
+        let plugin = Arc::new(NativePlugin::new(MachineKind::Store).on(execution));
+        let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: count.clone() });
+        let mut replica = InMemoryReplica::open(plugin, PluginDigest::of(b"native"), limits()).unwrap();
+        replica.append(entry_of(&["add a 1", "trap"])).unwrap();
+        assert_eq!(count.0.load(Ordering::Relaxed), calls);
+    }
+}

@@ -1,0 +1,112 @@
+//! Whether the replicas of a restarted node have caught up, so that a rolling restart may continue with the next node.
+
+use super::{Cluster, is_majority_gone};
+use crate::{Deadline, control::Control, replicas::Registry, requests::Requests, view::ReplicaState};
+use futures::{StreamExt, stream};
+use quorate_types::GroupId;
+use std::{
+    sync::{
+        Arc, Once,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+use tokio::time::sleep;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+/// How many replicas are checked concurrently.
+const CHECKS_IN_FLIGHT_MAX: usize = 64;
+/// The pause before replicas that are behind are checked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How many election timeouts one check may take: long enough for a group to elect a leader.
+const ELECTIONS_PER_CHECK: u32 = 3;
+/// The value of `behind` until the catalog has caught up.
+const UNKNOWN: usize = usize::MAX;
+
+/// Checks each replica with a linearizable read, once in the life of the process.
+///
+/// The check starts at the first question, because it wakes every hibernating group.
+pub(crate) struct CatchUp {
+    cluster: Arc<Cluster>,
+    requests: Arc<Requests>,
+    registry: Arc<Registry>,
+    control: Arc<Control>,
+    stopping: CancellationToken,
+    tasks: TaskTracker,
+    started: Once,
+    /// The number of replicas that have not caught up yet.
+    behind: AtomicUsize,
+}
+
+impl CatchUp {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        requests: Arc<Requests>,
+        registry: Arc<Registry>,
+        control: Arc<Control>,
+        stopping: CancellationToken,
+        tasks: TaskTracker,
+    ) -> Self {
+        let (started, behind) = (Once::new(), AtomicUsize::new(UNKNOWN));
+        Self { cluster, requests, registry, control, stopping, tasks, started, behind }
+    }
+
+    /// The reason why the node has not caught up yet; none once it has.
+    pub(crate) fn waits_for(self: &Arc<Self>) -> Option<String> {
+        self.started.call_once(|| {
+            self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(self.clone().run()));
+        });
+        match self.behind.load(Ordering::Relaxed) {
+            0 => None,
+            UNKNOWN => Some("its copy of the catalog is catching up".to_owned()),
+            behind => Some(format!("{behind} of its replicas are starting or catching up")),
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        while !self.is_current(GroupId::CATALOG).await {
+            sleep(RETRY_PAUSE).await;
+        }
+        let catalog = self.cluster.catalog_state();
+        let own = catalog.groups().filter(|group| group.replica_on(self.cluster.node()).is_some());
+        let mut behind: Vec<GroupId> = own.map(|group| group.id).collect();
+        loop {
+            self.behind.store(behind.len(), Ordering::Relaxed);
+            if behind.is_empty() {
+                return tracing::info!("all replicas have caught up");
+            }
+            let checks = stream::iter(behind)
+                .map(|group| self.still_behind(group))
+                .buffer_unordered(CHECKS_IN_FLIGHT_MAX);
+            behind = checks.collect::<Vec<_>>().await.into_iter().flatten().collect();
+            if !behind.is_empty() {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// Whether this node has applied everything that the group had committed before the call.
+    async fn is_current(&self, group: GroupId) -> bool {
+        let deadline = Deadline::after(self.cluster.config.election_timeout * ELECTIONS_PER_CHECK);
+        self.requests.barrier(group, deadline).await.is_ok()
+    }
+
+    /// Returns the group if its replica is behind and can still catch up. One broken group must not block a rollout.
+    async fn still_behind(&self, id: GroupId) -> Option<GroupId> {
+        let catalog = self.cluster.catalog_state();
+        let group = catalog.group(id).filter(|group| group.replica_on(self.cluster.node()).is_some())?;
+        let is_behind = match self.registry.get(id) {
+            Some(replica) => {
+                !self.is_current(id).await
+                    && replica.shared.failure().is_none()
+                    && !is_majority_gone(&group.members, &self.cluster.reachable())
+            }
+            // A witness has no state to catch up, so it is enough that it is open.
+            None => {
+                self.registry.witness(id).is_none()
+                    && !matches!(self.control.replica_state(id), ReplicaState::Failed { .. })
+            }
+        };
+        is_behind.then_some(id)
+    }
+}

@@ -1,0 +1,75 @@
+//! Upgrades of Quorate itself: reports their state, and finalizes them.
+
+use super::Nodes;
+use crate::{Deadline, RequestError};
+use quorate_catalog::CatalogReply;
+use quorate_node::finalization::{Blocker, blockers, raise_level};
+use quorate_types::{ExecutionVersion, GroupId, Level};
+use std::collections::BTreeMap;
+
+/// The upgrade state of the cluster, as one node knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterVersion {
+    /// The level that the cluster uses.
+    pub level: Level,
+    /// The nodes that prevent finalization; empty if it is possible or done.
+    pub blockers: Vec<Blocker>,
+    /// The number of groups on each execution version.
+    pub groups: BTreeMap<ExecutionVersion, u64>,
+}
+
+impl ClusterVersion {
+    /// Whether the cluster uses everything that this release supports.
+    #[must_use]
+    pub fn is_finalized(&self) -> bool {
+        self.level >= Level::READ
+    }
+}
+
+impl Nodes {
+    /// The upgrade state of the cluster, from this node's copy of the catalog.
+    #[must_use]
+    pub fn cluster_version(&self) -> ClusterVersion {
+        let catalog = self.cluster.catalog_state();
+        let mut version =
+            ClusterVersion { level: catalog.level(), blockers: Vec::new(), groups: BTreeMap::new() };
+        for group in catalog.groups() {
+            *version.groups.entry(group.execution).or_default() += 1;
+        }
+        if !version.is_finalized() {
+            version.blockers = blockers(self.cluster.known_nodes(), &self.cluster.reads());
+        }
+        version
+    }
+
+    /// Finalizes the upgrade to this release, and returns the cluster's level. Does nothing if that is done already.
+    ///
+    /// # Errors
+    /// [`RequestError::FinalizationBlocked`] while a node is unreachable or runs an older release, and the errors of any
+    /// change of the catalog.
+    pub async fn finalize(&self, deadline: Deadline) -> Result<Level, RequestError> {
+        loop {
+            self.requests.barrier(GroupId::CATALOG, deadline).await?;
+            let catalog = self.cluster.catalog_state();
+            if catalog.level() >= Level::READ {
+                return Ok(catalog.level());
+            }
+            // These include every node of `catalog`, which was read before them.
+            let blockers = blockers(self.cluster.known_nodes(), &self.cluster.reads());
+            if !blockers.is_empty() {
+                let why = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");
+                return Err(RequestError::FinalizationBlocked { why });
+            }
+            let change = raise_level(&catalog, Level::READ, self.cluster.id(), &self.config.cluster);
+            match self.catalog.change(change, deadline).await? {
+                CatalogReply::Level(level) if level >= Level::READ => {
+                    tracing::info!(%level, "the upgrade is finalized");
+                    return Ok(level);
+                }
+                // A node registered in the meantime, and must be checked too.
+                CatalogReply::Level(_) => {}
+                _ => return Err(RequestError::unexpected_reply()),
+            }
+        }
+    }
+}

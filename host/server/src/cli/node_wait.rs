@@ -1,0 +1,149 @@
+//! `quorate node wait`
+
+use super::{
+    arguments::ServerArguments,
+    failure::Failure,
+    output::{Output, Report, note},
+    server,
+};
+use clap::Args;
+use quorate_client::{Client, ClientConfig, ClientError, ReplicaRole, ReplicaState, ReplicaStatus};
+use quorate_proto::{errors, reason};
+use serde::Serialize;
+use std::{
+    io::{self, IsTerminal},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest wait for one answer, so that a node that is still down is asked again soon.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// `quorate node wait`
+#[derive(Args, Debug)]
+#[command(
+    mut_arg("timeout", |timeout| timeout.default_value("5min").help("How long to wait for the node, such as 30s or 10min")),
+    after_help = "A node has caught up when it serves requests, none of its replicas has failed, and each has applied \
+        everything that its group had committed. Groups without a quorum are not waited for."
+)]
+pub(crate) struct NodeWaitArguments {
+    /// The node ID.
+    #[arg(value_name = "NODE")]
+    node: u64,
+    #[command(flatten)]
+    server: ServerArguments,
+}
+
+#[derive(Debug, Serialize)]
+struct NodeReady {
+    node: u64,
+    waited_ms: u64,
+    /// Other nodes that are down: stopping one more may cost groups their quorum.
+    unreachable_nodes: Vec<u64>,
+}
+
+impl Report for NodeReady {
+    fn human(&self) -> String {
+        let warning = |node| {
+            format!(
+                "\nwarning: node {node} is unreachable; stopping another node may cost groups their quorum"
+            )
+        };
+        let warnings: String = self.unreachable_nodes.iter().map(warning).collect();
+        format!("node {} has caught up{warnings}", self.node)
+    }
+}
+
+enum Progress {
+    Ready { unreachable_nodes: Vec<u64> },
+    Waiting(String),
+}
+
+pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result<(), Failure> {
+    let NodeWaitArguments { node, server: ServerArguments { timeout, .. } } = *arguments;
+    let client = server::client(&arguments.server, ClientConfig::default())?.with_deadline(ANSWER_TIMEOUT);
+    let (started, mut shown) = (Instant::now(), String::new());
+    loop {
+        let why = match poll(&client, node).await {
+            Ok(Some(Progress::Ready { unreachable_nodes })) => {
+                let waited_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+                return output.print(&NodeReady { node, waited_ms, unreachable_nodes });
+            }
+            Ok(Some(Progress::Waiting(why))) => why,
+            Ok(None) => {
+                let kind = errors::NODE_NOT_FOUND;
+                return Err(Failure::new(kind.reason, format!("there is no node {node}")).cure(kind.remedy));
+            }
+            Err(error) if is_permanent(&error) => return Err(error.into()),
+            Err(error) => error.message,
+        };
+        if started.elapsed() >= timeout {
+            let kind = errors::NODE_NOT_READY;
+            let message = format!("node {node} has not caught up within {timeout:?}: {why}");
+            return Err(
+                Failure::new(kind.reason, message).cure(kind.remedy.replace("NODE", &node.to_string()))
+            );
+        }
+        if why != shown && !output.is_json() && io::stderr().is_terminal() {
+            note(&format!("waiting: {why}"));
+            shown = why;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn is_permanent(error: &ClientError) -> bool {
+    [reason::TOKEN_MISSING, reason::TOKEN_INVALID, reason::PERMISSION_DENIED, reason::TLS_REQUIRED]
+        .contains(&error.reason.as_str())
+}
+
+/// The progress of a node; none if the cluster has no such node.
+async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError> {
+    let waiting = |why: String| Ok(Some(Progress::Waiting(why)));
+    let nodes = client.list_nodes().await?.nodes;
+    let Some(node) = nodes.iter().find(|node| node.id == id) else {
+        // A node that has just started lists only itself, until it has read the catalog.
+        return if client.node_status().await?.registered {
+            Ok(None)
+        } else {
+            waiting("the catalog is not available".into())
+        };
+    };
+    let status = client.node_status_at(&node.address).await?;
+    if let Some(failure) = status.failure {
+        return waiting(failure.message);
+    }
+    if !status.registered || !node.reachable {
+        return waiting("it has not rejoined the cluster".to_owned());
+    }
+    if let Some(stopped) = status.replicas.iter().find(|replica| replica.state() != ReplicaState::Running) {
+        return waiting(format!("its replica of {} is not running: {}", name(stopped), stopped.state_reason));
+    }
+    if status.release.is_empty() {
+        // After a rollback: releases before 0.3.0 cannot check themselves.
+        if let Some(behind) = status.replicas.iter().find(|replica| !seems_current(replica)) {
+            return waiting(format!("its replica of {} is catching up", name(behind)));
+        }
+    } else {
+        let progress = client.catch_up_at(&node.address).await?;
+        if !progress.caught_up {
+            return waiting(progress.waits_for);
+        }
+    }
+    let unreachable_nodes = nodes.iter().filter(|node| !node.reachable).map(|node| node.id).collect();
+    Ok(Some(Progress::Ready { unreachable_nodes }))
+}
+
+/// Whether a replica follows a leader, and has applied nearly all that it knows to be committed. Under load it is never
+/// exactly current.
+fn seems_current(replica: &ReplicaStatus) -> bool {
+    const LAG_ENTRIES_MAX: u64 = 64;
+    let is_applied =
+        replica.role() == ReplicaRole::Witness || replica.applied + LAG_ENTRIES_MAX >= replica.committed;
+    (replica.leader_node != 0 || replica.asleep) && is_applied
+}
+
+fn name(replica: &ReplicaStatus) -> &str {
+    if replica.group == 0 { "the catalog" } else { &replica.group_name }
+}

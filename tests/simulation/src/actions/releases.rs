@@ -1,0 +1,42 @@
+//! An operator upgrades nodes, puts the previous release back, and finalizes.
+
+use crate::cluster::Simulation;
+use quorate_node::finalization::{blockers, raise_level};
+use quorate_types::{GroupId, Level, NodeId};
+
+/// How often a node of an older release restarts with the newest.
+const UPGRADED_PER_MILLE: u64 = 400;
+/// How often a node restarts with the previous release, as long as it may.
+const ROLLED_BACK_PER_MILLE: u64 = 150;
+/// How often an action includes an attempt to finalize.
+const FINALIZED_PER_MILLE: u64 = 15;
+
+impl Simulation {
+    /// Decides which release a node starts with.
+    pub(crate) fn choose_release(&mut self, id: NodeId) {
+        if self.nodes[&id].reads < Level::READ {
+            if self.healing || self.random.levels.chance(UPGRADED_PER_MILLE) {
+                self.node(id).reads = Level::READ;
+                self.coverage.nodes_upgraded += 1;
+            }
+        } else if !self.healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE) {
+            self.node(id).reads = Level::AUTOMATIC_MAX;
+            self.coverage.nodes_rolled_back += 1;
+        }
+    }
+
+    /// Now and then asks the catalog's leader to finalize.
+    pub(super) fn maybe_finalize(&mut self) {
+        let is_due = self.plan.begins_old && self.random.settings.chance(FINALIZED_PER_MILLE);
+        let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| is_due) else { return };
+        let catalog = self.known_catalog(leader);
+        let reads = self.reachable(leader).into_iter().map(|id| (id, self.nodes[&id].reads)).collect();
+        if catalog.level() == Level::AUTOMATIC_MAX
+            && blockers(catalog.nodes().map(|node| node.id), &reads).is_empty()
+        {
+            self.may_roll_back = false;
+            self.coverage.finalizations += 1;
+            self.change_catalog(raise_level(&catalog, Level::READ, self.nodes[&leader].cluster, "simulated"));
+        }
+    }
+}
