@@ -1,6 +1,6 @@
 //! `cargo xtask demo`: the main job, on real processes and real input.
 
-use crate::{cargo, place, setup};
+use crate::{cargo, place, released, setup};
 use anyhow::Result;
 use std::process::Command;
 
@@ -8,12 +8,11 @@ use std::process::Command;
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     setup::ready_for_server()?;
     cargo::build_server()?;
-    if let [subject] = arguments
-        && subject == "nacos"
-    {
-        return clients_of_nacos();
+    match arguments {
+        [subject] if subject == "nacos" => clients_of_nacos(),
+        [subject] if subject == "upgrade" => released::demo(),
+        _ => cargo::run(Command::new(place::binary()?).arg("demo").args(arguments)),
     }
-    cargo::run(Command::new(place::binary()?).arg("demo").args(arguments))
 }
 
 /// Programs with the clients that people have of Nacos, from their registries, while a node of the cluster is dead.

@@ -45,14 +45,14 @@ enum Command {
     },
     /// Build everything and run the main job on three nodes
     Demo {
-        /// Given to `quorate demo` as they are
+        /// `upgrade` shows a rolling upgrade from the previous release, and `nacos` shows Nacos clients; anything else is
+        /// passed to `quorate demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
     /// Run every test
     Test {
-        /// Run those alone that have nodes of the released version beside those of this one; builds that version
-        /// first
+        /// Run only the tests with nodes of earlier releases; builds those releases first
         #[arg(long)]
         released: bool,
     },

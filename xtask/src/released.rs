@@ -1,4 +1,4 @@
-//! `cargo xtask test --released`: nodes of the released version beside those of this one.
+//! Nodes of earlier releases beside those of this one: `cargo xtask test --released` and `cargo xtask demo upgrade`.
 
 use crate::{
     cargo::{self, say},
@@ -11,34 +11,69 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// The commit that counts as released.
-const COMMIT: &str = "b854ea1";
-/// The tests that need it.
-const TESTS: &str = "released_nodes";
+/// An earlier release, and the tests that run its binary.
+struct Release {
+    commit: &'static str,
+    /// The environment variable that gives the binary to the tests.
+    variable: &'static str,
+    /// Their module in `tests/compatibility`.
+    tests: &'static str,
+}
+
+const FIRST: Release = Release { commit: "b854ea1", variable: "QUORATE_RELEASED", tests: "released_nodes" };
+const PREVIOUS: Release =
+    Release { commit: "68d249b4", variable: "QUORATE_PREVIOUS_RELEASE", tests: "rolling_upgrade" };
 
 pub(crate) fn test() -> Result<()> {
+    [FIRST, PREVIOUS].iter().try_for_each(|release| run(release, &[]))
+}
+
+/// The rolling upgrade from the previous release, with its output.
+pub(crate) fn demo() -> Result<()> {
+    run(&PREVIOUS, &["--", "--nocapture"])
+}
+
+/// Gives `tests` the previous release if it is in the cache. Building it would take too long for every run.
+pub(crate) fn give_if_built(tests: &mut Command) -> Result<()> {
+    let binary = folder(PREVIOUS.commit)?.join("quorate");
+    if binary.exists() {
+        tests.env(PREVIOUS.variable, binary);
+    }
+    Ok(())
+}
+
+fn run(release: &Release, options: &[&str]) -> Result<()> {
     setup::ready()?;
-    let components = plugins::build()?;
+    plugins::build_only("counter")?;
+    let components = plugins::build_only("kv")?;
     cargo::build_server()?;
-    let released = binary()?;
+    let released = binary(release.commit)?;
     cargo::run(
-        cargo::cargo("test", &["--locked", "--package", "quorate-compatibility", TESTS])?
-            .env("QUORATE_BINARY", place::binary()?)
-            .env("QUORATE_PLUGINS", components)
-            .env("QUORATE_RELEASED", released),
+        cargo::cargo(
+            "test",
+            &["--locked", "--package", "quorate-compatibility", "--test", "suite", release.tests],
+        )?
+        .args(options)
+        .env("QUORATE_BINARY", place::binary()?)
+        .env("QUORATE_PLUGINS", components)
+        .env(release.variable, released),
     )
 }
 
-/// The `quorate` of that commit. Builds it where the cache lacks it.
-fn binary() -> Result<PathBuf> {
-    let folder = place::cache()?.join("released").join(COMMIT);
+fn folder(commit: &str) -> Result<PathBuf> {
+    Ok(place::cache()?.join("released").join(commit))
+}
+
+/// The `quorate` of a commit. Builds it where the cache lacks it.
+fn binary(commit: &str) -> Result<PathBuf> {
+    let folder = folder(commit)?;
     let binary = folder.join("quorate");
     if binary.exists() {
         return Ok(binary);
     }
-    say(&format!("building the server of {COMMIT}: once, and for 10 to 20 minutes on 2 cores"));
+    say(&format!("building the server of {commit}: once, and for 10 to 20 minutes on 2 cores"));
     let (source, target) = (folder.join("source"), folder.join("target"));
-    take_source(&source)?;
+    take_source(commit, &source)?;
     let mut build = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.current_dir(&source).env("CARGO_TARGET_DIR", &target);
     build.args(["build", "--locked", "--package", "quorate-server", "--config", "profile.dev.debug=false"]);
@@ -57,10 +92,10 @@ fn binary() -> Result<PathBuf> {
 }
 
 /// Unpacks the commit into a folder, without a word to the checkout's own git.
-fn take_source(folder: &Path) -> Result<()> {
+fn take_source(commit: &str, folder: &Path) -> Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let mut archive = Command::new("git")
-        .args(["archive", "--format=tar", COMMIT])
+        .args(["archive", "--format=tar", commit])
         .current_dir(place::checkout())
         .stdout(Stdio::piped())
         .spawn()
@@ -68,7 +103,7 @@ fn take_source(folder: &Path) -> Result<()> {
     let files = archive.stdout.take().context("git has no output")?;
     cargo::run(Command::new("tar").arg("-x").arg("-C").arg(folder).stdin(files))?;
     let status = archive.wait().context("git does not end")?;
-    ensure!(status.success(), "git has no commit {COMMIT}: fetch the whole history");
+    ensure!(status.success(), "git has no commit {commit}: fetch the whole history");
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
-    failed_tests, place, plugins, prometheus, setup, sim,
+    failed_tests, place, plugins, prometheus, released, setup, sim,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -34,6 +34,7 @@ pub(crate) fn run() -> Result<()> {
     if let Err(why) = prometheus::give(&mut tests) {
         say(&format!("SKIPPED: what promtool says of metrics and alerts: {why:#}"));
     }
+    released::give_if_built(&mut tests)?;
     failed_tests::run(tests)?;
     sim::test()?;
     plugins::say_what_was_skipped();

@@ -12,3 +12,4 @@ mod json_output;
 mod messages;
 mod plugin_files;
 mod released_nodes;
+mod rolling_upgrade;

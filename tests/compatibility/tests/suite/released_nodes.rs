@@ -1,13 +1,12 @@
-//! Nodes of the released version beside those of this one, on real processes: a cluster is upgraded one node after
+//! Nodes of the first release beside those of this one, on real processes: a cluster is upgraded one node after
 //! the other under load, and can be taken back until the last of them is new.
 
 use crate::data::cluster_id;
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::{Cluster, Settings, binary, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, say_skipped, wait};
 use quorate_proto::v1::ReplicaState;
 use std::{
     env,
-    io::{self, Write},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -17,7 +16,7 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Names the `quorate` of the released version, which `cargo xtask test --released` builds.
+/// Names the `quorate` of the first release, which `cargo xtask test --released` builds.
 const VARIABLE: &str = "QUORATE_RELEASED";
 /// How long a client tries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
@@ -25,17 +24,16 @@ const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
 const COMMANDS_BETWEEN: u64 = 20;
 const CLIENTS: usize = 2;
 
-/// The binary of the released version. None: it was not built, which is then said where everybody sees it.
-fn released() -> Option<PathBuf> {
-    let Some(path) = env::var_os(VARIABLE).map(PathBuf::from) else {
-        // Not by a macro: the output of those is kept back when a test passes.
-        let _ = writeln!(
-            io::stderr(),
-            "skipped: nodes of the released version; run `cargo xtask test --released`"
+/// The released binary that this environment variable names. Without the variable, reports the test as skipped.
+pub(crate) fn released(variable: &str) -> Option<PathBuf> {
+    let Some(path) = env::var_os(variable).map(PathBuf::from) else {
+        say_skipped(
+            &format!("nodes of an earlier release ({variable})"),
+            "run `cargo xtask test --released`",
         );
         return None;
     };
-    assert!(path.exists(), "{VARIABLE} names {}, which is not there", path.display());
+    assert!(path.exists(), "{variable} names {}, which is not there", path.display());
     Some(path)
 }
 
@@ -108,7 +106,7 @@ async fn catalogs_are_equal(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nodes_are_new() {
-    let Some(released) = released() else { return };
+    let Some(released) = released(VARIABLE) else { return };
     let new = binary();
     let mut cluster = Cluster::prepare(&Settings { nodes: 4, founders: Some(3), ..Settings::default() });
     (1..=4).for_each(|node| cluster.node_mut(node).set_binary(&released));
