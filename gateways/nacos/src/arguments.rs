@@ -23,7 +23,7 @@ const QUOTES: [char; 7] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{201e}', '\u{20
 
 /// Serves clients of Nacos from a Quorate cluster.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "quorate-nacos", version)]
+#[command(name = "quorate-nacos")]
 pub(crate) struct Arguments {
     /// What to do; without it clients are served.
     #[command(subcommand)]

@@ -28,10 +28,11 @@ mod refusal;
 mod serve;
 mod service_info;
 mod setup;
+mod systemd;
 mod text_file;
 mod upstream;
 
-pub use program::main;
+pub use program::{command, main};
 
 /// What Nacos' clients send over gRPC.
 #[allow(clippy::all, missing_docs, non_camel_case_types, unreachable_pub, unused_qualifications)]

@@ -3,7 +3,7 @@
 use crate::arguments::{Arguments, Command, read_password};
 use crate::import::{Imported, import};
 use crate::serve::serve;
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use std::{
     io::{self, IsTerminal},
     process::ExitCode,
@@ -13,10 +13,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
-/// Parses the command line, does what it says and returns how it went.
+/// The gateway's command-line definition. `--version` prints `release`.
 #[must_use]
-pub fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+pub fn command(release: &'static str) -> clap::Command {
+    Arguments::command().version(release)
+}
+
+/// Parses the command line, does what it says and returns how it went. `--version` prints `release`.
+#[must_use]
+pub fn main(release: &'static str) -> ExitCode {
+    let arguments =
+        Arguments::from_arg_matches(&command(release).get_matches()).unwrap_or_else(|error| error.exit());
     let filter = match EnvFilter::try_new(&arguments.log) {
         Ok(filter) => filter,
         Err(error) => return failed(&format!("--log {:?} is no filter: {error}", arguments.log)),

@@ -7,7 +7,7 @@ use crate::gateway::Gateway;
 use crate::grpc::{Service, payload::request};
 use crate::log_interval::LogInterval;
 use crate::wire::{bi_request_stream_server::BiRequestStreamServer, request_server::RequestServer};
-use crate::{health_checks, http, open_files, setup};
+use crate::{health_checks, http, open_files, setup, systemd};
 use quorate_client::ClientError;
 use serde_json::json;
 use std::io;
@@ -72,6 +72,8 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let http_listener = bind(arguments.listen).await?;
     let grpc_listener = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
+    // Before the cluster is contacted, so that an unavailable cluster does not fail the unit.
+    systemd::ready(stop.clone());
     let tenant = &arguments.tenant;
     let set_up = setup::set_up(callers.itself().client(), tenant, arguments.division());
     let division = match stop.run_until_cancelled(set_up).await {

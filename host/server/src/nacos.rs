@@ -3,5 +3,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    quorate_nacos::main()
+    // The same text as `quorate_server::release::RELEASE`, without linking the node into the gateway.
+    quorate_nacos::main(env!("QUORATE_RELEASE"))
 }

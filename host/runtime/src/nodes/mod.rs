@@ -81,6 +81,13 @@ impl Nodes {
         self.requests.is_driven()
     }
 
+    /// Wakes the shard and waits until it has taken a step, which needs neither peers nor the disk.
+    ///
+    /// Returns false if the shard has stopped, and does not return while it is stuck.
+    pub async fn shard_steps(&self) -> bool {
+        self.requests.shard_steps().await
+    }
+
     /// Whether a node of the cluster is reached at this host, as the configuration or the catalog says.
     #[must_use]
     pub fn is_host(&self, host: &str) -> bool {

@@ -199,6 +199,11 @@ impl Requests {
         self.stopping.is_cancelled() || !self.services.inbox.is_stopped()
     }
 
+    /// Waits for the shard's next step. False if the shard has stopped.
+    pub(crate) async fn shard_steps(&self) -> bool {
+        self.services.inbox.survey().await.is_ok()
+    }
+
     /// How raft drives the replicas on this node, by group.
     pub(crate) async fn statuses(&self) -> Result<BTreeMap<GroupId, ReplicaStatus>, RequestError> {
         let statuses = self.services.inbox.statuses().await.map_err(|_| RequestError::ShuttingDown)?;

@@ -3,8 +3,10 @@
 use super::{
     audit::AuditCommand,
     certificates::CertificatesCommand,
+    completions::CompletionsArguments,
     demo::DemoArguments,
     group::GroupCommand,
+    man_pages::ManPagesArguments,
     nodes::NodeCommand,
     plugins::PluginCommand,
     query::QueryArguments,
@@ -26,7 +28,7 @@ pub(crate) const CATALOG: &str = "quorate/catalog";
 
 /// Runs replicated state machines that are uploaded as WebAssembly components.
 #[derive(Debug, Parser)]
-#[command(name = "quorate", version, propagate_version = true, after_help = super::exit::HELP)]
+#[command(name = "quorate", version = crate::release::RELEASE, propagate_version = true, after_help = super::exit::HELP)]
 pub(crate) struct Arguments {
     /// What to do.
     #[command(subcommand)]
@@ -130,6 +132,10 @@ pub(crate) enum Command {
     /// Makes certificates, by which nodes prove who they are over TLS.
     #[command(subcommand)]
     Certificates(CertificatesCommand),
+    /// Prints a shell completion script.
+    Completions(CompletionsArguments),
+    /// Writes the man pages of quorate and quorate-nacos to a directory.
+    ManPages(ManPagesArguments),
 }
 
 /// Which cluster to talk to, and how long to wait for it.

@@ -4,6 +4,7 @@ mod anew;
 mod arguments;
 mod audit;
 mod certificates;
+mod completions;
 mod demo;
 mod drain;
 mod example_plugin;
@@ -17,6 +18,7 @@ mod local_plugin;
 mod log_queue;
 mod logging;
 mod malloc;
+mod man_pages;
 mod nacos;
 mod new_plugin;
 mod nodes;
@@ -33,6 +35,7 @@ mod start;
 mod stop;
 mod submit;
 mod submit_lines;
+mod systemd;
 mod tenants;
 mod tokens;
 mod watch;
@@ -134,6 +137,8 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Cluster(command) => return security::run(command, output).await,
         Command::Audit(command) => audit::run(command, output).await?,
         Command::Certificates(command) => certificates::run(command, output)?,
+        Command::Completions(arguments) => completions::run(&arguments, output)?,
+        Command::ManPages(arguments) => man_pages::run(&arguments, output)?,
     }
     Ok(Exit::Done)
 }

@@ -8,6 +8,7 @@ use super::{
     logging, nacos,
     output::{Output, Report},
     stop::{stop_on_signals, stop_with},
+    systemd,
 };
 use crate::{config::Config, config::ConfigError};
 use clap::Args;
@@ -162,6 +163,7 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
             tracing::warn!("{obstacle}");
         }
     }
+    let starting = systemd::Starting::begin();
     let node = match RunningNode::start(config.node.clone()).await {
         Err(StartError::Storage(error)) if error.is_disk_full() => {
             drop(listener);
@@ -178,6 +180,7 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
         folder = %config.node.data_folder.display(),
         "the node runs"
     );
+    starting.ready(node.handle(), stop.clone(), config.node.shutdown_timeout);
     ready(&config);
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));

@@ -51,6 +51,7 @@ mod sessions;
 mod shadow_runs;
 mod snapshots;
 mod stalled_disk;
+mod systemd;
 mod templates;
 mod tenants;
 mod timers;

@@ -1,0 +1,60 @@
+//! Sets `QUORATE_RELEASE` to the version and commit that `--version` prints.
+//!
+//! Only this package depends on the commit, so a new commit recompiles no other crate of the product.
+
+use std::{env, error::Error, path::Path, process::Command};
+
+/// Names the commit for builds without a repository, such as a container build.
+const COMMIT_VARIABLE: &str = "QUORATE_COMMIT";
+/// `git archive` replaces this placeholder with the commit; see `.gitattributes`.
+const ARCHIVED_COMMIT: &str = "$Format:%H$";
+/// Fixed, because the length of git's own abbreviation depends on the clone.
+const COMMIT_DIGITS: usize = 8;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-env-changed={COMMIT_VARIABLE}");
+    let commit = match env::var(COMMIT_VARIABLE).ok().filter(|given| !given.is_empty()) {
+        Some(given) => Some(abbreviate(&given).ok_or_else(|| {
+            format!("{COMMIT_VARIABLE} is {given:?}; expected at least {COMMIT_DIGITS} hexadecimal digits")
+        })?),
+        None => abbreviate(ARCHIVED_COMMIT).or_else(checked_out_commit),
+    };
+    let suffix = commit.map(|commit| format!(" ({commit})")).unwrap_or_default();
+    println!("cargo::rustc-env=QUORATE_RELEASE={}{suffix}", env::var("CARGO_PKG_VERSION")?);
+    Ok(())
+}
+
+fn abbreviate(commit: &str) -> Option<String> {
+    let is_hash = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+    commit.get(..COMMIT_DIGITS).filter(|_| is_hash).map(str::to_ascii_lowercase)
+}
+
+fn checked_out_commit() -> Option<String> {
+    // Sources that were unpacked inside another repository must not report that repository's commit.
+    if !Path::new("../../.git").exists() {
+        return None;
+    }
+    watch("HEAD");
+    // A detached HEAD holds the commit itself.
+    if let Some(branch) = git(&["symbolic-ref", "--quiet", "HEAD"]) {
+        // A packed branch gets a file of its own with its next commit.
+        if !watch(&branch) {
+            watch("refs/heads");
+            watch("packed-refs");
+        }
+    }
+    watch("reftable");
+    abbreviate(&git(&["rev-parse", "HEAD"])?)
+}
+
+/// Reruns this script when a file in git's directory changes. Returns false and watches nothing if the file is
+/// missing, because Cargo would then rerun the script on every build.
+fn watch(name: &str) -> bool {
+    let path = git(&["rev-parse", "--git-path", name]).filter(|path| Path::new(path).exists());
+    path.inspect(|path| println!("cargo::rerun-if-changed={path}")).is_some()
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
