@@ -4,6 +4,11 @@
 use bytes::Bytes;
 use futures::Stream;
 use quorate_client::{
+    AuditRecord, AuditWatch, Audited, ChangeTenantRequest, CreateTokenRequest, CreateTokenResponse,
+    GetSecurityResponse, LimitMax, Quotas, Refusal, SecurityStep, Tenant, Token, TokenRole, UnnamedClient,
+    never_processed,
+};
+use quorate_client::{
     ChangeMembersRequest, Client, ClientConfig, ClientError, Consistency, CreateGroupRequest,
     DescribeGroupResponse, Event, Group, GroupLimits, LeaderSeen, ListNodesResponse, MachineKind, Member,
     MemberRole, MemberSet, MemberStatus, MembersChange, Node, NodeStatusResponse, NodeUse, OnceCommand,
@@ -142,6 +147,48 @@ async fn tend_nodes(client: Client) -> Result<(), ClientError> {
     Ok(())
 }
 
+async fn connect_securely() -> Result<Client, ClientError> {
+    let config = ClientConfig { batches: false, ..ClientConfig::default() };
+    Client::connect_with_token(["10.0.0.1:7300"], config.clone(), "token").await?;
+    let client = Client::connect_with_tls(["10.0.0.1:7300"], config, b"PEM", Some("token")).await?;
+    client.replace_token("token")?;
+    client.replace_authorities(b"PEM")?;
+    Ok(client.in_trace("traceparent", "tracestate"))
+}
+
+async fn manage_tenants(client: Client) -> Result<(), ClientError> {
+    let _: Tenant = client.create_tenant("acme").await?;
+    let _: Vec<Tenant> = client.list_tenants(Some("acme")).await?;
+    let _: Tenant = client.change_tenant(ChangeTenantRequest::default()).await?;
+    let _: Vec<Group> = client.list_groups_at("10.0.0.1:7300", Some("acme")).await?;
+    client.pause_group("acme/counter", true).await?;
+    client.delete_tenant("acme").await
+}
+
+async fn manage_access(client: Client) -> Result<(), ClientError> {
+    let _: CreateTokenResponse = client.create_token(CreateTokenRequest::default()).await?;
+    let _: Vec<Token> = client.list_tokens(Some("acme")).await?;
+    let _: Option<Token> = client.caller().await?;
+    let _: Token = client.change_token(1, TokenRole::Read).await?;
+    client.revoke_token(1).await?;
+    let _: GetSecurityResponse = client.security_at("10.0.0.1:7300").await?;
+    client.set_security(SecurityStep::default()).await?;
+    client.set_security_without(SecurityStep::default(), &[3]).await?;
+    client.remove_node(3).await
+}
+
+async fn read_audit_log(client: Client) -> Result<(), ClientError> {
+    let records: Vec<AuditRecord> = client.list_audit(Some("acme"), Some(10)).await?;
+    let _: Vec<Refusal> = client.refusals_at("10.0.0.1:7300", Some("acme"), Some(10)).await?;
+    let mut watch: AuditWatch = client.watch_audit_at("10.0.0.1:7300", Some("acme"), records.last()).await?;
+    match watch.next().await? {
+        Audited::Changed(record) => drop::<AuditRecord>(record),
+        Audited::Refused(refusal) => drop::<Refusal>(refusal),
+        Audited::Missed(count) => assert_ne!(count, 0_u64),
+    }
+    Ok(())
+}
+
 fn tell(error: ClientError) -> bool {
     let unknown = error.outcome_unknown();
     let ClientError { code, reason, message, cause, cure, metadata, .. } = error;
@@ -166,7 +213,13 @@ fn a_program_of_the_released_client_compiles() {
     runs_as_a_task(use_sessions(client.clone()));
     runs_as_a_task(use_plugins(client.clone()));
     runs_as_a_task(tend_groups(client.clone()));
-    runs_as_a_task(tend_nodes(client));
+    runs_as_a_task(tend_nodes(client.clone()));
+    runs_as_a_task(connect_securely());
+    runs_as_a_task(manage_tenants(client.clone()));
+    runs_as_a_task(manage_access(client.clone()));
+    runs_as_a_task(read_audit_log(client));
+    is_value::<(Audited, LimitMax, Quotas, UnnamedClient)>();
+    let _: fn(&tonic::Status) -> bool = never_processed;
     let error = Client::lazy(["no address"], ClientConfig::default()).expect_err("it is none");
     assert!(!tell(error), "nothing was sent");
 }

@@ -79,6 +79,7 @@ impl Found {
 fn every_command_takes_the_arguments_that_it_took() {
     let mut found = Found::default();
     found.add_command("quorate", &quorate_server::cli::command());
+    found.add_command("quorate-nacos", &quorate_nacos::command(quorate_server::release::RELEASE));
     still_offers(LIST, &found.facts);
     for (command, argument) in found.needed {
         let breaks = is_released(LIST, &command) && !is_released(LIST, &argument);

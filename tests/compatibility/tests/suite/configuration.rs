@@ -8,6 +8,9 @@ use toml::{Table, Value};
 /// Without this key its default follows another key, so saying the same number is not the same.
 const FOLLOWS_ANOTHER: &str = "lease_margin_ms";
 
+/// Keys of sections that have no default.
+const WITHOUT_DEFAULT: [&str; 4] = ["advertise", "certificate", "key", "authorities"];
+
 fn released() -> Table {
     archive::text("configuration.toml").parse().expect("the list is TOML")
 }
@@ -18,14 +21,24 @@ fn told(file: &Table) -> Result<String, String> {
     config.map(|config| format!("{config:?}")).map_err(|error| error.to_string())
 }
 
-/// The sections whose keys all have defaults, and those keys.
-fn optional(file: &Table) -> Vec<(String, String)> {
+/// The keys of all sections, each with its section.
+fn keys(file: &Table) -> Vec<(String, String)> {
     let sections = file.iter().filter_map(|(name, section)| Some((name, section.as_table()?)));
     sections.flat_map(|(name, section)| section.keys().map(|key| (name.clone(), key.clone()))).collect()
 }
 
 fn section<'a>(file: &'a mut Table, name: &str) -> &'a mut Table {
     file.get_mut(name).and_then(Value::as_table_mut).expect("a section of the list")
+}
+
+/// A valid value of a key that differs from the one in the list.
+fn other_text(key: &str) -> &'static str {
+    match key {
+        "advertise" => "other.example:7300",
+        "origins" | "collector" => "http://other.example:4317",
+        "plain" => "clients",
+        _ => "other",
+    }
 }
 
 #[test]
@@ -35,21 +48,27 @@ fn every_released_key_is_read() {
     for text in ["released", "/etc/data", "0.0.0.0:7300", "one.example:7300"] {
         assert!(unchanged.contains(text), "{text} is not read: {unchanged}");
     }
-    for (name, key) in optional(&whole) {
+    for (name, key) in keys(&whole) {
         let mut changed = whole.clone();
         match section(&mut changed, &name).get_mut(&key) {
+            // The smallest limit that is not 0.
+            Some(Value::Integer(number)) if key == "plugin_memory_bytes_max" => *number = 64 * 1024 * 1024,
             Some(Value::Integer(number)) => *number += 1,
             Some(Value::Boolean(choice)) => *choice = !*choice,
+            Some(Value::String(text)) => *text = other_text(&key).to_owned(),
+            Some(Value::Array(texts)) => texts.push(other_text(&key).into()),
             other => panic!("{name}.{key} is {other:?}"),
         }
-        assert_ne!(told(&changed), Ok(unchanged.clone()), "{name}.{key} changes nothing");
+        let changed = told(&changed).unwrap_or_else(|error| panic!("{name}.{key}: {error}"));
+        assert_ne!(changed, unchanged, "{name}.{key} changes nothing");
     }
 }
 
 #[test]
 fn every_released_key_keeps_its_default() {
     let whole = released();
-    for (name, key) in optional(&whole).into_iter().filter(|(_, key)| key != FOLLOWS_ANOTHER) {
+    let has_default = |key: &str| key != FOLLOWS_ANOTHER && !WITHOUT_DEFAULT.contains(&key);
+    for (name, key) in keys(&whole).into_iter().filter(|(_, key)| has_default(key)) {
         let mut without = whole.clone();
         let default = section(&mut without, &name).remove(&key);
         assert_eq!(told(&without), told(&whole), "{name}.{key} was {default:?} when it was left out");

@@ -1,6 +1,6 @@
 //! Environment variables that people set.
 
-use quorate_end_to_end::{binary, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, wait};
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt, path::Path, process::Command};
 use tempfile::TempDir;
 
@@ -47,4 +47,33 @@ fn building_a_plugin_heeds_where_its_compiler_and_the_cache_are() {
         assert!(kept.is_dir(), "{}: {output:?}", kept.display());
     }
     assert!(path("sdk/bin/clang.called").exists(), "the compiler that WASI_SDK_PATH names was not tried");
+}
+
+#[test]
+fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
+    // Both values are refused before any connection is made.
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("an address").to_string();
+    for (variable, value, named) in
+        [("QUORATE_TOKEN", "no-token", "QUORATE_TOKEN"), ("QUORATE_AUTHORITIES", "/no/ca.pem", "/no/ca.pem")]
+    {
+        let mut gateway = Command::new(binary().with_file_name("quorate-nacos"));
+        gateway.args(["import", &address]).env_clear();
+        for mut command in [quorate(&["node", "list"], &[]), gateway] {
+            let output =
+                command.args(["--server", &address]).env(variable, value).output().expect("it starts");
+            let errors = String::from_utf8_lossy(&output.stderr);
+            assert!(!output.status.success() && errors.contains(named), "{command:?}: {errors}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn quorate_compiled_names_the_directory_for_compiled_plugins() {
+    let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
+    let compiled = cluster.folder().join("shared-code");
+    cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.clone().into())]);
+    cluster.node_mut(1).start();
+    cluster.ready().await;
+    assert!(compiled.is_dir() && !cluster.node(1).data().join("compiled").exists());
 }

@@ -1,9 +1,9 @@
 //! The fields of what commands print as JSON, which programs read. Each command is run as a program would run
 //! it, on the folders of a released cluster; each path to a field, with the kind of its value, is a fact.
 
-use crate::data::{ADDRESSES, Expected, Released};
+use crate::data::{ADDRESSES, Expected, Release, Released};
 use quorate_compatibility::still_offers;
-use quorate_end_to_end::{Output, binary, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, binary, quorate_in, wait};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -83,11 +83,62 @@ const WITHOUT_ONE_NODE: &[(i32, &str)] = &[
 ];
 
 /// The same while only node 1 runs.
-const WITH_ONE_NODE: &[(i32, &str)] =
-    &[(1, "node status"), (0, "group recover quorate/catalog --survivors 1 --i-know-that-data-may-be-lost")];
+const WITH_ONE_NODE: &[(i32, &str)] = &[
+    (1, "node status"),
+    (0, "group recover quorate/catalog --survivors 1 --i-know-that-data-may-be-lost"),
+    (0, "group recover --all --survivors 1 --i-know-that-data-may-be-lost"),
+];
+
+/// The commands that 0.2.0 added, for a new cluster of one node that a second node has joined.
+const SINCE_0_2: &[(i32, &str)] = &[
+    (0, "plugin example counter --out counter.wasm"),
+    (0, "certificates create --config node-1/quorate.toml"),
+    (0, "node drain 2"),
+    (0, "node remove 2"),
+    (0, "node list"),
+    (0, "tenant create team-1"),
+    (
+        0,
+        "tenant quota team-1 --groups 5 --plugin-bytes 9000000 --stored-bytes 9000000 --weight 2 --watches 9 \
+         --commands-per-second 900 --fuel-per-second 9000000000 --connections 9 --plugin-memory-bytes 900000000",
+    ),
+    (0, "plugin upload team-1/counter@1 counter.wasm"),
+    (0, "group create team-1/count --plugin team-1/counter@1 --replicas 1"),
+    (0, "group pause team-1/count"),
+    (0, "group resume team-1/count"),
+    (0, "tenant share team-1"),
+    (0, "tenant pause team-1"),
+    (0, "tenant resume team-1"),
+    (0, "tenant describe team-1"),
+    (0, "tenant list"),
+    (0, "token create user-1 --tenant team-1 --role read --valid 1d"),
+    (0, "token create admin-1 --role admin --out admin.token"),
+    (0, "token list"),
+    (0, "token describe TOKEN"),
+    (0, "token change TOKEN --role write"),
+    (1, "tenant delete team-1"),
+    (0, "token revoke TOKEN"),
+    (0, "tenant delete team-1 --yes"),
+    (0, "cluster secure --quiet 0s --token-file admin.token"),
+    (0, "cluster security --token-file admin.token"),
+    (0, "audit list --token-file admin.token"),
+    (0, "cluster open --token-file admin.token"),
+    (0, "token recover --folder node-1/data"),
+];
+
+/// Fields that are null until the cluster has measured them. Only their names are recorded.
+const MEASURED: [&str; 7] = [
+    "commands_per_second",
+    "connections",
+    "fuel_per_second",
+    "leader_node",
+    "plugin_memory_bytes",
+    "stored_bytes",
+    "watches",
+];
 
 /// Adds the path to each field of a value, and of which kind that is. A field that is null may be of any.
-fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>) {
+pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>) {
     let kind = match value {
         Value::Null => return,
         Value::Bool(_) => "true or false",
@@ -132,6 +183,14 @@ fn arguments(command: &str) -> Vec<&str> {
     ["--output", "json"].into_iter().chain(command.split(' ')).collect()
 }
 
+async fn until_exit_code(code: i32, command: &str, run: impl Fn() -> Output) -> Output {
+    wait::until(&format!("{command} ends with {code}"), || async {
+        let output = run();
+        if output.code == code { Ok(output) } else { Err(format!("{output:?}")) }
+    })
+    .await
+}
+
 /// Runs commands one after the other. Each is run until it ends with its code, as nodes may not be ready for
 /// it yet.
 async fn run(released: &Released, commands: &[(i32, &str)], facts: &mut BTreeSet<String>) {
@@ -139,11 +198,8 @@ async fn run(released: &Released, commands: &[(i32, &str)], facts: &mut BTreeSet
     let sdk = concat!(env!("CARGO_MANIFEST_DIR"), "/../../guest-sdk/rust");
     for (code, command) in commands {
         let line = command.replace("SCRIPT", script).replace("SDK", sdk);
-        let output = wait::until(&format!("{command} ends with {code}"), || async {
-            let output = released.quorate_with_input(&arguments(&line), INPUT);
-            if output.code == *code { Ok(output) } else { Err(format!("{output:?}")) }
-        })
-        .await;
+        let output =
+            until_exit_code(*code, command, || released.quorate_with_input(&arguments(&line), INPUT)).await;
         add_printed(command, &printed(&output), facts);
     }
 }
@@ -163,8 +219,8 @@ fn watch(released: &Released, facts: &mut BTreeSet<String>) {
 
 #[tokio::test]
 async fn commands_print_the_fields_that_they_printed() {
-    let mut released = Released::unpack().await;
-    released.start("three", Expected::of("three").after(Duration::ZERO)).await;
+    let mut released = Released::unpack(Release::V0_1).await;
+    released.start("three", Expected::of(Release::V0_1, "three").after(Duration::ZERO)).await;
     let mut facts = BTreeSet::new();
     run(&released, WITH_ALL_NODES, &mut facts).await;
     watch(&released, &mut facts);
@@ -173,6 +229,26 @@ async fn commands_print_the_fields_that_they_printed() {
     released.stop_behind(1);
     run(&released, WITH_ONE_NODE, &mut facts).await;
     still_offers("json-output", &facts);
+}
+
+#[tokio::test]
+async fn commands_added_in_0_2_keep_their_fields() {
+    let mut cluster =
+        Cluster::start_with(Settings { nodes: 2, founders: Some(1), ..Settings::default() }).await;
+    cluster.node_mut(2).start();
+    cluster.ready().await;
+    let (mut facts, mut token) = (BTreeSet::new(), String::new());
+    for (code, command) in SINCE_0_2 {
+        let line = command.replace("TOKEN", &token);
+        let quorate = || quorate_in(cluster.folder(), cluster.node(1).address(), &arguments(&line), "");
+        let output = until_exit_code(*code, command, quorate).await;
+        if command.starts_with("token create user-1") {
+            token = output.json()["id"].to_string();
+        }
+        add_printed(command, &printed(&output), &mut facts);
+    }
+    facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
+    still_offers("json-output-of-tenants", &facts);
 }
 
 /// Starts a command that runs nodes of its own, which keeps its temporary files in the folder of the archive.
@@ -190,7 +266,7 @@ fn start(released: &Released, command: &str) -> Child {
 
 #[tokio::test]
 async fn commands_that_run_nodes_print_the_fields_that_they_printed() {
-    let released = Released::unpack().await;
+    let released = Released::unpack(Release::V0_1).await;
     let mut facts = BTreeSet::new();
 
     let command = format!("dev --listen {}", ADDRESSES[0]);

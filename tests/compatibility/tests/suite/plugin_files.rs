@@ -1,7 +1,7 @@
 //! The words of the files that stand beside a plugin's source: `quorate.toml`, which says how it is built,
 //! and the script of `quorate plugin test`. Where a word is not known, the error lists those that are.
 
-use crate::data::archive;
+use crate::data::{Release, archive};
 use quorate_compatibility::still_offers;
 use quorate_end_to_end::quorate;
 use std::{collections::BTreeSet, fs, path::Path};
@@ -56,9 +56,11 @@ fn the_files_of_a_plugin_know_the_words_that_they_knew() {
 
 #[test]
 fn a_released_script_is_played_with_a_released_plugin() {
-    let released = archive::unpack();
-    let plugin = released.path().join("plugins/faulty.wasm").display().to_string();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/released/tests.toml");
-    let output = quorate("", &["plugin", "test", &plugin, script], "");
-    assert_eq!(output.code, 0, "{output:?}");
+    for release in Release::ALL {
+        let released = archive::unpack(release);
+        let plugin = released.path().join("plugins/faulty.wasm").display().to_string();
+        let output = quorate("", &["plugin", "test", &plugin, script], "");
+        assert_eq!(output.code, 0, "{release:?}: {output:?}");
+    }
 }

@@ -1,5 +1,5 @@
-//! What version b854ea1 left: the folders of a cluster of one node (`one`) and of one of three (`three`), and
-//! plugins that its toolchain built (`plugins`).
+//! One archive for each release: the data directories of a one-node cluster (`one`) and of a three-node cluster
+//! (`three`), and plugins that the release's toolchain built (`plugins`).
 
 use lzma_rust2::LzmaReader;
 use std::{
@@ -13,6 +13,25 @@ use tempfile::TempDir;
 /// How much memory unpacking may take.
 const UNPACKING_KIB_MAX: u32 = 128 * 1024;
 
+/// A released version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    V0_1,
+    V0_2,
+}
+
+impl Release {
+    pub(crate) const ALL: [Self; 2] = [Self::V0_1, Self::V0_2];
+
+    /// The commit, which names the release's files.
+    pub(crate) fn commit(self) -> &'static str {
+        match self {
+            Self::V0_1 => "b854ea1",
+            Self::V0_2 => "68d249b4",
+        }
+    }
+}
+
 fn released(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(file)
 }
@@ -23,9 +42,10 @@ pub(crate) fn text(file: &str) -> String {
 }
 
 /// Unpacks the archive into a folder of the test's own.
-pub(crate) fn unpack() -> TempDir {
+pub(crate) fn unpack(release: Release) -> TempDir {
     let folder = TempDir::with_prefix("quorate-compatibility-").expect("a temporary folder");
-    let packed = BufReader::new(File::open(released("b854ea1.tar.lzma")).expect("it is in the repository"));
+    let archive = released(&format!("{}.tar.lzma", release.commit()));
+    let packed = BufReader::new(File::open(archive).expect("it is in the repository"));
     let mut unpacked = LzmaReader::new_mem_limit(packed, UNPACKING_KIB_MAX, None).expect("it is LZMA");
     let mut tar = Command::new("tar")
         .args(["-x", "-C"])

@@ -1,6 +1,6 @@
 //! Nodes that run on a copy of what a released version wrote.
 
-use super::archive;
+use super::archive::{self, Release};
 use quorate_end_to_end::{Output, ShiftedClock, binary, quorate_in, wait};
 use serde_json::Value;
 use std::{
@@ -47,7 +47,7 @@ pub(crate) fn cluster_id(data: &Path) -> Option<String> {
 
 impl Released {
     /// Unpacks a copy, once no other test uses the addresses.
-    pub(crate) async fn unpack() -> Self {
+    pub(crate) async fn unpack(release: Release) -> Self {
         let addresses = ADDRESSES_IN_USE.lock().await;
         for address in ADDRESSES {
             // These tests may run in another checkout at the same time.
@@ -55,7 +55,7 @@ impl Released {
             let taken = |error| format!("another process has it: {error}");
             wait::until(&what, || async { TcpListener::bind(address).map(drop).map_err(taken) }).await;
         }
-        let folder = archive::unpack();
+        let folder = archive::unpack(release);
         let clock = ShiftedClock::compile(folder.path());
         Self { folder, clock, nodes: Vec::new(), _addresses: addresses }
     }

@@ -1,9 +1,11 @@
-//! The data folders that b854ea1 wrote, opened whole by the binary under test. `released/b854ea1.json` has
-//! what must come back.
+//! The data directories that each release wrote, opened by the binary under test. `released/COMMIT.json` has
+//! the expected answers.
 
 pub(crate) mod archive;
 mod cluster;
+mod tenants;
 
+pub(crate) use archive::Release;
 pub(crate) use cluster::{ADDRESSES, Released, cluster_id};
 
 use cluster::Snapshots;
@@ -52,8 +54,8 @@ struct Query {
 }
 
 impl Expected {
-    pub(crate) fn of(cluster: &str) -> Self {
-        let text = archive::text("b854ea1.json");
+    pub(crate) fn of(release: Release, cluster: &str) -> Self {
+        let text = archive::text(&format!("{}.json", release.commit()));
         let mut all: BTreeMap<String, Self> = serde_json::from_str(&text).expect("it is in this form");
         all.remove(cluster).expect("a cluster that was written")
     }
@@ -65,7 +67,7 @@ impl Expected {
 }
 
 /// Whether all that was told then is told now. More may be.
-fn holds(now: &Value, then: &Value) -> bool {
+pub(crate) fn holds(now: &Value, then: &Value) -> bool {
     match (now, then) {
         (Value::Object(now), Value::Object(then)) => {
             then.iter().all(|(key, then)| now.get(key).is_some_and(|now| holds(now, then)))
@@ -181,16 +183,22 @@ async fn assert_gets_id(released: &Released, cluster: &str) {
     .await;
 }
 
-async fn opens(cluster: &str) {
-    let expected = Expected::of(cluster);
-    let mut released = Released::unpack().await;
+async fn opens(release: Release, cluster: &str) {
+    let expected = Expected::of(release, cluster);
+    let mut released = Released::unpack(release).await;
     let snapshots = released.snapshots(cluster);
     assert!(!snapshots.is_empty(), "the folders have snapshots");
-    assert!(released.cluster_ids(cluster).iter().all(Option::is_none));
+    let ids = released.cluster_ids(cluster);
+    assert!(ids.iter().all(|id| id.is_none() == (release == Release::V0_1)), "{ids:?}");
 
     released.start(cluster, expected.after(Duration::ZERO)).await;
     assert_replicas_run(&released, &snapshots).await;
-    assert_gets_id(&released, cluster).await;
+    if release == Release::V0_1 {
+        assert_gets_id(&released, cluster).await;
+    } else {
+        assert_eq!(released.cluster_ids(cluster), ids);
+        tenants::assert_restrictions(&released, cluster).await;
+    }
     assert_answers(&released, &expected).await;
     assert_eq!(fired(&released), 0, "the timer fired before its time");
     let again = submit_again(&released, &expected.session).await.expect("the session is open");
@@ -223,10 +231,20 @@ async fn opens(cluster: &str) {
 
 #[tokio::test]
 async fn the_folder_of_one_node_opens_with_all_that_it_held() {
-    opens("one").await;
+    opens(Release::V0_1, "one").await;
 }
 
 #[tokio::test]
 async fn the_folders_of_three_nodes_open_with_all_that_they_held() {
-    opens("three").await;
+    opens(Release::V0_1, "three").await;
+}
+
+#[tokio::test]
+async fn the_data_directory_of_a_stopped_0_2_node_opens() {
+    opens(Release::V0_2, "one").await;
+}
+
+#[tokio::test]
+async fn the_data_directories_of_three_killed_0_2_nodes_open() {
+    opens(Release::V0_2, "three").await;
 }

@@ -173,3 +173,11 @@ fn a_memory_machine_of_the_released_sdk_works() {
     let mut loaded = MemoryHarness::<Remembered>::loaded(later.save()).expect("it loads");
     assert_eq!(loaded.query("").reply_text(), "1");
 }
+
+#[test]
+fn the_printing_macros_of_0_2_work() {
+    use quorate_guest::print::{dbg, eprintln, println};
+    println!("{} pieces", 3);
+    eprintln!("{} pieces", 3);
+    assert_eq!(dbg!(2 + 1), 3);
+}

@@ -1,0 +1,60 @@
+//! The metrics at `/metrics`, with their types and labels, on which dashboards and alerts depend.
+
+use quorate_compatibility::still_offers;
+use quorate_end_to_end::{Cluster, Settings, plain_http::ask, wait};
+use std::collections::BTreeSet;
+
+/// Labels whose values depend on the cluster or the build, or are checked elsewhere.
+const VARYING: [&str; 6] = ["tenant", "group", "peer", "version", "le", "reason"];
+/// Series that appear only some time after their group or quota was created.
+const LATE: [&str; 3] =
+    ["quorate_group_commands_total{", "quorate_tenant_quota_max{", "quorate_tenant_quota_used{"];
+
+fn facts(page: &str) -> BTreeSet<String> {
+    let mut facts = BTreeSet::new();
+    for line in page.lines() {
+        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
+            facts.insert(format!("{name} is a {kind}"));
+        } else if let Some((name, rest)) = line.split_once('{').filter(|_| !line.starts_with('#')) {
+            let (labels, _) = rest.rsplit_once('}').expect("a closing brace");
+            for (label, value) in labels.split(',').filter_map(|pair| pair.split_once('=')) {
+                facts.insert(format!("{name} has the label {label}"));
+                if !VARYING.contains(&label) {
+                    facts.insert(format!("{name} has {label}={value}"));
+                }
+            }
+        }
+    }
+    facts
+}
+
+#[tokio::test]
+async fn metrics_keep_their_names_types_and_labels() {
+    // Two nodes with certificates, because some series exist only with a peer or with TLS.
+    let mut cluster = Cluster::prepare(&Settings { nodes: 2, encrypted: true, ..Settings::default() });
+    for node in [1, 2] {
+        cluster.node(node).reconfigure("plain = \"nobody\"", "plain = \"clients\"");
+        cluster.node_mut(node).start();
+    }
+    cluster.ready().await;
+    cluster.upload("counter").await;
+    cluster.create_on("count", "counter", &[1, 2]).await;
+    cluster.reply("count", "add 1").await;
+    for command in ["tenant create acme", "tenant quota acme --groups 5"] {
+        let output = cluster.quorate(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, 0, "{output:?}");
+    }
+
+    let pages = wait::until("the group and the quota have series", || async {
+        let mut pages = String::new();
+        for address in cluster.addresses() {
+            pages += &ask(&address, "GET /metrics", "", b"").await.body;
+        }
+        match LATE.iter().find(|series| !pages.contains(*series)) {
+            Some(series) => Err(format!("there is no {series}...}}")),
+            None => Ok(pages),
+        }
+    })
+    .await;
+    still_offers("metrics", &facts(&pages));
+}
