@@ -1,5 +1,5 @@
 //! The commands of the repository: `cargo xtask setup | demo | test | sim | bench | profile | endurance |
-//! dashboard | release | check | fix`.
+//! dashboard | release | package | check | fix`.
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
 
@@ -12,6 +12,7 @@ mod failed_tests;
 mod fix;
 mod go;
 mod languages;
+mod package;
 mod peers;
 mod place;
 mod plugins;
@@ -86,6 +87,8 @@ enum Command {
     Dashboard,
     /// Build an optimised `quorate`, with its debug lines in a file beside it
     Release,
+    /// Build a tarball and a Debian package
+    Package(package::Arguments),
     /// Check format, lints, documentation and dependencies; writes to no source
     Check,
     /// Mend format and what clippy can mend: the only command that writes to sources
@@ -109,6 +112,7 @@ fn main() -> anyhow::Result<()> {
         }
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
         Command::Release => release::run(),
+        Command::Package(arguments) => package::run(arguments),
         Command::Check => check::run(),
         Command::Fix => fix::run(),
     }

@@ -73,3 +73,8 @@ pub(crate) fn plugins() -> Result<PathBuf> {
 pub(crate) fn release() -> Result<PathBuf> {
     Ok(cache()?.join("release"))
 }
+
+/// Where `cargo xtask package` writes by default.
+pub(crate) fn packages() -> Result<PathBuf> {
+    Ok(cache()?.join("packages"))
+}

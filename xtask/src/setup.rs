@@ -47,6 +47,11 @@ pub(crate) fn languages() {
     }
 }
 
+/// Installs those of the Debian packages that are missing.
+pub(crate) fn ensure_installed(packages: &[&str]) -> Result<()> {
+    install(&packages.iter().copied().filter(|package| !installed(package)).collect::<Vec<_>>())
+}
+
 fn is_there(shown_by: &str) -> bool {
     succeeds(Command::new(shown_by).arg("--version")) || installed(shown_by)
 }

@@ -1,0 +1,98 @@
+//! The files of a package, staged in a temporary directory.
+
+use super::{Build, PROGRAMS, output, source};
+use anyhow::{Context, Result};
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Command,
+};
+use tempfile::TempDir;
+
+/// The configuration files in `packaging/`, and their paths below `/etc`.
+pub(super) const CONFIGURATION: [(&str, &str); 3] = [
+    ("config/node.toml", "quorate/node.toml"),
+    ("config/quorate.env", "default/quorate"),
+    ("config/quorate-nacos.env", "default/quorate-nacos"),
+];
+
+/// Where a package installs its programs and their support files.
+pub(super) struct Layout<'a> {
+    /// The directory in the tree that holds `bin`, `lib` and `share`.
+    pub(super) staged_at: &'a str,
+    /// The same directory on the target machine.
+    pub(super) prefix: &'a str,
+    /// The directory below `share/zsh` that zsh searches for this prefix.
+    pub(super) zsh_functions: &'a str,
+}
+
+/// A staging directory. Paths are relative to its root.
+pub(super) struct Tree(TempDir);
+
+impl Tree {
+    /// Stages the files that both formats contain: programs, units, users, completions and man pages.
+    pub(super) fn stage(build: &Build, layout: &Layout<'_>) -> Result<Self> {
+        let tree =
+            Self(TempDir::with_prefix("quorate-package-").context("cannot create a staging directory")?);
+        let Layout { staged_at: top, prefix, zsh_functions } = layout;
+        let quorate = || Command::new(build.binaries.join("quorate"));
+        for program in PROGRAMS {
+            // The symbol table stays, so that backtraces name functions.
+            let strip = ["--strip-debug", "--remove-section=.comment"];
+            let staged = tree.prepare(&format!("{top}/bin/{program}"))?;
+            output(Command::new("objcopy").args(strip).arg(build.binaries.join(program)).arg(&staged))?;
+            tree.make_executable(&format!("{top}/bin/{program}"))?;
+
+            let unit = read(&source(&format!("systemd/{program}.service")))?;
+            let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
+            tree.write(&format!("{top}/lib/systemd/system/{program}.service"), &unit)?;
+
+            for (shell, path) in [
+                ("bash", format!("bash-completion/completions/{program}")),
+                ("zsh", format!("zsh/{zsh_functions}/_{program}")),
+                ("fish", format!("fish/vendor_completions.d/{program}.fish")),
+            ] {
+                let script = output(quorate().args(["completions", shell, "--program", program]))?;
+                tree.write(&format!("{top}/share/{path}"), &script)?;
+            }
+        }
+        tree.copy(&source("systemd/sysusers.conf"), &format!("{top}/lib/sysusers.d/quorate.conf"))?;
+        output(quorate().arg("man-pages").arg(tree.root().join(format!("{top}/share/man/man1"))))?;
+        Ok(tree)
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        self.0.path()
+    }
+
+    pub(super) fn write(&self, path: &str, text: &str) -> Result<()> {
+        fs::write(self.prepare(path)?, text).with_context(|| format!("cannot stage {path}"))
+    }
+
+    pub(super) fn copy(&self, from: &Path, path: &str) -> Result<()> {
+        self.write(path, &read(from)?)
+    }
+
+    pub(super) fn make_executable(&self, path: &str) -> Result<()> {
+        fs::set_permissions(self.root().join(path), Permissions::from_mode(0o755))
+            .with_context(|| format!("cannot make {path} executable"))
+    }
+
+    /// Sets all modes to 644 or 755, whatever the umask was.
+    pub(super) fn normalize_modes(&self) -> Result<()> {
+        output(Command::new("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(self.root())).map(drop)
+    }
+
+    /// Creates the parent directory of a file and returns the file's absolute path.
+    fn prepare(&self, path: &str) -> Result<PathBuf> {
+        let file = self.root().join(path);
+        let parent = file.parent().unwrap_or(self.root());
+        fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+        Ok(file)
+    }
+}
+
+pub(super) fn read(path: &Path) -> Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+}
