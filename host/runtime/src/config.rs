@@ -13,7 +13,7 @@ use quorate_replica::CheckpointPolicy;
 use quorate_storage::SNAPSHOTS_KEPT_MIN;
 use quorate_tls::TlsSettings;
 use quorate_types::NodeId;
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 /// The longest time between what is done again and again: thirty days.
 const INTERVAL_MS_MAX: u64 = 30 * 24 * 3_600_000;
@@ -22,15 +22,25 @@ const MIB: u64 = 1024 * 1024;
 /// How many election timeouts a node that starts waits for the catalog before it serves the groups it knows.
 const CATALOG_ELECTIONS_MAX: u32 = 4;
 
-/// Takes rows of the form `key = default in range, or other value => field: type;`, below one line that says
-/// what the key is for.
+/// Whether a row of `node_config!` has this flag.
+macro_rules! has_flag {
+    (auto in auto) => {
+        true
+    };
+    ($wanted:ident in $(auto)?) => {
+        false
+    };
+}
+
+/// Takes rows of the form `key = default in range, or other value => field: type, flag;`, below one line that
+/// says what the key is for. With the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves.
 macro_rules! node_config {
     ($(
         [$section:ident]
         $(
             #[doc = $comment:literal]
             $key:ident = $default:literal $(in $range:expr $(, or $other:literal)?)?
-                => $field:ident: $type:ty;
+                => $field:ident: $type:ty $(, $flag:ident)?;
         )+
     )+) => {
         /// What a node is told when it starts.
@@ -62,6 +72,10 @@ macro_rules! node_config {
             pub traces_collector: Option<String>,
             /// Of a million requests that belong to no trace, so many begin one.
             pub traces_begun_per_million: u32,
+            /// The keys that are set to `"auto"`. Their fields hold the defaults until the node starts.
+            pub auto: BTreeSet<&'static str>,
+            /// Whether `plugin_instances_max` was set explicitly. If not, it is lowered to fit the address space.
+            pub plugin_instances_fixed: bool,
             $($(#[doc = $comment] pub $field: $type,)+)+
         }
 
@@ -72,6 +86,7 @@ macro_rules! node_config {
                 name: stringify!($key),
                 comment: $comment.trim_ascii_start(),
                 default: stringify!($default),
+                accepts_auto: has_flag!(auto in $($flag)?),
                 allowed: &[$($range, $($other..=$other)?)?],
                 set: |config, value| {
                     config.$field = <$type as Setting>::of(value.try_into()?);
@@ -101,6 +116,8 @@ macro_rules! node_config {
                     tls: None,
                     traces_collector: None,
                     traces_begun_per_million: 0,
+                    auto: BTreeSet::new(),
+                    plugin_instances_fixed: false,
                     $($($field: <$type as Setting>::of($default),)+)+
                 }
             }
@@ -134,23 +151,25 @@ node_config! {
     /// The largest plugin that is taken.
     plugin_bytes_max = 67_108_864 in 1024..=256 * MIB => plugin_bytes_max: usize;
     /// Commands of one tenant that are applied at a time. Others find a thread that is free.
-    apply_threads = 2 in 1..=256 => apply_threads: usize;
+    apply_threads = 2 in 1..=256 => apply_threads: usize, auto;
     /// What a busy tenant may add to the commits of one that wants little; 0: no limit.
     neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
     /// Threads that answer queries and run lifecycle callbacks.
-    observer_threads = 2 in 1..=256 => observer_threads: usize;
+    observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
     /// Requests that may wait, of all groups; more are refused.
     shard_inbox_max = 16_384 in 16..=1_000_000 => shard_inbox_max: usize;
     /// Queries that may wait, of one group; more are refused.
     observer_inbox_max = 4_096 in 16..=1_000_000 => observer_inbox_max: usize;
-    /// Instances of plugins that live at a time.
-    plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32;
+    /// Plugin instances alive at a time. Unless set to a number, it shrinks to fit the address space.
+    plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
     /// Memory of all instances of plugins together, past which no further one is started; 0: no limit.
-    plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>;
+    plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
     /// Lines that the plugin of one group may log in a second.
     plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32;
     /// Compiled code that is kept on disk.
-    compiled_bytes_max = 1_073_741_824 in 0..=MIB * MIB => compiled_bytes_max: u64;
+    compiled_bytes_max = 1_073_741_824 in 0..=MIB * MIB => compiled_bytes_max: u64, auto;
+    /// Memory for caching blocks read from the Raft log and the state of store machines.
+    block_cache_bytes = 134_217_728 in 8 * MIB..=MIB * MIB => block_cache_bytes: usize, auto;
     /// Commands of one `SubmitStream` that wait for an answer.
     stream_in_flight_max = 1_024 in 1..=100_000 => stream_in_flight_max: usize;
     /// Plugins that are uploaded at a time; more are refused.

@@ -1,24 +1,31 @@
-//! The configuration file of `quorate serve`: TOML, every key checked, every error pointing at its line.
+//! The configuration of `quorate serve`: a TOML file and environment variables. Every key is checked, and every
+//! error names its line or variable.
 
+mod environment;
 mod error;
 mod example;
 mod file;
+mod keys;
 mod sections;
+mod source;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod variable_tests;
 
 pub use error::{ConfigError, SourceLocation};
 pub use example::example;
+pub use source::ConfigSource;
 
-use crate::quotes::quotes_remedy;
+use environment::Environment;
 use file::{ConfigFile, HttpSection, NodeEntry, TlsSection, TracesSection};
 use quorate_runtime::NodeConfig;
 use quorate_tls::{Plain, TlsSettings};
 use quorate_types::{GroupName, NodeId};
 use std::{
     collections::BTreeMap,
-    fs, io,
     net::ToSocketAddrs,
+    ops::Range,
     path::{Path, PathBuf},
 };
 use toml::Spanned;
@@ -41,43 +48,32 @@ pub struct Config {
 }
 
 impl Config {
-    /// Reads a file. A relative `folder` in it is meant from where the file is.
+    /// Reads a file and the `QUORATE_CONFIG_` variables of this process. A relative path in the file starts at
+    /// the file's directory.
     ///
     /// # Errors
     /// If the file cannot be read, is not TOML, has a key that is not known or a value that cannot be.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let unreadable = |why: String| ConfigError::Unreadable { path: path.to_owned(), why };
-        let size = fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
-        if size > CONFIG_BYTES_MAX {
-            return Err(unreadable(format!("it has {size} bytes, and may have {CONFIG_BYTES_MAX}")));
-        }
-        let text = fs::read_to_string(path).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => unreadable("it is not in UTF-8; save it as that".to_owned()),
-            _ => unreadable(error.to_string()),
-        })?;
-        Self::parse(&text, path)
+        ConfigSource::of_process(Some(path.to_owned()))?.load()
     }
 
-    /// Reads the text of a file; `path` is named in errors, and its folder is where a relative `folder`
-    /// begins.
+    /// The values in the text of a file, without the environment and regardless of which keys are explicit.
+    /// `path` is named in errors, and relative paths start at its directory.
     ///
     /// # Errors
     /// As [`load`](Self::load).
     pub fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
-        let source = Source { text, path };
-        let file: ConfigFile = toml::from_str(text).map_err(|error| {
-            let remedy = quotes_remedy(text, &error).map(|remedy| format!("; {remedy}")).unwrap_or_default();
-            let span = error.span().unwrap_or(text.len()..text.len());
-            source.error(span, format!("{}{remedy}", error.message()))
-        })?;
-        source.config(&file)
+        let source = Source { text, path: Some(path), environment: &Environment::default() };
+        source.config(&source.document()?)
     }
 }
 
-/// A file's text, for errors that point into it.
+/// A file's text and the variables, for errors that point at them.
 struct Source<'a> {
     text: &'a str,
-    path: &'a Path,
+    /// None if there is no file.
+    path: Option<&'a Path>,
+    environment: &'a Environment,
 }
 
 fn own_address_of(founders: &BTreeMap<NodeId, String>, own: NodeId) -> String {
@@ -85,8 +81,18 @@ fn own_address_of(founders: &BTreeMap<NodeId, String>, own: NodeId) -> String {
 }
 
 impl Source<'_> {
-    fn error(&self, span: std::ops::Range<usize>, why: String) -> ConfigError {
-        ConfigError::At { path: self.path.to_owned(), place: SourceLocation::of(self.text, span), why }
+    fn error(&self, span: Range<usize>, why: String) -> ConfigError {
+        match (self.environment.variable_at(&span, self.text.len()), self.path) {
+            (Some(name), _) => ConfigError::Variable { name, why },
+            (None, Some(path)) => {
+                ConfigError::At { path: path.to_owned(), place: SourceLocation::of(self.text, span), why }
+            }
+            (None, None) => ConfigError::Incomplete { why },
+        }
+    }
+
+    fn is_from_variable(&self, span: &Range<usize>) -> bool {
+        self.environment.variable_at(span, self.text.len()).is_some()
     }
 
     fn refuse<T>(&self, value: &Spanned<T>, why: impl Into<String>) -> ConfigError {
@@ -185,9 +191,10 @@ impl Source<'_> {
         })
     }
 
-    /// A path that is meant from where the file is.
-    fn beside(&self, path: &Path) -> PathBuf {
-        self.path.parent().unwrap_or(Path::new("")).join(path)
+    /// A relative path starts at the file's directory, or at the working directory if a variable sets it.
+    fn beside(&self, path: &Spanned<PathBuf>) -> PathBuf {
+        let file = self.path.filter(|_| !self.is_from_variable(&path.span()));
+        file.and_then(Path::parent).unwrap_or(Path::new("")).join(path.get_ref())
     }
 
     fn traces(&self, section: &TracesSection, node: &mut NodeConfig) -> Result<(), ConfigError> {
@@ -226,7 +233,7 @@ impl Source<'_> {
                 self.refuse(folder, "folder is empty: name the folder where this node keeps its data")
             );
         }
-        Ok(self.beside(folder.get_ref()))
+        Ok(self.beside(folder))
     }
 
     fn founders(&self, nodes: &Spanned<Vec<NodeEntry>>) -> Result<BTreeMap<NodeId, String>, ConfigError> {

@@ -13,6 +13,8 @@ pub struct Key {
     pub comment: &'static str,
     /// What it is when it is not said, as it would be written.
     pub default: &'static str,
+    /// Whether it may be `"auto"`.
+    pub accepts_auto: bool,
     /// The numbers that it may be; empty: every one that its comment allows.
     pub(super) allowed: &'static [RangeInclusive<u64>],
     pub(super) set: fn(&mut NodeConfig, Value) -> Result<(), &'static str>,
@@ -28,12 +30,23 @@ impl Key {
             Value::Number(number) => {
                 self.allowed.is_empty() || self.allowed.iter().any(|range| range.contains(&number))
             }
-            Value::Switch(_) => true,
+            Value::Auto if self.accepts_auto => {
+                config.auto.insert(self.name);
+                return Ok(());
+            }
+            Value::Switch(_) | Value::Auto => true,
         };
         if !fits {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
         (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
+    }
+
+    /// Sets a numeric key to the value in its main range that is closest to this number.
+    pub(crate) fn set_clamped(&self, config: &mut NodeConfig, number: u64) {
+        let number = self.allowed.first().map_or(number, |range| number.clamp(*range.start(), *range.end()));
+        let set = (self.set)(config, Value::Number(number));
+        debug_assert!(set.is_ok(), "{} is not numeric", self.name);
     }
 
     /// The numbers that it may be, such as `1000 to 60000 or 0`; empty when its comment says it.
@@ -54,6 +67,8 @@ pub enum Value {
     Number(u64),
     /// `true` or `false`.
     Switch(bool),
+    /// `"auto"`: derived from the machine when the node starts.
+    Auto,
 }
 
 impl fmt::Display for Value {
@@ -61,6 +76,7 @@ impl fmt::Display for Value {
         match self {
             Self::Number(number) => number.fmt(formatter),
             Self::Switch(switch) => switch.fmt(formatter),
+            Self::Auto => formatter.write_str("\"auto\""),
         }
     }
 }
@@ -71,7 +87,7 @@ impl TryFrom<Value> for u64 {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Number(number) => Ok(number),
-            Value::Switch(_) => Err("a number"),
+            Value::Switch(_) | Value::Auto => Err("a number"),
         }
     }
 }
@@ -82,7 +98,7 @@ impl TryFrom<Value> for bool {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Switch(switch) => Ok(switch),
-            Value::Number(_) => Err("true or false"),
+            Value::Number(_) | Value::Auto => Err("true or false"),
         }
     }
 }

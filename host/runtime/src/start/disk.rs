@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Opens the data folder, of which each database holds at most so many table files open.
 pub(super) fn open_folder(config: &NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
     let identity = NodeIdentity { cluster: config.cluster.clone(), node: config.node };
-    let snapshots_kept = config.snapshots_kept;
-    let options = StorageOptions { snapshots_kept, table_files_max, ..StorageOptions::default() };
+    let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
+    let options =
+        StorageOptions { snapshots_kept, block_cache_bytes, table_files_max, ..StorageOptions::default() };
     let folder = DataFolder::open_with(&config.data_folder, identity, &options)?;
     if folder.cluster().is_none() && folder.raft().replica(GroupId::CATALOG)?.is_none() {
         // It may join a cluster that asks for tokens.

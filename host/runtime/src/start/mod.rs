@@ -1,8 +1,11 @@
 //! Starts a node and ends it.
 
+mod address_space;
 mod disk;
+mod machine;
 mod open_files;
 mod parts;
+mod resources;
 mod settings;
 mod shared;
 
@@ -17,6 +20,7 @@ use crate::{
     traces::{Exporter, Traces},
 };
 use disk::open_folder;
+use machine::Machine;
 use open_files::OpenFiles;
 use parts::Parts;
 use quorate_consensus::Shard;
@@ -146,8 +150,10 @@ impl RunningNode {
         Ok(node)
     }
 
-    fn start_blocking(config: NodeConfig, loader: Option<Arc<dyn PluginLoader>>) -> Result<Self, StartError> {
-        let config = Arc::new(config);
+    fn start_blocking(
+        mut config: NodeConfig,
+        loader: Option<Arc<dyn PluginLoader>>,
+    ) -> Result<Self, StartError> {
         if config.founders.is_empty() || config.address.is_empty() {
             let why = format!("node {} knows no node of its cluster, or has no address", config.node);
             return Err(StartError::Config { why });
@@ -155,11 +161,15 @@ impl RunningNode {
         config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
         // The threads are there already when another node has started in this process.
         let _ = compilers(Priority::Lower).build_global();
+        let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
+        resources::resolve(&mut config, machine);
         let files = OpenFiles::raise();
         let folder = Arc::new(open_folder(&config, files.table_files_max)?);
         let security = folder.security()?;
         let certificates = certificates::load(&config)?;
-        let engine = start_engine(&config, &folder)?;
+        let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
+        resources::log(&config, machine);
+        let config = Arc::new(config);
         let shard = Shard::new(shard_config(&config))
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 

@@ -9,7 +9,7 @@ use super::{
     output::{Output, Report},
     stop::{stop_on_signals, stop_with},
 };
-use crate::{config::Config, config::ConfigError};
+use crate::config::{Config, ConfigError, ConfigSource};
 use clap::Args;
 use quorate_api::{ApiServer, ServeError, bind};
 use quorate_machine::EngineError;
@@ -28,9 +28,10 @@ const COMPILED_VARIABLE: &str = "QUORATE_COMPILED";
 #[derive(Args, Debug)]
 #[command(after_long_help = serve_help())]
 pub(crate) struct ServeArguments {
-    /// The configuration file, in TOML (`--help` shows every key).
+    /// The configuration file, in TOML (`--help` shows every key). QUORATE_CONFIG_ variables override
+    /// it, or replace it.
     #[arg(long, short, value_name = "FILE")]
-    pub(crate) config: PathBuf,
+    pub(crate) config: Option<PathBuf>,
     /// Where the native code of plugins is kept, which several nodes of one user may share. [default:
     /// QUORATE_COMPILED of the environment, or the node's own folder]
     #[arg(long, value_name = "FOLDER")]
@@ -44,7 +45,12 @@ pub(crate) struct ServeArguments {
 fn serve_help() -> String {
     let example = crate::config::example();
     let lines: Vec<String> = example.lines().map(|line| format!("  {line}").trim_end().to_owned()).collect();
-    format!("The configuration file, with the defaults:\n{}", lines.join("\n"))
+    format!(
+        "The configuration file, with the defaults:\n{}\n\n\
+         Every key has an environment variable that overrides the file, such as QUORATE_CONFIG_CLUSTER=production, \
+         QUORATE_CONFIG_LIMITS__APPLY_THREADS=4 or QUORATE_CONFIG_NODES=1=one.example:7300,2=two.example:7300.",
+        lines.join("\n")
+    )
 }
 
 /// `quorate dev`
@@ -69,7 +75,7 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// `quorate serve`
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
-    let mut config = Config::load(&arguments.config)?;
+    let mut config = ConfigSource::of_process(arguments.config.clone())?.load()?;
     config.node.compiled_folder =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
     let stop = stop_on_signals()?;

@@ -209,7 +209,7 @@ fn the_other_commands_are_there() {
     assert!(matches!(command("node activate 2"), Command::Node(NodeCommand::Activate(_))));
     assert!(matches!(command("node remove 2"), Command::Node(NodeCommand::Remove(_))));
     assert_eq!(refused("node remove"), ErrorKind::MissingRequiredArgument);
-    assert_eq!(refused("serve"), ErrorKind::MissingRequiredArgument);
+    assert!(matches!(command("serve"), Command::Serve(_)));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 use std::{fmt, ops::Range, path::PathBuf};
 
-/// Why a configuration file cannot be used.
+/// Why a configuration cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -19,6 +19,20 @@ pub enum ConfigError {
         /// Where.
         place: SourceLocation,
         /// What is wrong there.
+        why: String,
+    },
+    /// An environment variable is unknown, or its value is invalid.
+    #[error("environment variable {name}: {why}")]
+    Variable {
+        /// The variable.
+        name: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// There is no file, and the variables do not replace one.
+    #[error("the configuration is incomplete: {why}")]
+    Incomplete {
+        /// What is missing.
         why: String,
     },
 }

@@ -67,6 +67,7 @@ fn default(key: &Key) -> String {
     let said = format!("{} = {}", key.name, key.default.replace('_', ""));
     match key.range() {
         range if range.is_empty() => said,
+        range if key.accepts_auto => format!("{said:<40} # {range} or \"auto\""),
         range => format!("{said:<40} # {range}"),
     }
 }

@@ -64,11 +64,11 @@ pub(super) struct HttpSection {
 #[serde(deny_unknown_fields)]
 pub(super) struct TlsSection {
     /// The certificate of the node.
-    pub(super) certificate: PathBuf,
+    pub(super) certificate: Spanned<PathBuf>,
     /// The key of that.
-    pub(super) key: PathBuf,
+    pub(super) key: Spanned<PathBuf>,
     /// The authorities of all nodes.
-    pub(super) authorities: PathBuf,
+    pub(super) authorities: Spanned<PathBuf>,
     /// Who may speak without TLS.
     pub(super) plain: Option<Spanned<String>>,
 }

@@ -42,10 +42,13 @@ impl Source<'_> {
         let written = match value.get_ref() {
             toml::Value::Integer(number) => u64::try_from(*number).ok().map(Value::Number),
             toml::Value::Boolean(switch) => Some(Value::Switch(*switch)),
+            toml::Value::String(word) if word == "auto" => Some(Value::Auto),
             _ => None,
         };
         let written = written.ok_or_else(|| {
-            let why = format!("{key} is {value}, and must be written as in `{key} = {}`", known.default);
+            let auto = if known.accepts_auto { ", or be \"auto\"" } else { "" };
+            let why =
+                format!("{key} is {value}, and must be written as in `{key} = {}`{auto}", known.default);
             self.refuse(value, why)
         })?;
         known.set(node, written).map_err(|why| self.refuse(value, why))
@@ -54,8 +57,9 @@ impl Source<'_> {
     /// What the times must be to each other.
     fn check_timeouts(&self, section: &Section, node: &NodeConfig) -> Result<(), ConfigError> {
         let refuse = |keys: &[&str], why: String| {
-            let said = keys.iter().find_map(|key| section.get(*key));
-            Err(self.error(said.map_or(0..0, Spanned::span), why))
+            let spans = keys.iter().filter_map(|key| section.get(*key)).map(Spanned::span);
+            // A variable overrides the file, so it is the likelier cause.
+            Err(self.error(spans.min_by_key(|span| !self.is_from_variable(span)).unwrap_or(0..0), why))
         };
         let election = node.election_timeout;
         if election < node.heartbeat_interval * HEARTBEATS_PER_ELECTION_MIN {

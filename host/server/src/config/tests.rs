@@ -1,5 +1,5 @@
 use super::*;
-use std::{env, time::Duration};
+use std::{env, fs, time::Duration};
 
 const GOOD: &str = r#"cluster = "production"
 node = 2
@@ -121,8 +121,13 @@ fn the_page_shows_the_example() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     let page = fs::read_to_string(&path).expect("the page is there");
     let (before, rest) = page.split_once("```toml\n").expect("an example");
-    let (_, after) = rest.split_once("```").expect("its end");
-    let expected = format!("{before}```toml\n{}```{after}", example());
+    let (_, rest) = rest.split_once("```").expect("its end");
+    // The table of keys ends the page.
+    let (between, _) = rest.split_once("| key |").expect("a table");
+    let row = |key: keys::Key| format!("| `{}` | `{}` |\n", key.path(), key.variable());
+    let rows: String = keys::Key::all().map(row).collect();
+    let expected =
+        format!("{before}```toml\n{}```{between}| key | variable |\n| --- | --- |\n{rows}", example());
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
         fs::write(path, expected).expect("it can be written");
     } else {

@@ -262,7 +262,8 @@ fn a_plugin_is_checked_with_little_address_space_or_the_cure_is_named() {
 #[tokio::test]
 async fn a_node_with_little_address_space_names_the_key_with_which_it_serves() {
     let line = "sh -c 'ulimit -v 60000000 && exec {quorate} {serve}'";
-    let mut refused = Started::by(line, Stdio::null(), Stdio::piped());
+    let explicit = "[limits]\nplugin_instances_max = 2000\n";
+    let mut refused = Started::configured(explicit, line, Stdio::null(), Stdio::piped());
     assert_eq!(refused.ended().await, 2);
     let mut log = String::new();
     refused.process.stderr.take().expect("piped").read_to_string(&mut log).expect("text");
@@ -274,4 +275,19 @@ async fn a_node_with_little_address_space_names_the_key_with_which_it_serves() {
     node.cluster.upload("counter").await;
     node.cluster.create("count", "counter").await;
     node.applies("count", "add 1").await;
+}
+
+#[tokio::test]
+async fn a_default_node_serves_in_512_gib_of_address_space() {
+    let line = format!("sh -c 'ulimit -v {} && exec {{quorate}} {{serve}}'", 512_u64 << 20);
+    let mut node = Started::by(&line, Stdio::null(), Stdio::piped());
+    node.answers().await;
+    node.cluster.upload("counter").await;
+    node.cluster.create("count", "counter").await;
+    node.applies("count", "add 1").await;
+    node.signal("TERM");
+    assert_eq!(node.ended().await, 0);
+    let mut log = String::new();
+    node.process.stderr.take().expect("piped").read_to_string(&mut log).expect("text");
+    assert!(log.contains("plugin_instances_max is lowered from 2000 to "), "{log}");
 }

@@ -1,0 +1,98 @@
+//! Fits the number of plugin instances into the address space of the process.
+//!
+//! The limit may come from `ulimit -v`, the kernel's page tables or a sandbox, and the engine's needs depend on
+//! its settings. So the count is found by trying, not by calculation.
+
+use crate::NodeConfig;
+use quorate_machine::EngineError;
+use std::ptr;
+
+/// The least `plugin_instances_max`.
+const INSTANCES_MIN: u32 = 16;
+/// Address space left for the heap, the databases and compiled code, in addition to the block cache.
+const HEADROOM_BYTES: u64 = 8 << 30;
+/// And for each configured worker thread: the pools start several threads for it, with large stacks.
+const HEADROOM_BYTES_PER_THREAD: u64 = 256 << 20;
+
+/// Starts the engine. Unless `plugin_instances_max` was set explicitly, lowers it until the engine fits.
+pub(super) fn fit<E>(
+    config: &mut NodeConfig,
+    start: impl Fn(&NodeConfig) -> Result<E, EngineError>,
+) -> Result<E, EngineError> {
+    if config.plugin_instances_fixed {
+        return start(config);
+    }
+    let threads = (config.apply_threads + config.observer_threads) as u64;
+    let _headroom = Reservation::new(
+        HEADROOM_BYTES + config.block_cache_bytes as u64 + threads * HEADROOM_BYTES_PER_THREAD,
+    );
+    let default = config.plugin_instances_max;
+    let engine = loop {
+        let instances = config.plugin_instances_max;
+        match start(config) {
+            Err(EngineError::Refused { .. } | EngineError::MapLimit { .. }) if instances > INSTANCES_MIN => {
+                config.plugin_instances_max = (instances - instances / 4).max(INSTANCES_MIN);
+            }
+            started => break started?,
+        }
+    };
+    if config.plugin_instances_max < default {
+        tracing::warn!(
+            "plugin_instances_max is lowered from {default} to {} to fit the address space (`ulimit -v`) and \
+             vm.max_map_count",
+            config.plugin_instances_max
+        );
+    }
+    Ok(engine)
+}
+
+/// Address space that nothing else can take until this is dropped. It uses no memory.
+struct Reservation {
+    start: *mut libc::c_void,
+    bytes: usize,
+}
+
+#[allow(unsafe_code)]
+impl Reservation {
+    fn new(bytes: u64) -> Option<Self> {
+        let bytes = usize::try_from(bytes).ok()?;
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
+        // SAFETY: the kernel chooses an unused range, so no existing mapping is affected.
+        let start = unsafe { libc::mmap(ptr::null_mut(), bytes, libc::PROT_NONE, flags, -1, 0) };
+        (start != libc::MAP_FAILED).then(|| Self { start, bytes })
+    }
+}
+
+#[allow(unsafe_code)]
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        // SAFETY: `new` mapped exactly this range, and nothing points into it.
+        unsafe { libc::munmap(self.start, self.bytes) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::NodeId;
+
+    /// The count with which an engine starts that has room for so many instances.
+    fn fitted(room: u32, is_fixed: bool) -> Option<u32> {
+        let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
+        config.plugin_instances_fixed = is_fixed;
+        let start = |config: &NodeConfig| match config.plugin_instances_max {
+            instances if instances <= room => Ok(()),
+            _ => Err(EngineError::Refused { reason: "out of address space".to_owned() }),
+        };
+        fit(&mut config, start).ok().map(|()| config.plugin_instances_max)
+    }
+
+    #[test]
+    fn only_an_unset_count_is_lowered_and_never_below_the_minimum() {
+        assert_eq!(
+            [2_000, 1_999, 16, 15].map(|room| fitted(room, false)),
+            [Some(2_000), Some(1_500), Some(16), None]
+        );
+        assert_eq!([2_000, 1_999].map(|room| fitted(room, true)), [Some(2_000), None]);
+    }
+}

@@ -1,0 +1,130 @@
+use super::{keys::Key, *};
+use std::{ffi::OsString, fs, os::unix::ffi::OsStringExt};
+
+const FILE: &str = r#"cluster = "production"
+node = 1
+folder = "data"
+nodes = [{ id = 1, address = "one.example:7300" }]
+[timeouts]
+election_ms = 2000
+[limits]
+apply_threads = 3
+observer_threads = 5
+"#;
+
+/// Loads a file, if any, with these variables. Names are given without the prefix.
+fn load(file: Option<&str>, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = file.map(|text| {
+        let path = folder.path().join("node.toml");
+        fs::write(&path, text).expect("the file is written");
+        path
+    });
+    let variables =
+        variables.iter().map(|(name, value)| (format!("QUORATE_CONFIG_{name}").into(), value.into()));
+    ConfigSource::new(path, variables.collect())?.load()
+}
+
+#[test]
+fn a_variable_overrides_one_key_of_the_file() {
+    let node =
+        load(Some(FILE), &[("LIMITS__APPLY_THREADS", "4\r"), ("CLUSTER", "\"2024\"")]).expect("valid").node;
+    assert_eq!((node.apply_threads, node.observer_threads, node.cluster.as_str()), (4, 5, "2024"));
+}
+
+#[test]
+fn every_key_of_the_example_can_be_set_without_a_file() {
+    let example = example().replace("hosts = []", r#"hosts = ["a.example"]"#);
+    let mut variables = Vec::new();
+    for (name, value) in example.parse::<toml::Table>().expect("TOML") {
+        match value {
+            toml::Value::Table(keys) => {
+                variables.extend(keys.into_iter().map(|(key, value)| (format!("{name}__{key}"), value)));
+            }
+            value => variables.push((name, value)),
+        }
+    }
+    assert_eq!(variables.len(), Key::all().count());
+    let variables: Vec<_> =
+        variables.iter().map(|(name, value)| (name.to_uppercase(), value.to_string())).collect();
+    let variables: Vec<_> = variables.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    let mut from_variables = load(None, &variables).expect("valid");
+    from_variables.node.plugin_instances_fixed = false;
+    let from_file = Config::parse(&example, Path::new("node.toml")).expect("valid");
+    assert_eq!(format!("{from_variables:?}"), format!("{from_file:?}"));
+}
+
+#[test]
+fn lists_and_sections_have_short_forms() {
+    let variables = [
+        ("NODES", "1=[::1]:7300, 2=two.example:7300"),
+        ("HTTP__HOSTS", "a.example,b.example"),
+        ("LIMITS__UPLOADS_MAX", "9"),
+        ("LIMITS", "{ uploads_max = 7, apply_threads = 8 }"),
+    ];
+    let node = load(Some(FILE), &variables).expect("valid").node;
+    assert_eq!(
+        node.founders,
+        [(NodeId(1), "[::1]:7300".to_owned()), (NodeId(2), "two.example:7300".to_owned())]
+    );
+    assert_eq!(node.http_hosts, ["a.example", "b.example"]);
+    assert_eq!((node.uploads_max, node.apply_threads, node.observer_threads), (9, 8, 5));
+}
+
+#[test]
+fn a_relative_path_in_a_variable_starts_at_the_working_directory() {
+    assert!(load(Some(FILE), &[]).expect("valid").node.data_folder.is_absolute());
+    assert_eq!(load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_folder, Path::new("data"));
+}
+
+#[test]
+fn a_bad_variable_is_refused_by_name() {
+    for (name, value, part) in [
+        ("LIMITS__APPLY_THREADS", "0", "must be 1 to 256"),
+        ("LIMITS__APPLY_THREADS", "many", "apply_threads = 2"),
+        ("LIMITS__APPLY_THREADS", "", "apply_threads = 2"),
+        ("LIMITS__APPLY_THREADS", "99999999999999999999", ""),
+        ("LIMITS__UPLOADS_MAX", "auto", "must be a number"),
+        ("LIMITS__APLY_THREADS", "4", "did you mean QUORATE_CONFIG_LIMITS__APPLY_THREADS?"),
+        ("LIMITS_APPLY_THREADS", "4", "did you mean QUORATE_CONFIG_LIMITS__APPLY_THREADS?"),
+        ("apply_threads", "4", "did you mean QUORATE_CONFIG_LIMITS__APPLY_THREADS?"),
+        ("SERVICE_HOST", "10.0.0.1", "enableServiceLinks"),
+        ("LIMITS", "{ threads = 1 }", "unknown key threads"),
+        ("LIMITS", "4", "whole section"),
+        ("TIMEOUTS__HEARTBEAT_MS", "900", "three times"),
+        ("NODE", "0", "must be 1 to"),
+        ("NODES", "one.example:7300", "ID=ADDRESS"),
+        ("NODES", "1=one.example", "host:port"),
+        ("NODES", "[{ id = 1 }]", "address"),
+        ("HTTP__HOSTS", "[\"a\"", "write it as in"),
+        ("TLS__KEY", "node.key", "certificate"),
+        ("TRACES__BEGUN_PER_MILLION", "-1", "-1"),
+    ] {
+        let error = load(Some(FILE), &[("CLUSTER", "other"), (name, value)]).expect_err(name).to_string();
+        let is_named = error.starts_with(&format!("environment variable QUORATE_CONFIG_{name}: "));
+        assert!(is_named && error.contains(part), "{name}={value}: {error}");
+    }
+    let binary = vec![("QUORATE_CONFIG_CLUSTER".into(), OsString::from_vec(vec![0xff]))];
+    assert!(ConfigSource::new(None, binary).expect_err("not text").to_string().contains("not UTF-8"));
+}
+
+#[test]
+fn service_links_of_a_service_named_quorate_are_ignored() {
+    let links = ["QUORATE_PORT", "QUORATE_SERVICE_HOST", "QUORATE_PORT_7300_TCP_ADDR"];
+    assert!(
+        ConfigSource::new(None, links.map(|name| (name.into(), "tcp://10.0.0.1:7300".into())).into()).is_ok()
+    );
+}
+
+#[test]
+fn without_a_file_the_missing_variables_are_named() {
+    let error = load(None, &[("CLUSTER", "c"), ("FOLDER", "d")]).expect_err("incomplete").to_string();
+    assert!(error.ends_with("--config, or set QUORATE_CONFIG_NODE, QUORATE_CONFIG_NODES"), "{error}");
+}
+
+#[test]
+fn only_an_explicit_instance_count_is_fixed() {
+    let is_fixed = |variables| load(Some(FILE), variables).expect("valid").node.plugin_instances_fixed;
+    assert!(!is_fixed(&[]) && !is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "auto")]));
+    assert!(is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "2000")]));
+}
