@@ -77,6 +77,7 @@ pub use quorate_proto::v1::{
     TransferGroupResponse, TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome,
     VerifyUpgradeResponse,
 };
+pub use quorate_proto::v1::{ConfigChange, ReloadNodeResponse};
 pub use session::{OnceCommand, Session};
 pub use watch::{Watch, Watched};
 

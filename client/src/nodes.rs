@@ -3,7 +3,10 @@ use crate::{
     groups::PAGE_SIZE, retry::Repeat,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use quorate_proto::v1::{ListNodesRequest, NodeStatusRequest, NodeUse, RemoveNodeRequest, SetNodeUseRequest};
+use quorate_proto::v1::{
+    ListNodesRequest, NodeStatusRequest, NodeUse, ReloadNodeRequest, ReloadNodeResponse, RemoveNodeRequest,
+    SetNodeUseRequest,
+};
 use std::mem;
 use tonic::{Response, Status};
 
@@ -92,6 +95,19 @@ impl Client {
     pub async fn node_status_at(&self, address: &str) -> Result<NodeStatusResponse, ClientError> {
         let first = self.page_of_status(address, first_page()).await?;
         self.with_other_pages(address, first).await
+    }
+
+    /// Makes the node at this address read its configuration again and apply it, all or nothing.
+    ///
+    /// # Errors
+    /// If the configuration is invalid, a changed key needs a restart, or the node does not answer in time.
+    pub async fn reload_node_at(&self, address: &str) -> Result<ReloadNodeResponse, ClientError> {
+        let run = |attempt: Attempt| {
+            let request = attempt.request(ReloadNodeRequest {});
+            async move { attempt.nodes().reload(request).await }
+        };
+        // A second reload would report that nothing changed.
+        Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Once), run).await?.into_inner())
     }
 
     /// Adds the replicas that the first page has no room for.

@@ -71,7 +71,7 @@ impl Api {
         Work: Future<Output = Result<Answer, ApiError>> + Send,
     {
         let _inside = self.gate.enter()?;
-        let deadline = deadline::of(request.metadata(), &self.node.config);
+        let deadline = deadline::of(request.metadata(), &self.node.config.current());
         let asker =
             Asker::find(&self.node, request.metadata(), request.extensions(), Asked::ACT, deadline).await?;
         let mut asked = request.into_inner();

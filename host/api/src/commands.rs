@@ -88,7 +88,7 @@ impl v1::commands_server::Commands for Api {
         request: Request<Streaming<v1::SubmitStreamRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
         self.answer_to(request, |requests, _, asker| async move {
-            let in_flight_max = self.node.config.stream_in_flight_max;
+            let in_flight_max = self.node.config.current().stream_in_flight_max;
             let gate = self.gate.until(asker.lapse());
             let find = submit_stream::at_node(self.node.clone(), asker);
             submit_stream::start(find, in_flight_max, &gate, requests)

@@ -5,7 +5,7 @@ use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
 };
-use quorate_runtime::{LeaderHint, RequestError};
+use quorate_runtime::{LeaderHint, ReloadError, RequestError};
 use quorate_types::NameError;
 use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
@@ -17,6 +17,9 @@ pub enum ApiError {
     /// The node's.
     #[error(transparent)]
     Request(#[from] RequestError),
+    /// A reload that changed nothing.
+    #[error(transparent)]
+    Reload(#[from] ReloadError),
     /// A name that is none.
     #[error("{field} is not valid: {error}")]
     Name {
@@ -71,6 +74,8 @@ impl ApiError {
     pub fn kind(&self) -> &'static ErrorKind {
         match self {
             Self::Request(error) => error.kind(),
+            Self::Reload(ReloadError::Invalid(_)) => errors::CONFIG_INVALID,
+            Self::Reload(ReloadError::RestartRequired(_)) => errors::RESTART_REQUIRED,
             Self::Name { .. } => errors::INVALID_NAME,
             Self::MessageTooLarge { query: true, .. } => errors::REQUEST_TOO_LARGE,
             Self::MessageTooLarge { query: false, .. } => errors::COMMAND_TOO_LARGE,

@@ -53,7 +53,7 @@ where
                 return Ok(Status::unimplemented("there is no such method").into_http());
             };
             let metadata = MetadataMap::from_headers(request.headers().clone());
-            let deadline = Deadline::after(node.config.request_timeout_default);
+            let deadline = Deadline::after(node.config.current().request_timeout_default);
             match Asker::find(&node, &metadata, request.extensions(), act, deadline).await {
                 Ok(_) => service.call(request).await,
                 Err(error) => Ok(Status::from(error).into_http()),

@@ -21,6 +21,7 @@ mod local_socket;
 mod nodes;
 mod plugins;
 mod redact;
+mod reload;
 mod serve;
 mod submit_stream;
 mod tenancy;
@@ -33,7 +34,7 @@ mod watch;
 mod tests;
 
 pub use error::ApiError;
-pub use local_socket::LOCAL_SOCKET;
+pub use local_socket::{LOCAL_RELOAD, LOCAL_SOCKET};
 pub use serve::{ApiServer, ServeError, bind};
 
 /// A chunk of an upload may not be larger.

@@ -2,14 +2,15 @@
 //! nobody else may use. Whoever has lost the token of the cluster's admin gets another one by it.
 //!
 //! A client writes a `CreateTokenRequest`, ends its half, and reads one byte and an answer: 0 and a
-//! `CreateTokenResponse`, or 1 and a `Failure`.
+//! `CreateTokenResponse`, or 1 and a `Failure`. To reload the configuration it writes [`LOCAL_RELOAD`] instead,
+//! and the response is a `ReloadNodeResponse`.
 
-use super::{ApiError, tenancy, validate};
+use super::{ApiError, reload::reload, tenancy, validate};
 use prost::Message;
 use quorate_catalog::{Act, Caller, Grant, Who};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, NodeHandle, RequestError, on_behalf_of};
-use quorate_types::TokenId;
+use quorate_types::{TenantName, TokenId};
 use std::{fs, io, os::unix::fs::MetadataExt, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -19,6 +20,9 @@ use tokio::{
 
 /// The name of the socket in the data folder.
 pub const LOCAL_SOCKET: &str = "local.sock";
+/// The request to reload the configuration. No protobuf message begins with a zero byte, so an older node refuses
+/// it instead of creating a token.
+pub const LOCAL_RELOAD: &[u8] = b"\0reload";
 /// What begins an answer.
 const DONE: u8 = 0;
 const REFUSED: u8 = 1;
@@ -31,7 +35,7 @@ const ROOT: u32 = 0;
 
 /// Serves whoever may use the socket, one after the other. Ends only if there can be no socket.
 pub(super) async fn serve(node: NodeHandle) {
-    let path = node.config.data_folder.join(LOCAL_SOCKET);
+    let path = node.config.current().data_folder.join(LOCAL_SOCKET);
     // One that a process has left behind.
     let _ = fs::remove_file(&path);
     let bound = UnixListener::bind(&path).and_then(|listener| Ok((listener, fs::metadata(&path)?.uid())));
@@ -39,7 +43,9 @@ pub(super) async fn serve(node: NodeHandle) {
         Ok(bound) => bound,
         Err(error) => {
             let path = path.display();
-            tracing::warn!("a lost token cannot be replaced on this machine, as there is no {path}: {error}");
+            tracing::warn!(
+                "`token recover` and `node reload --folder` are unavailable, as there is no {path}: {error}"
+            );
             return;
         }
     };
@@ -67,18 +73,30 @@ async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Re
     let mut request = Vec::new();
     let (read, mut write) = stream.split();
     timeout(PATIENCE, read.take(REQUEST_BYTES_MAX).read_to_end(&mut request)).await??;
-    let answer = match make_token(node, &request).await {
-        Ok(made) => [&[DONE], made.encode_to_vec().as_slice()].concat(),
+    let response = match request.as_slice() {
+        LOCAL_RELOAD => reload_audited(node).await.map(|reloaded| reloaded.encode_to_vec()),
+        request => make_token(node, request).await.map(|made| made.encode_to_vec()),
+    };
+    let answer = match response {
+        Ok(response) => [&[DONE], response.as_slice()].concat(),
         Err(error) => [&[REFUSED], error.to_failure().encode_to_vec().as_slice()].concat(),
     };
     write.write_all(&answer).await?;
     write.shutdown().await
 }
 
+async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
+    let note =
+        node.rights.note_act(&Caller { who: Who::Local, from: None }, Act::ReloadNode, &None::<TenantName>);
+    let reloaded = reload(node).await;
+    note.end(reloaded.as_ref().err().map(ApiError::reason));
+    reloaded
+}
+
 async fn make_token(node: &NodeHandle, request: &[u8]) -> Result<v1::CreateTokenResponse, ApiError> {
     let request = v1::CreateTokenRequest::decode(request)
         .map_err(|error| validate::invalid("the request", error.to_string()))?;
-    let deadline = Deadline::after(node.config.request_timeout_default);
+    let deadline = Deadline::after(node.config.current().request_timeout_default);
     let mut make = tenancy::token_to_make(request)?;
     if make.replaces.is_none() && make.grant == Grant::Admin {
         make.replaces = lost_token(node, deadline).await?;

@@ -1,6 +1,6 @@
 //! `quorate.v1.Nodes`.
 
-use super::{api::Api, asks::asks, convert, validate};
+use super::{api::Api, asks::asks, convert, reload::reload, validate};
 use quorate_proto::v1;
 use quorate_runtime::NodeHandle;
 use quorate_types::NodeId;
@@ -36,9 +36,20 @@ impl v1::nodes_server::Nodes for Api {
             let mut nodes: Vec<v1::Node> = nodes.map(|node| asker.redact_node(node)).collect();
             nodes.sort_by_key(|node| node.id);
             let cluster_id = self.node.nodes.cluster_id().map(|id| id.to_string()).unwrap_or_default();
-            Ok(v1::ListNodesResponse { cluster: self.node.config.cluster.clone(), nodes, cluster_id })
+            Ok(v1::ListNodesResponse {
+                cluster: self.node.config.current().cluster.clone(),
+                nodes,
+                cluster_id,
+            })
         })
         .await
+    }
+
+    async fn reload(
+        &self,
+        request: Request<v1::ReloadNodeRequest>,
+    ) -> Result<Response<v1::ReloadNodeResponse>, Status> {
+        self.answer(request, |_, _| reload(&self.node)).await
     }
 
     async fn set_use(

@@ -20,7 +20,7 @@ impl v1::plugins_server::Plugins for Api {
         request: Request<Streaming<v1::UploadPluginRequest>>,
     ) -> Result<Response<v1::UploadPluginResponse>, Status> {
         let _inside = self.gate.enter()?;
-        let deadline = deadline::of(request.metadata(), &self.node.config);
+        let deadline = deadline::of(request.metadata(), &self.node.config.current());
         let asker =
             Asker::find(&self.node, request.metadata(), request.extensions(), Act::UploadPlugin, deadline)
                 .await?;
@@ -28,7 +28,8 @@ impl v1::plugins_server::Plugins for Api {
             asker.may(reference.clone())?;
             Ok::<_, ApiError>(self.node.quotas.upload(reference.name.tenant())?)
         };
-        let receive = upload::receive(request.into_inner(), self.node.config.plugin_bytes_max, admit);
+        let receive =
+            upload::receive(request.into_inner(), self.node.config.current().plugin_bytes_max, admit);
         let received = tokio::select! {
             received = tokio::time::timeout(deadline.remaining(), receive) => received,
             error = asker.lapse() => return Err(error.into()),

@@ -143,7 +143,8 @@ impl ApiServer {
         let gate = api.gate.clone();
         let refuses = watch::Sender::new(false);
         let refused = refuses.subscribe();
-        let (max, patience) = (node.nodes.connections_max(), node.config.first_request_timeout);
+        let (max, config) = (node.nodes.connections_max(), node.config.clone());
+        let patience = move || config.current().first_request_timeout;
         let acceptor = Acceptor::new(listener, max, patience, node.certificates.clone(), refuses);
         let door = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();

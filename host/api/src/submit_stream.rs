@@ -62,7 +62,7 @@ pub(super) fn at_node(node: NodeHandle, asker: Asker) -> Find {
     let batches = Batches::new(node.requests.clone()).in_trace(current_trace());
     Box::new(|name| {
         async move {
-            let timeout = node.config.request_timeout_default;
+            let timeout = node.config.current().request_timeout_default;
             let group = node.groups.resolve(&asker.may(name.clone())?, Deadline::after(timeout)).await?;
             Ok(Box::new(AtNode { node, asker, name, group, batches }) as Box<dyn Submit>)
         }
@@ -94,7 +94,7 @@ impl Submit for AtNode {
         }
         let now = Instant::now();
         let batched = commands.into_iter().map(|Placed { place, command, timeout_ms }| {
-            let deadline = now + deadline::allowed_ms(timeout_ms, &self.node.config);
+            let deadline = now + deadline::allowed_ms(timeout_ms, &self.node.config.current());
             BatchedCommand { sequence: place, command, deadline, span: None }
         });
         let refused = self.batches.submit(self.group, batched.collect());

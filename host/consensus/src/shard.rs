@@ -117,6 +117,16 @@ impl Shard {
         self.admission.due()
     }
 
+    /// Changes [`ShardConfig::log_margin_entries`]. It applies to each replica from its next snapshot on.
+    pub fn set_log_margin(&mut self, entries: u64) {
+        Arc::make_mut(&mut self.config).log_margin_entries = entries;
+        for slot in self.slots.values_mut() {
+            if let Slot::Running(replica) = slot {
+                replica.config = self.config.clone();
+            }
+        }
+    }
+
     /// Has a replica do all that it can.
     fn settle(&mut self, now: Now, group: GroupId, admitted: Admitted, effects: &mut Vec<Effect>) {
         self.work.replica_settles += 1;

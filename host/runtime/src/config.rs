@@ -4,8 +4,11 @@
 //! file is checked against it, and `quorate serve --help` and `docs/reference/configuration.md` show it.
 
 mod key;
+mod live;
 
 pub use key::{Key, Value};
+pub use live::LiveConfig;
+pub(crate) use live::changed;
 
 use key::Setting;
 use quorate_node::control::ControlPolicy;
@@ -27,13 +30,17 @@ macro_rules! has_flag {
     (auto in auto) => {
         true
     };
-    ($wanted:ident in $(auto)?) => {
+    (reloadable in reloadable) => {
+        true
+    };
+    ($wanted:ident in $(auto)? $(reloadable)?) => {
         false
     };
 }
 
 /// Takes rows of the form `key = default in range, or other value => field: type, flag;`, below one line that
 /// says what the key is for. With the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves.
+/// With `reloadable` its readers must use [`LiveConfig`], or `reload.rs` must pass it on.
 macro_rules! node_config {
     ($(
         [$section:ident]
@@ -87,7 +94,9 @@ macro_rules! node_config {
                 comment: $comment.trim_ascii_start(),
                 default: stringify!($default),
                 accepts_auto: has_flag!(auto in $($flag)?),
+                is_reloadable: has_flag!(reloadable in $($flag)?),
                 allowed: &[$($range, $($other..=$other)?)?],
+                get: |config| <$type as Setting>::written(&config.$field).into(),
                 set: |config, value| {
                     config.$field = <$type as Setting>::of(value.try_into()?);
                     Ok(())
@@ -136,12 +145,12 @@ node_config! {
     /// A group that is idle for so long hibernates; at least `election_ms`, or 0: never.
     hibernate_after_ms = 10_000 => hibernate_after: Option<Duration>;
     /// A connection that brings no request ends after so long; one of gRPC may stay silent.
-    first_request_ms = 10_000 in 100..=600_000 => first_request_timeout: Duration;
+    first_request_ms = 10_000 in 100..=600_000 => first_request_timeout: Duration, reloadable;
     /// How long a request that brings no deadline may take; at most `request_max_ms`.
-    request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration;
+    request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration, reloadable;
     // Checking and compiling an interpreter takes a minute of a slow machine.
     /// How long any request may take.
-    request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration;
+    request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
     /// How long a node that hears nothing of the catalog goes on taking tokens.
     rights_kept_ms = 86_400_000 in 1_000..=INTERVAL_MS_MAX => rights_kept: Duration;
     /// How long requests in flight may take when the node stops.
@@ -157,58 +166,58 @@ node_config! {
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
     /// Requests that may wait, of all groups; more are refused.
-    shard_inbox_max = 16_384 in 16..=1_000_000 => shard_inbox_max: usize;
+    shard_inbox_max = 16_384 in 16..=1_000_000 => shard_inbox_max: usize, reloadable;
     /// Queries that may wait, of one group; more are refused.
-    observer_inbox_max = 4_096 in 16..=1_000_000 => observer_inbox_max: usize;
+    observer_inbox_max = 4_096 in 16..=1_000_000 => observer_inbox_max: usize, reloadable;
     /// Plugin instances alive at a time. Unless set to a number, it shrinks to fit the address space.
     plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
     /// Memory of all instances of plugins together, past which no further one is started; 0: no limit.
     plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
     /// Lines that the plugin of one group may log in a second.
-    plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32;
+    plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32, reloadable;
     /// Compiled code that is kept on disk.
     compiled_bytes_max = 1_073_741_824 in 0..=MIB * MIB => compiled_bytes_max: u64, auto;
     /// Memory for caching blocks read from the Raft log and the state of store machines.
     block_cache_bytes = 134_217_728 in 8 * MIB..=MIB * MIB => block_cache_bytes: usize, auto;
     /// Commands of one `SubmitStream` that wait for an answer.
-    stream_in_flight_max = 1_024 in 1..=100_000 => stream_in_flight_max: usize;
+    stream_in_flight_max = 1_024 in 1..=100_000 => stream_in_flight_max: usize, reloadable;
     /// Plugins that are uploaded at a time; more are refused.
-    uploads_max = 4 in 1..=64 => uploads_max: usize;
+    uploads_max = 4 in 1..=64 => uploads_max: usize, reloadable;
     /// Watches at a time; more are refused, but for tenants that have less than their part of them.
-    watchers_max = 1_024 in 1..=100_000 => watchers_max: usize;
+    watchers_max = 1_024 in 1..=100_000 => watchers_max: usize, reloadable;
     /// Groups that `/metrics` shows one by one, those with the lowest numbers; and as many tenants.
-    metrics_groups_max = 1_000 in 0..=100_000 => metrics_groups_max: usize;
+    metrics_groups_max = 1_000 in 0..=100_000 => metrics_groups_max: usize, reloadable;
     /// Whether commands and queries are counted and timed for `/metrics`.
     metrics_of_requests = true => metrics_of_requests: bool;
 
     [snapshots]
     /// A snapshot is taken after so many entries.
-    entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64;
+    entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64, reloadable;
     /// A snapshot is also taken after so long; 0: never by time alone.
-    interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>;
+    interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>, reloadable;
     /// But by time only after so many entries.
-    interval_entries_min = 100 in 1..=100_000_000 => snapshot_interval_entries_min: u64;
+    interval_entries_min = 100 in 1..=100_000_000 => snapshot_interval_entries_min: u64, reloadable;
     /// Entries that are kept behind a snapshot for followers that lag, of 64 MiB at most.
-    log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64;
+    log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64, reloadable;
     /// Snapshots that are kept of each replica.
-    kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize;
+    kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize, reloadable;
     /// Bytes of snapshots sent to one node in a second; 0: no limit.
-    bytes_per_second_max = 1_073_741_824 in 65_536..=MIB * MIB, or 0 => snapshot_bytes_per_second_max: u64;
+    bytes_per_second_max = 1_073_741_824 in 65_536..=MIB * MIB, or 0 => snapshot_bytes_per_second_max: u64, reloadable;
     /// Bytes of snapshots sent to all nodes in a second; 0: no limit.
     total_bytes_per_second_max = 1_073_741_824 in 65_536..=MIB * MIB, or 0
-        => snapshot_total_bytes_per_second_max: u64;
+        => snapshot_total_bytes_per_second_max: u64, reloadable;
     /// Snapshots sent at a time; others wait.
-    sends_max = 4 in 1..=64 => snapshot_sends_max: usize;
+    sends_max = 4 in 1..=64 => snapshot_sends_max: usize, reloadable;
     /// Snapshots received at a time; others are refused, and sent again.
-    receives_max = 4 in 1..=64 => snapshot_receives_max: usize;
+    receives_max = 4 in 1..=64 => snapshot_receives_max: usize, reloadable;
 
     [replicas]
     /// The replicas of a group are compared after so many entries.
-    check_entries = 10_000 in 1..=100_000_000 => check_entries: u64;
+    check_entries = 10_000 in 1..=100_000_000 => check_entries: u64, reloadable;
     /// Replicas are also compared so long after new entries; 0: never by time alone.
-    check_interval_ms = 60_000 in 1_000..=INTERVAL_MS_MAX, or 0 => check_interval: Option<Duration>;
+    check_interval_ms = 60_000 in 1_000..=INTERVAL_MS_MAX, or 0 => check_interval: Option<Duration>, reloadable;
     /// Whether a broken replica is replaced.
-    rebuild = true => rebuild_replicas: bool;
+    rebuild = true => rebuild_replicas: bool, reloadable;
 }
 
 impl NodeConfig {

@@ -29,6 +29,7 @@ mod nodes;
 mod peers;
 mod plugins;
 mod quotas;
+mod reload;
 mod replicas;
 mod requests;
 mod rights;
@@ -43,7 +44,7 @@ mod traces;
 mod versions;
 mod view;
 
-pub use config::NodeConfig;
+pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use error::{LeaderHint, RequestError};
 pub use groups::Groups;
@@ -56,6 +57,7 @@ pub use plugins::{Examined, PluginLoader, PublishedPlugins, examine, examine_and
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_node::quotas::RateExceeded;
 pub use quotas::{ConnectionTasks, Held, TenantQuotas};
+pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, EventsSince};
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake, on_behalf_of};

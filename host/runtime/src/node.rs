@@ -1,7 +1,7 @@
 //! What a running node offers to whoever serves its API.
 
 use crate::{
-    NodeConfig,
+    LiveConfig, Reloader,
     groups::Groups,
     leadership::Leadership,
     members::Members,
@@ -19,8 +19,10 @@ use std::sync::Arc;
 
 /// A running node. Each part answers calls of one kind.
 pub struct Node {
-    /// What the node was told when it started.
-    pub config: Arc<NodeConfig>,
+    /// The configuration in effect.
+    pub config: LiveConfig,
+    /// Applies a changed configuration.
+    pub reloader: Reloader,
     /// Commands, queries, events and snapshots of groups.
     pub requests: Arc<Requests>,
     /// Groups: created, found, shown and deleted.
@@ -51,6 +53,7 @@ pub struct Node {
 
 crate::thread_safety::threads_share!(Node {
     config,
+    reloader,
     requests,
     groups,
     members,

@@ -1,6 +1,7 @@
 //! What the workers of a node share.
 
 use crate::{
+    LiveConfig,
     applying::Workers,
     control::Control,
     metrics::Metrics,
@@ -21,6 +22,8 @@ use tokio::sync::watch;
 pub(crate) struct Services {
     /// This node.
     pub(crate) node: NodeId,
+    /// The configuration in effect.
+    pub(crate) config: LiveConfig,
     /// The shard's inbox.
     pub(crate) inbox: Arc<ShardInbox>,
     /// Who waits for what.
@@ -51,6 +54,7 @@ pub(crate) struct Services {
 
 crate::thread_safety::threads_share!(Services {
     node,
+    config,
     inbox,
     waiters,
     attesting,

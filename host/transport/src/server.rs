@@ -80,6 +80,11 @@ impl PeerServer {
             .max_encoding_message_size(frame_bytes_max)
     }
 
+    /// Changes [`PeersConfig::snapshot_receives_max`]. Transfers in progress continue.
+    pub fn set_snapshot_receives_max(&self, max: usize) {
+        self.shared.receives.permits.set_max(max);
+    }
+
     /// Ends all lanes and transfers, and waits until nothing is handed to the inbound any more. What is
     /// called afterwards is refused.
     pub async fn shutdown(&self) {

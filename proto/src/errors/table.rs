@@ -35,8 +35,9 @@ errors! {
         cause: "commands are copied to every replica and kept in the log",
         remedy: "send less at once, or create the group with a higher `command_bytes_max`",
     }
-    /// The configuration file cannot be used.
+    /// The configuration file or a `QUORATE_CONFIG_` variable cannot be used.
     CONFIG_INVALID {
+        code: FAILED_PRECONDITION,
         cause: "it is not valid TOML, has an unknown or misspelt key, lacks one, or has a value that cannot \
             be",
         remedy: "correct what the message shows; `quorate serve --help` shows every key",
@@ -368,6 +369,12 @@ errors! {
         code: INVALID_ARGUMENT,
         cause: "requests are copied into the plugin's memory",
         remedy: "send less at once, or create the group with a higher `command_bytes_max`",
+    }
+    /// A reload was refused, and nothing was applied.
+    RESTART_REQUIRED {
+        code: FAILED_PRECONDITION,
+        cause: "a changed key takes effect only when the node starts",
+        remedy: "restart the node, or revert the keys that the message names and reload again",
     }
     /// The node has not reached the catalog for so long that it takes no tokens any more.
     RIGHTS_OUTDATED {

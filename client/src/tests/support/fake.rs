@@ -17,6 +17,7 @@ use quorate_proto::v1::{
     UploadPluginRequest, UploadPluginResponse, VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest,
     WatchResponse, commands_server, groups_server, nodes_server, plugins_server,
 };
+use quorate_proto::v1::{ReloadNodeRequest, ReloadNodeResponse};
 use std::sync::{
     Arc, Mutex,
     atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -140,6 +141,7 @@ pub(in crate::tests) struct Fake {
     pub(in crate::tests) set_poison_policy: Method<SetPoisonPolicyRequest, SetPoisonPolicyResponse>,
     pub(in crate::tests) list_nodes: Method<ListNodesRequest, ListNodesResponse>,
     pub(in crate::tests) status: Method<NodeStatusRequest, NodeStatusResponse>,
+    pub(in crate::tests) reload: Method<ReloadNodeRequest, ReloadNodeResponse>,
     pub(in crate::tests) set_use: Method<SetNodeUseRequest, SetNodeUseResponse>,
     pub(in crate::tests) remove_node: Method<RemoveNodeRequest, RemoveNodeResponse>,
     pub(in crate::tests) upload: Method<Streaming<UploadPluginRequest>, UploadPluginResponse>,
@@ -271,6 +273,7 @@ impl nodes_server::Nodes for Services {
     unary! {
         list => list_nodes: ListNodesRequest, ListNodesResponse;
         status => status: NodeStatusRequest, NodeStatusResponse;
+        reload => reload: ReloadNodeRequest, ReloadNodeResponse;
         set_use => set_use: SetNodeUseRequest, SetNodeUseResponse;
         remove => remove_node: RemoveNodeRequest, RemoveNodeResponse;
     }

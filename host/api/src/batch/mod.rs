@@ -173,7 +173,7 @@ impl BatchStream {
     }
 
     fn allowed(&self, timeout_ms: u32) -> Duration {
-        deadline::allowed_ms(timeout_ms, &self.node.config)
+        deadline::allowed_ms(timeout_ms, &self.node.config.current())
     }
 
     /// The group of that number, if whoever opened the stream may do this to it now.

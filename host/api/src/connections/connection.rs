@@ -40,7 +40,7 @@ impl Connection {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "a connection delays what is sent over it");
         }
-        let beginning = Some((Beginning::default(), Box::pin(sleep(connections.patience))));
+        let beginning = Some((Beginning::default(), Box::pin(sleep((connections.patience)()))));
         let stream = Layer::new(stream, connections.certificates.clone(), info.clone());
         let gathering = Gathering::default();
         Self { stream, info, activity, beginning, gathering, connections, number }

@@ -40,7 +40,7 @@ const REFUSED_MIN: Duration = Duration::from_secs(5);
 pub(super) struct Connections {
     max: usize,
     /// How long a client may take until it has begun to speak HTTP.
-    patience: Duration,
+    patience: Box<dyn Fn() -> Duration + Send + Sync>,
     /// What is shown to those who speak TLS; none: it is not spoken.
     certificates: Option<Arc<Certificates>>,
     open: Mutex<Open>,
@@ -146,12 +146,12 @@ impl Acceptor {
     pub(super) fn new(
         listener: TcpListener,
         max: usize,
-        patience: Duration,
+        patience: impl Fn() -> Duration + Send + Sync + 'static,
         certificates: Option<Arc<Certificates>>,
         refuses: watch::Sender<bool>,
     ) -> Self {
         let open = Mutex::default();
-        let connections = Arc::new(Connections { max, patience, certificates, open });
+        let connections = Arc::new(Connections { max, patience: Box::new(patience), certificates, open });
         Self { listener, connections, refuses, refused_since: None, refused: 0, closed: 0, told: None }
     }
 

@@ -19,7 +19,7 @@ const GUARD: Duration = Duration::from_secs(60);
 async fn accepting(max: usize) -> (SocketAddr, Acceptor) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
-    let acceptor = Acceptor::new(listener, max, GUARD, None, watch::Sender::new(false));
+    let acceptor = Acceptor::new(listener, max, || GUARD, None, watch::Sender::new(false));
     (address, acceptor)
 }
 
@@ -75,7 +75,8 @@ async fn said(said: &[u8], certificates: Option<Arc<Certificates>>) -> (TcpStrea
     let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
     let mut client = client.expect("it listens");
     client.write_all(said).await.expect("room");
-    let connections = Connections { max: 1, patience: PATIENCE, certificates, open: Mutex::default() };
+    let connections =
+        Connections { max: 1, patience: Box::new(|| PATIENCE), certificates, open: Mutex::default() };
     let admitted = Arc::new(connections).admit(accepted.expect("a client").0);
     (client, admitted.expect("there is room").0)
 }

@@ -41,7 +41,7 @@ fn of_audit(message: Bytes) -> Result<String, DecodeError> {
 
 impl Http {
     pub(super) async fn watch_audit(&self, parts: &Parts) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, self.node.config.request_timeout_default)?;
+        let caller = Caller::of(parts, &self.node.config, None)?;
         let (after_index, after_ordinal) = last_seen(&parts.headers, change)?.unwrap_or_default();
         let mut tenant = String::new();
         for (name, value) in query_string(parts) {

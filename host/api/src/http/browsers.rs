@@ -49,7 +49,7 @@ impl Http {
     }
 
     fn lets_in(&self, origin: &str) -> bool {
-        self.node.config.http_origins.iter().any(|known| known == origin)
+        self.node.config.current().http_origins.iter().any(|known| known == origin)
     }
 
     fn is_own(&self, called: &str) -> bool {
@@ -58,7 +58,7 @@ impl Http {
         // No page can give itself the name of an address.
         host.parse::<IpAddr>().is_ok()
             || host.eq_ignore_ascii_case("localhost")
-            || self.node.config.http_hosts.iter().any(|known| known.eq_ignore_ascii_case(host))
+            || self.node.config.current().http_hosts.iter().any(|known| known.eq_ignore_ascii_case(host))
             || self.node.nodes.is_host(host)
     }
 

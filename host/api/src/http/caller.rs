@@ -1,7 +1,7 @@
 //! Whoever makes a request over HTTP, as the services of gRPC get to know them.
 
 use super::refused::Refused;
-use quorate_runtime::{Deadline, NodeConfig};
+use quorate_runtime::{Deadline, LiveConfig};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{TRACEPARENT, TRACESTATE};
 use std::{net::SocketAddr, time::Duration};
@@ -35,8 +35,10 @@ fn asked_for(uri: &Uri) -> String {
 }
 
 impl Caller {
-    /// The caller of a request that may take so long if it does not say.
-    pub(super) fn of(parts: &Parts, config: &NodeConfig, timeout: Duration) -> Result<Self, Refused> {
+    /// The caller of a request that may take so long if it does not say; none: `request_default_ms`.
+    pub(super) fn of(parts: &Parts, config: &LiveConfig, timeout: Option<Duration>) -> Result<Self, Refused> {
+        let config = config.current();
+        let timeout = timeout.unwrap_or(config.request_timeout_default);
         let asked = match parts.headers.get(TIMEOUT) {
             None => None,
             Some(value) => match value.to_str().ok().and_then(|value| value.parse().ok()) {

@@ -113,7 +113,7 @@ fn of_outcome(outcome: Option<v1::Outcome>, index: u64) -> Answer {
 
 impl Http {
     fn caller(&self, parts: &Parts) -> Result<Caller, Refused> {
-        Caller::of(parts, &self.node.config, self.node.config.request_timeout_default)
+        Caller::of(parts, &self.node.config, None)
     }
 
     pub(super) async fn submit(&self, group: String, parts: &Parts, body: Body) -> Result<Answer, Refused> {

@@ -12,7 +12,7 @@ const OPEN: [&str; 4] = ["/healthz", "/readyz", "/grpc.health.v1.Health/", "/quo
 impl Http {
     /// Refuses a call that came without TLS, if that is not taken any more.
     pub(super) fn check_encryption(&self, uri: &Uri, extensions: &Extensions) -> Result<(), Refused> {
-        let has_to = self.node.config.tls.as_ref().is_some_and(|tls| tls.plain == Plain::Nobody);
+        let has_to = self.node.config.current().tls.as_ref().is_some_and(|tls| tls.plain == Plain::Nobody);
         let is_plain = || extensions.get::<ConnectionInfo>().is_none_or(ConnectionInfo::is_plain);
         let is_open = || OPEN.iter().any(|path| uri.path().starts_with(path));
         if !has_to || !is_plain() || is_open() {

@@ -123,7 +123,7 @@ fn of_group(mut seen: Option<Seen>) -> impl FnMut(Bytes) -> Result<String, Decod
 
 impl Http {
     pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, self.node.config.request_timeout_default)?;
+        let caller = Caller::of(parts, &self.node.config, None)?;
         let seen = last_seen(&parts.headers, |id| id.parse::<Seen>().ok())?;
         let mut topics = Vec::new();
         for (name, value) in query_string(parts) {

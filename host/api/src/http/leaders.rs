@@ -194,7 +194,7 @@ impl Http {
                 Next::Again => None,
             };
             let Some(spare) = caller.deadline.remaining().checked_sub(ATTEMPT_MIN) else {
-                let election = self.node.config.election_timeout;
+                let election = self.node.config.current().election_timeout;
                 return Err(
                     unknown.unwrap_or_else(|| out_of_time(status, caller.deadline.waited(), election))
                 );
@@ -210,7 +210,7 @@ impl Http {
 
     /// Where to ask next, and which other node that is.
     fn callee(&self, leader: Option<Leader>) -> (Callee, Option<NodeId>) {
-        let leader = leader.filter(|leader| leader.node != self.node.config.node);
+        let leader = leader.filter(|leader| leader.node != self.node.config.current().node);
         let found = leader.and_then(|leader| {
             let channel = self.leaders.channel(&leader, self.node.certificates.as_ref());
             Some((Callee::There(channel.ok()?), Some(leader.node)))

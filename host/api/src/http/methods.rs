@@ -99,7 +99,7 @@ impl Http {
             let why = "this path takes JSON, said with `Content-Type: application/json`";
             return Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));
         }
-        let caller = Caller::of(parts, &self.node.config, self.node.config.request_timeout_default)?;
+        let caller = Caller::of(parts, &self.node.config, None)?;
         let too_large = || {
             let why = format!("it may have {JSON_BYTES_MAX} bytes");
             Refused::request(StatusCode::PAYLOAD_TOO_LARGE, "the body", why)

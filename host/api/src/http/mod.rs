@@ -86,7 +86,7 @@ impl Http {
 
     /// Refuses whoever may not do this to anything, before what they say is read.
     async fn find_asker(&self, parts: &Parts, act: Act) -> Result<(), Refused> {
-        let caller = Caller::of(parts, &self.node.config, self.node.config.request_timeout_default)?;
+        let caller = Caller::of(parts, &self.node.config, None)?;
         let call = caller.call(());
         Asker::find(&self.node, call.metadata(), call.extensions(), act, caller.deadline).await?;
         Ok(())

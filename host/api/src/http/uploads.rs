@@ -55,7 +55,7 @@ impl Http {
         parts: &Parts,
         body: Body,
     ) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, TIMEOUT)?;
+        let caller = Caller::of(parts, &self.node.config, Some(TIMEOUT))?;
         let Some(size_bytes) = body.size_hint().exact() else {
             let why = "its size must be announced with `Content-Length`";
             return Err(Refused::request(StatusCode::LENGTH_REQUIRED, "the body", why));

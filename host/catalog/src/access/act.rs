@@ -104,6 +104,7 @@ acts! {
 
     ListNodes = "quorate.v1.Nodes/List", Needs::Token;
     NodeStatus = "quorate.v1.Nodes/Status", Needs::RoleOrOperator(Read);
+    ReloadNode = "quorate.v1.Nodes/Reload", Needs::Operator;
     SetNodeUse = "quorate.v1.Nodes/SetUse", Needs::Operator;
     RemoveNode = "quorate.v1.Nodes/Remove", Needs::Operator;
 

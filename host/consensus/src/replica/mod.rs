@@ -83,7 +83,7 @@ pub(crate) struct Replica {
     group: GroupId,
     replica: ReplicaId,
     is_witness: bool,
-    config: Arc<ShardConfig>,
+    pub(crate) config: Arc<ShardConfig>,
     raw: RawNode<LogWindow>,
     /// The members as far as entries are handed to apply.
     configuration: Configuration,

@@ -13,7 +13,7 @@ use quorate_types::{Attestation, MemberRole, ReplicaId};
 pub(super) struct Comparison {
     place: ReplicaPlace,
     /// The replicas are compared once so many entries have asked something of the machine.
-    entries_between: u64,
+    pub(super) entries_between: u64,
     /// What the replicas of the group have noted, while this one leads.
     noted: Attestations,
 }

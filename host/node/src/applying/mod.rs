@@ -29,7 +29,7 @@ pub use policy::ApplyPolicy;
 
 use effect::Effects;
 use quorate_consensus::{Configuration, Now};
-use quorate_replica::{Replica, ReplicaFault, ports::LifecycleEvent};
+use quorate_replica::{CheckpointPolicy, Replica, ReplicaFault, ports::LifecycleEvent};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use running::{RunningReplica, Stop};
 
@@ -82,6 +82,14 @@ impl<W> Applier<W> {
             Some(replica) if holds => replica.make_spare(),
             Some(replica) => replica.release_spare(),
             None => {}
+        }
+    }
+
+    /// Changes how often the replica takes snapshots and is compared, from its next entry on.
+    pub fn set_intervals(&mut self, checkpoints: CheckpointPolicy, entries_between_comparisons: u64) {
+        if let Some(running) = &mut self.running {
+            running.replica.set_checkpoint_policy(checkpoints);
+            running.comparison.entries_between = entries_between_comparisons;
         }
     }
 

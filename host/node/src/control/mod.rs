@@ -89,6 +89,11 @@ impl Controller {
         }
     }
 
+    /// Replaces the policy for all later decisions.
+    pub fn set_policy(&mut self, policy: ControlPolicy) {
+        self.policy = policy;
+    }
+
     /// Takes in what happened. What follows from it the next [`decide`](Self::decide) tells, which should
     /// come soon.
     pub fn take(&mut self, now: Duration, input: ControlInput) {

@@ -3,7 +3,7 @@
 use super::{
     BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::Pending, memory::MemoryMachine,
 };
-use crate::{ReplicaFault, checkpoint_policy::Growth};
+use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::Growth};
 
 impl Replica {
     /// The work of a checkpoint in the background that has begun, to be done by whoever has the time, and
@@ -47,6 +47,11 @@ impl Replica {
         }
     }
 
+    /// Changes when checkpoints are due. The policy is local to this node and decides no outcome.
+    pub fn set_checkpoint_policy(&mut self, policy: CheckpointPolicy) {
+        self.checkpoint_policy = policy;
+    }
+
     /// Whether so much was applied since the last checkpoint or snapshot that another one is due. For a
     /// memory machine the leader then proposes a checkpoint, and asks again when that is applied; for a store
     /// machine the node calls [`Replica::snapshot`].
@@ -57,13 +62,13 @@ impl Replica {
         // What a store machine has on disk it does not apply again: its log is bounded by entries and bytes.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = Growth { commands, ..self.growth };
-        self.checkpoint_under_way().is_none() && self.start.checkpoints.is_due(&growth, state_bytes)
+        self.checkpoint_under_way().is_none() && self.checkpoint_policy.is_due(&growth, state_bytes)
     }
 
     /// Whether enough was applied since the last checkpoint or snapshot for another one when its time has
     /// come, which whoever has a clock says. The next steps are those of [`Replica::checkpoint_due`].
     #[must_use]
     pub fn checkpoint_due_by_time(&self) -> bool {
-        self.checkpoint_under_way().is_none() && self.start.checkpoints.is_due_by_time(&self.growth)
+        self.checkpoint_under_way().is_none() && self.checkpoint_policy.is_due_by_time(&self.growth)
     }
 }

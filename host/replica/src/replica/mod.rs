@@ -17,7 +17,7 @@ pub use start::{CheckpointResult, EntryResult, ReplicaStart};
 
 use crate::{
     Observer, ReadPoint, ReplicaFault,
-    checkpoint_policy::Growth,
+    checkpoint_policy::{CheckpointPolicy, Growth},
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, EmptyView, GroupLimits, Plugin},
 };
@@ -45,6 +45,7 @@ pub struct Replica {
     view: SharedView,
     /// What has grown since the last checkpoint or snapshot.
     growth: Growth,
+    checkpoint_policy: CheckpointPolicy,
     /// Entries that asked something of the machine, since the last one that asked for its digest.
     unattested_entries: u64,
     stopped: Option<String>,
@@ -81,7 +82,17 @@ impl Replica {
         let from = newest.map_or(start.initial.index, |newest| newest.header.point.index);
         let growth = Growth { entries: applied.index.saturating_sub(from), ..Growth::default() };
         let (applied, view, spare) = (Arc::new(applied), SharedView::default(), Spare::None);
-        Ok(Self { start, applied, machine, spare, view, growth, unattested_entries: 0, stopped: None })
+        Ok(Self {
+            checkpoint_policy: start.checkpoints,
+            start,
+            applied,
+            machine,
+            spare,
+            view,
+            growth,
+            unattested_entries: 0,
+            stopped: None,
+        })
     }
 
     /// How far it has come.

@@ -16,7 +16,7 @@ pub(crate) use observers::{CloseSignal, Observers};
 pub(crate) use pool::{Mailbox, Pools, Worker, panic_message};
 pub(crate) use workers::Workers;
 
-use crate::{clock, replicas::ReplicaShared};
+use crate::{NodeConfig, clock, config, replicas::ReplicaShared};
 use gathering::{GATHERED_FOR, Gathering};
 use load::note_load;
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
@@ -29,7 +29,7 @@ use std::{
     time::{Instant, SystemTime},
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, oneshot},
+    sync::{OwnedSemaphorePermit, oneshot, watch},
     task::AbortHandle,
 };
 
@@ -55,6 +55,7 @@ impl From<ApplyInput<Caller>> for ApplyWork {
 /// The worker.
 pub(crate) struct ApplyWorker {
     shared: Arc<ReplicaShared>,
+    config: watch::Receiver<Arc<NodeConfig>>,
     observers: Observers,
     applier: Applier<Caller>,
     /// What is to be carried out; kept, so that no entry has to allocate it.
@@ -86,6 +87,7 @@ impl ApplyWorker {
             MachineKind::Memory => Gathering::Never,
         };
         Self {
+            config: shared.services.config.subscribe(),
             shared,
             observers,
             applier,
@@ -103,6 +105,9 @@ impl ApplyWorker {
 
     /// Takes it in. What that makes due is done part by part: others may have a turn between two entries.
     fn take(&mut self, input: ApplyInput<Caller>) {
+        if let Some(config) = config::changed(&mut self.config) {
+            self.applier.set_intervals(config.checkpoints(), config.check_entries);
+        }
         let now = clock::now();
         if let ApplyInput::Entries(entries) = &input
             && let Some((last, _)) = entries.last()

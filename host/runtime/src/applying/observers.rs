@@ -1,6 +1,7 @@
 //! The observers of a replica, as those see them who have work for them.
 
 use super::{Mailbox, ObserveWork, ObserveWorker};
+use crate::LiveConfig;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
@@ -11,15 +12,15 @@ use tokio::sync::oneshot;
 /// store machine there are several, so that queries run side by side.
 #[derive(Clone)]
 pub(crate) struct Observers {
-    waiting_max: usize,
+    config: LiveConfig,
     mailboxes: Arc<[Arc<Mailbox<ObserveWorker>>]>,
     next: Arc<AtomicUsize>,
 }
 
 impl Observers {
-    /// Makes observers that each take up to `waiting_max` queries before they refuse more.
-    pub(crate) fn new(mailboxes: Vec<Arc<Mailbox<ObserveWorker>>>, waiting_max: usize) -> Self {
-        Self { waiting_max, mailboxes: mailboxes.into(), next: Arc::default() }
+    /// Makes observers that each take up to `observer_inbox_max` queries before they refuse more.
+    pub(crate) fn new(mailboxes: Vec<Arc<Mailbox<ObserveWorker>>>, config: LiveConfig) -> Self {
+        Self { config, mailboxes: mailboxes.into(), next: Arc::default() }
     }
 
     /// Hands a query to one observer; gives it back when too many wait.
@@ -27,7 +28,7 @@ impl Observers {
     pub(crate) fn query(&self, work: ObserveWork) -> Result<(), ObserveWork> {
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.mailboxes.len().max(1);
         match self.mailboxes.get(turn) {
-            Some(mailbox) => mailbox.try_push(work, self.waiting_max),
+            Some(mailbox) => mailbox.try_push(work, self.config.current().observer_inbox_max),
             None => Err(work),
         }
     }

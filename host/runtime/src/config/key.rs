@@ -15,8 +15,11 @@ pub struct Key {
     pub default: &'static str,
     /// Whether it may be `"auto"`.
     pub accepts_auto: bool,
+    /// Whether a running node can change it.
+    pub is_reloadable: bool,
     /// The numbers that it may be; empty: every one that its comment allows.
     pub(super) allowed: &'static [RangeInclusive<u64>],
+    pub(super) get: fn(&NodeConfig) -> Value,
     pub(super) set: fn(&mut NodeConfig, Value) -> Result<(), &'static str>,
 }
 
@@ -40,6 +43,17 @@ impl Key {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
         (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
+    }
+
+    /// Its value as it would be written.
+    #[must_use]
+    pub fn get(&self, config: &NodeConfig) -> Value {
+        if config.auto.contains(self.name) { Value::Auto } else { (self.get)(config) }
+    }
+
+    pub(super) fn copy(&self, from: &NodeConfig, to: &mut NodeConfig) {
+        let set = (self.set)(to, (self.get)(from));
+        debug_assert!(set.is_ok(), "{} does not accept its own value", self.name);
     }
 
     /// Sets a numeric key to the value in its main range that is closest to this number.
@@ -81,6 +95,18 @@ impl fmt::Display for Value {
     }
 }
 
+impl From<u64> for Value {
+    fn from(number: u64) -> Self {
+        Self::Number(number)
+    }
+}
+
+impl From<bool> for Value {
+    fn from(switch: bool) -> Self {
+        Self::Switch(switch)
+    }
+}
+
 impl TryFrom<Value> for u64 {
     type Error = &'static str;
 
@@ -109,26 +135,36 @@ pub(super) trait Setting {
     type Written;
 
     fn of(written: Self::Written) -> Self;
+
+    /// The inverse of [`of`](Self::of).
+    fn written(&self) -> Self::Written;
 }
 
 macro_rules! settings {
-    ($($type:ty, $written:ident: $from:ty => $value:expr;)+) => {
+    ($($type:ty, $written:ident: $from:ty => $value:expr, $field:ident => $back:expr;)+) => {
         $(impl Setting for $type {
             type Written = $from;
 
             fn of($written: $from) -> Self {
                 $value
             }
+
+            fn written(&self) -> $from {
+                let $field = *self;
+                $back
+            }
         })+
     };
 }
 
 settings! {
-    u64, number: u64 => number;
-    usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX);
-    u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX);
-    bool, switch: bool => switch;
-    Duration, milliseconds: u64 => Self::from_millis(milliseconds);
-    Option<u64>, number: u64 => (number > 0).then_some(number);
-    Option<Duration>, milliseconds: u64 => (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+    u64, number: u64 => number, field => field;
+    usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field as u64;
+    u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field.into();
+    bool, switch: bool => switch, field => field;
+    Duration, milliseconds: u64 => Self::from_millis(milliseconds),
+        field => u64::try_from(field.as_millis()).unwrap_or(u64::MAX);
+    Option<u64>, number: u64 => (number > 0).then_some(number), field => field.unwrap_or(0);
+    Option<Duration>, milliseconds: u64 => (milliseconds > 0).then(|| Duration::from_millis(milliseconds)),
+        field => field.unwrap_or_default().written();
 }

@@ -81,7 +81,7 @@ impl NodeMetrics {
             survey.iter().flat_map(|(_, lags)| lags).map(|lag| (lag.group, *lag)).collect();
         let groups =
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
-        let shown: Vec<_> = groups.clone().take(self.config.metrics_groups_max).collect();
+        let shown: Vec<_> = groups.clone().take(self.services.config.current().metrics_groups_max).collect();
         let labels = |name: &GroupName| -> Labels {
             vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
         };

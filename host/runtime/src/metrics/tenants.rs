@@ -31,7 +31,9 @@ impl NodeMetrics {
         Family::gauges(
             "quorate_tenant_gives_way",
             "1 for each tenant that gives way on this node to one that wants much less.",
-            tenants.take(self.config.metrics_groups_max).map(|(tenant, _)| (vec![("tenant", tenant)], 1_u64)),
+            tenants
+                .take(self.services.config.current().metrics_groups_max)
+                .map(|(tenant, _)| (vec![("tenant", tenant)], 1_u64)),
         )
     }
 
@@ -39,7 +41,7 @@ impl NodeMetrics {
         let (mut used, mut allowed) = (Vec::new(), Vec::new());
         let state = self.cluster.catalog_state();
         let shares = counted.shares(self.cluster.node(), None);
-        let shown = if shares.is_some() { self.config.metrics_groups_max } else { 0 };
+        let shown = if shares.is_some() { self.services.config.current().metrics_groups_max } else { 0 };
         for tenant in state.access().tenants().take(shown) {
             let share = shares.as_ref().and_then(|shares| shares.get(&tenant.name)).copied();
             let usage = state.usage(tenant.name.as_str());

@@ -4,7 +4,10 @@ use crate::RequestError;
 use quorate_types::shares::SharedRoom;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 /// All of one kind, such as the watches.
@@ -14,13 +17,18 @@ pub(super) struct Holdings {
     quota: &'static str,
     /// What is full when there is no more.
     what: &'static str,
-    max: usize,
+    max: AtomicUsize,
     room: Mutex<SharedRoom>,
 }
 
 impl Holdings {
     pub(super) fn new(quota: &'static str, what: &'static str, max: usize) -> Arc<Self> {
-        Arc::new(Self { quota, what, max, room: Mutex::default() })
+        Arc::new(Self { quota, what, max: max.into(), room: Mutex::default() })
+    }
+
+    /// Changes the limit. Those that are held already stay.
+    pub(super) fn set_max(&self, max: usize) {
+        self.max.store(max, Ordering::Relaxed);
     }
 
     fn room(&self) -> MutexGuard<'_, SharedRoom> {
@@ -38,7 +46,8 @@ impl Holdings {
             );
             return Err(RequestError::QuotaExceeded { quota: what.to_owned(), max: Some(max), why });
         }
-        if room.taken() >= self.max && !room.is_below_its_part(tenant, self.max) {
+        let max = self.max.load(Ordering::Relaxed);
+        if room.taken() >= max && !room.is_below_its_part(tenant, max) {
             return Err(RequestError::Overloaded { queue: self.what });
         }
         room.take(tenant, 1);

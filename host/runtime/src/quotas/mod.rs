@@ -68,6 +68,12 @@ impl TenantQuotas {
         Self { cluster, catalog, registry, services, division, watches, uploads, connections, lowest }
     }
 
+    /// Changes how many watches and uploads this node allows in all.
+    pub(crate) fn set_node_limits(&self, watchers_max: usize, uploads_max: usize) {
+        self.watches.set_max(watchers_max);
+        self.uploads.set_max(uploads_max);
+    }
+
     /// What a tenant may hold on each node.
     fn per_node_max(&self, tenant: &str) -> PerNode<Option<u64>> {
         let state = self.cluster.catalog_state();

@@ -115,7 +115,7 @@ impl ReplicaOpener {
     pub(crate) fn open(&self, spec: ReplicaSpec) -> Result<(), OpenError> {
         let (info, limits) = (spec.info.clone(), spec.limits.clone());
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
-        let log = Arc::new(PluginLog::new(info.clone(), self.config.plugin_log_lines_per_second_max));
+        let log = Arc::new(PluginLog::new(info.clone(), self.services.config.clone()));
         let (number, stores, opened) =
             open_stored(&self.folder, spec, self.config.checkpoints(), log.clone())?;
         let OpenedReplica { replica, inputs, foreign } = opened;
@@ -169,7 +169,7 @@ impl ReplicaOpener {
         let mailbox =
             |number| self.services.workers.observe.mailbox(tenant, shared.meter.load(), worker(number));
         let mailboxes = (0..count).map(mailbox).collect();
-        Observers::new(mailboxes, self.config.observer_inbox_max)
+        Observers::new(mailboxes, self.services.config.clone())
     }
 
     /// Opens a witness.

@@ -1,5 +1,6 @@
 //! A plugin's log lines, in the node's log: so many a second of each group, so that none drowns the others.
 
+use crate::LiveConfig;
 use quorate_replica::ports::{GroupInfo, LogLevel, LogLine, LogSink};
 use quorate_types::TraceContext;
 use std::{
@@ -15,7 +16,7 @@ const BURST_SECONDS: f64 = 10.0;
 #[derive(Debug)]
 pub(crate) struct PluginLog {
     group: GroupInfo,
-    lines_per_second_max: u32,
+    config: LiveConfig,
     budget: Mutex<Budget>,
 }
 
@@ -62,9 +63,9 @@ impl Budget {
 }
 
 impl PluginLog {
-    pub(crate) fn new(group: GroupInfo, lines_per_second_max: u32) -> Self {
-        let budget = Mutex::new(Budget::new(lines_per_second_max, Instant::now()));
-        Self { group, lines_per_second_max, budget }
+    pub(crate) fn new(group: GroupInfo, config: LiveConfig) -> Self {
+        let budget = Budget::new(config.current().plugin_log_lines_per_second_max, Instant::now());
+        Self { group, config, budget: Mutex::new(budget) }
     }
 
     fn budget(&self) -> MutexGuard<'_, Budget> {
@@ -86,10 +87,11 @@ impl PluginLog {
         let trace_id = trace.map(|trace| format!("{:032x}", trace.trace()));
         let span_id = trace.map(|trace| format!("{:016x}", trace.span()));
         let (trace_id, span_id) = (trace_id.as_deref(), span_id.as_deref());
+        let max = self.config.current().plugin_log_lines_per_second_max;
+        self.budget().per_second = f64::from(max);
         // Those that nobody has asked for cost nothing of the budget.
         for LogLine { level, message } in lines.iter().filter(|line| is_wanted(line.level)) {
             let decision = self.budget().take(Instant::now());
-            let max = self.lines_per_second_max;
             match decision {
                 LineDecision::Drop => continue,
                 LineDecision::BeginDropping => {

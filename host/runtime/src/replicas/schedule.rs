@@ -2,7 +2,7 @@
 //! decides for itself.
 
 use super::Registry;
-use crate::NodeConfig;
+use crate::LiveConfig;
 use quorate_node::applying::ApplyInput;
 use quorate_replica::GroupSchedule;
 use std::{
@@ -18,21 +18,20 @@ const LOOK_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Has replicas look whether they need something, for as long as the node runs. It costs no group its sleep:
 /// apply knows what is new without asking raft.
-pub(crate) async fn run_schedule(
-    config: Arc<NodeConfig>,
-    registry: Arc<Registry>,
-    stopping: CancellationToken,
-) {
-    let schedule = |interval: Option<Duration>| GroupSchedule::new(interval?, config.node);
-    let snapshots = schedule(config.snapshot_interval);
-    let checks = schedule(config.check_interval);
-    let intervals = config.snapshot_interval.into_iter().chain(config.check_interval);
-    let Some(shortest) = intervals.min() else { return };
+pub(crate) async fn run_schedule(config: LiveConfig, registry: Arc<Registry>, stopping: CancellationToken) {
+    let mut reloads = config.subscribe();
     let (started, mut seen) = (Instant::now(), Duration::ZERO);
     loop {
+        let config = reloads.borrow_and_update().clone();
+        let schedule = |interval: Option<Duration>| GroupSchedule::new(interval?, config.node);
+        let (snapshots, checks) = (schedule(config.snapshot_interval), schedule(config.check_interval));
+        let shortest = config.snapshot_interval.into_iter().chain(config.check_interval).min();
+        let pause =
+            shortest.map_or(LOOK_PAUSE_MAX, |shortest| (shortest / LOOKS_PER_INTERVAL).min(LOOK_PAUSE_MAX));
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = tokio::time::sleep((shortest / LOOKS_PER_INTERVAL).min(LOOK_PAUSE_MAX)) => {}
+            Ok(()) = reloads.changed() => continue,
+            () = tokio::time::sleep(pause) => {}
         }
         let now = started.elapsed();
         let due = |schedule: Option<GroupSchedule>| {

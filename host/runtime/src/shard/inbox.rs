@@ -12,7 +12,10 @@ use quorate_consensus::{GroupInput, Input, ReplicaLag, ReplicaStatus, ShardWork}
 use quorate_types::shares::SharedRoom;
 use std::{
     collections::BTreeMap,
-    sync::MutexGuard,
+    sync::{
+        MutexGuard,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::sync::oneshot;
@@ -57,7 +60,7 @@ type Waits<'a> = MutexGuard<'a, Locked<Waiting>>;
 /// the like) is always taken: there is never more of it than the shard asked for.
 pub(crate) struct ShardInbox {
     waiting: Awaited<Waiting>,
-    requests_max: usize,
+    requests_max: AtomicUsize,
     /// How long the first of the requests waited that were taken at a time.
     waits: Durations,
     /// Whether that is measured.
@@ -75,7 +78,17 @@ pub(crate) enum InboxError {
 
 impl ShardInbox {
     pub(crate) fn new(requests_max: usize) -> Self {
-        Self { waiting: Awaited::default(), requests_max, waits: Durations::default(), measures: true }
+        Self {
+            waiting: Awaited::default(),
+            requests_max: requests_max.into(),
+            waits: Durations::default(),
+            measures: true,
+        }
+    }
+
+    /// Changes how many requests may wait. Those that wait already stay.
+    pub(crate) fn set_requests_max(&self, max: usize) {
+        self.requests_max.store(max, Ordering::Relaxed);
     }
 
     /// The same, which measures how long requests wait, or does not.
@@ -86,9 +99,10 @@ impl ShardInbox {
     /// Hands in a request for a group of this tenant, or refuses it at once. Commands that come together are
     /// taken whole. A full inbox refuses only tenants that have their part of it.
     pub(crate) fn request(&self, tenant: &str, input: Input) -> Result<(), InboxError> {
-        let (count, half) = (requests_in(&input), self.requests_max / 2);
+        let requests_max = self.requests_max.load(Ordering::Relaxed);
+        let (count, half) = (requests_in(&input), requests_max / 2);
         let mut waiting = self.open()?;
-        if waiting.requests >= self.requests_max && !waiting.shares.is_below_its_part(tenant, half) {
+        if waiting.requests >= requests_max && !waiting.shares.is_below_its_part(tenant, half) {
             return Err(InboxError::Full);
         }
         waiting.requests += count;
@@ -103,7 +117,7 @@ impl ShardInbox {
     /// Hands in what keeps a session alive: it has as much room of its own as all else.
     pub(crate) fn sign_of_life(&self, input: Input) -> Result<(), InboxError> {
         let mut waiting = self.open()?;
-        if waiting.signs_of_life >= self.requests_max {
+        if waiting.signs_of_life >= self.requests_max.load(Ordering::Relaxed) {
             return Err(InboxError::Full);
         }
         waiting.signs_of_life += 1;

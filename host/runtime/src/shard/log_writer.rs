@@ -167,6 +167,7 @@ mod tests {
         let inbox = Arc::new(ShardInbox::new(1));
         let services = Services {
             node: NodeId(1),
+            config: crate::LiveConfig::new(Arc::new(config.clone())),
             inbox: inbox.clone(),
             waiters: Arc::<Waiters>::default(),
             attesting: tokio::sync::mpsc::channel(1).0,

@@ -2,8 +2,8 @@
 
 use super::{commit_time::CommitTime, deferred_apply::DeferredApply, inbox::ShardItem, log_writer::LogWork};
 use crate::{
-    applying::Caller, clock, nodes::log_clocks, peers::Outbound, replicas::Registry, services::Services,
-    thread_priority::take_short_turns,
+    NodeConfig, applying::Caller, clock, config, nodes::log_clocks, peers::Outbound, replicas::Registry,
+    services::Services, thread_priority::take_short_turns,
 };
 use quorate_consensus::{Effect, Input, Refusal, Role, Shard};
 use quorate_node::{
@@ -20,7 +20,7 @@ use std::{
     thread::{self, JoinHandle},
     time::Duration,
 };
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 /// Effects, or inputs, of one step for which memory is kept.
 const EFFECTS_KEPT: usize = 256;
@@ -29,8 +29,7 @@ const EFFECTS_KEPT: usize = 256;
 pub(crate) struct ShardThread {
     pub(crate) shard: Shard,
     pub(crate) tick: Duration,
-    /// Whether replicas are compared although few entries have come since the last time.
-    pub(crate) checks_by_time: bool,
+    pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
     pub(crate) services: Services,
     pub(crate) registry: Arc<Registry>,
     pub(crate) log: mpsc::Sender<LogWork>,
@@ -161,7 +160,7 @@ impl ShardThread {
             Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::Established { term }),
             // A comparison at the moment when it is due would wake the group, and keep it awake for as long
             // as it takes to fall asleep.
-            Effect::HibernatesSoon { group } if self.checks_by_time => {
+            Effect::HibernatesSoon { group } if self.config.borrow().check_interval.is_some() => {
                 self.apply(group, ApplyInput::ComparisonDue);
             }
             Effect::HibernatesSoon { .. } => {}
@@ -240,6 +239,9 @@ impl Stepped {
         let Self { thread, items, inputs, effects, .. } = self;
         if !thread.services.inbox.take(items) {
             return false;
+        }
+        if let Some(config) = config::changed(&mut thread.config) {
+            thread.shard.set_log_margin(config.log_margin_entries);
         }
         let (mut statuses, mut retired) = (Vec::new(), Vec::new());
         for item in items.drain(..) {

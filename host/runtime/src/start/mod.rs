@@ -85,7 +85,6 @@ impl From<OpenError> for StartError {
 pub struct RunningNode {
     shared: Shared,
     parts: Parts,
-    peer_server: PeerServer,
     shard: JoinHandle<()>,
     log_writer: JoinHandle<()>,
 }
@@ -119,7 +118,7 @@ impl RunningNode {
         let node = started
             .await
             .map_err(|error| StartError::Config { why: format!("starting broke: {error}") })??;
-        let Shared { config, registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
+        let Shared { registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
         let joining = node.parts.joining.clone();
         if cluster.outside().is_some() {
             tasks.spawn(joining.run());
@@ -145,7 +144,7 @@ impl RunningNode {
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
-        tasks.spawn(run_schedule(config.clone(), registry.clone(), stopping.clone()));
+        tasks.spawn(run_schedule(services.config.clone(), registry.clone(), stopping.clone()));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }
@@ -189,6 +188,7 @@ impl RunningNode {
         let peers = Peers::start(identity.clone(), peers_config.clone(), [], Arc::new(inbound.clone()))?;
         let shared = Shared {
             cluster: Arc::new(cluster(config.clone(), &services, peers.clone(), &identity)),
+            peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
             services,
             registry: Arc::default(),
             connections_max: files.connections_max,
@@ -204,12 +204,11 @@ impl RunningNode {
         let (shard, log_writer) = start_threads(&shared, shard).map_err(StartError::Thread)?;
         parts.joining.enter_unasked()?;
         inbound.connect(&parts.receiver);
-        let peer_server = PeerServer::new(identity, peers_config, Arc::new(inbound));
         if let Some(exporter) = exporter {
             shared.tasks.spawn(exporter.run(shared.stopping.clone()));
         }
         shared.tasks.spawn(attest(peers, shared.tasks.clone(), shared.stopping.clone(), noted));
-        Ok(Self { shared, parts, peer_server, shard, log_writer })
+        Ok(Self { shared, parts, shard, log_writer })
     }
 
     /// The handle for whoever serves the node's API.
@@ -221,7 +220,7 @@ impl RunningNode {
     /// The service that other nodes call, to be served at the node's address.
     #[must_use]
     pub fn peer_service(&self) -> quorate_proto::peer::v1::peer_server::PeerServer<PeerServer> {
-        self.peer_server.clone().into_service()
+        self.shared.peer_server.clone().into_service()
     }
 
     /// Ends the node in good order: plugins are told, what is committed here is applied, everything is
@@ -237,9 +236,9 @@ impl RunningNode {
 
     /// Ends the node without a word to its plugins and the other nodes.
     pub(crate) async fn halt(self) {
-        let Self { shared, peer_server, shard, log_writer, .. } = self;
+        let Self { shared, shard, log_writer, .. } = self;
         shared.stopping.cancel();
-        peer_server.shutdown().await;
+        shared.peer_server.shutdown().await;
         shared.cluster.peers.shutdown().await;
         shared.services.inbox.stop();
         shared.tasks.close();
@@ -286,7 +285,7 @@ fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, J
     let thread = ShardThread {
         shard,
         tick: config.heartbeat_interval,
-        checks_by_time: config.check_interval.is_some(),
+        config: services.config.subscribe(),
         services: services.clone(),
         registry: registry.clone(),
         log,

@@ -15,6 +15,7 @@ use crate::{
     peers::PeerReceiver,
     plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
+    reload::{ReloadTargets, Reloader},
     replicas::{ReplicaOpener, ReplicaViews},
     requests::{Requests, Router},
     rights::{RefusalTrail, Rights, Tenants},
@@ -120,7 +121,14 @@ impl Shared {
         let refusals = Arc::new(RefusalTrail::new(folder.clone(), services.metrics.clone()));
         let rights = Rights::new(cluster.clone(), catalog.clone(), folder.clone(), refusals, self.security);
         Node {
-            config: config.clone(),
+            config: services.config.clone(),
+            reloader: Reloader::new(ReloadTargets {
+                services: services.clone(),
+                quotas: quotas.clone(),
+                folder: folder.clone(),
+                peers: cluster.peers.clone(),
+                peer_server: self.peer_server.clone(),
+            }),
             rights: Arc::new(rights),
             tenants: Tenants { catalog: catalog.clone() },
             certificates: self.certificates.clone(),

@@ -2,7 +2,7 @@
 
 use super::{StartError, disk::take_stock};
 use crate::{
-    NodeConfig,
+    LiveConfig, NodeConfig,
     applying::Workers,
     control::Control,
     metrics::Metrics,
@@ -19,7 +19,7 @@ use quorate_machine::Engine;
 use quorate_node::control::{Controller, NodeIdentity};
 use quorate_storage::{DataFolder, StorageError};
 use quorate_tls::Certificates;
-use quorate_transport::{PeerIdentity, PeersHandle};
+use quorate_transport::{PeerIdentity, PeerServer, PeersHandle};
 use quorate_types::Security;
 use std::sync::Arc;
 use tokio::{runtime::Handle, sync::watch};
@@ -31,6 +31,7 @@ pub(super) struct Shared {
     pub(super) folder: Arc<DataFolder>,
     pub(super) engine: Engine,
     pub(super) cluster: Arc<Cluster>,
+    pub(super) peer_server: PeerServer,
     pub(super) services: Services,
     pub(super) registry: Arc<Registry>,
     /// Connections that there may be of clients and other nodes.
@@ -45,7 +46,7 @@ pub(super) struct Shared {
 
 /// Starts the threads of the workers, and makes what these share.
 pub(super) fn services(
-    config: &NodeConfig,
+    config: &Arc<NodeConfig>,
     folder: &DataFolder,
     engine: &Engine,
     traces: Traces,
@@ -53,6 +54,7 @@ pub(super) fn services(
 ) -> Result<Services, StartError> {
     Ok(Services {
         node: config.node,
+        config: LiveConfig::new(config.clone()),
         inbox: Arc::new(ShardInbox::new(config.shard_inbox_max).measuring(config.metrics_of_requests)),
         waiters: Arc::default(),
         attesting,

@@ -6,6 +6,7 @@ use super::{
     exit::Exit,
     failure::Failure,
     output::Output,
+    reload::{NodeReloadArguments, reload},
     report::{NodeList, NodeRemoved, NodeReport, NodeStatusList},
     server,
 };
@@ -21,6 +22,8 @@ pub(crate) enum NodeCommand {
     List(NodeListArguments),
     /// Shows nodes and the replicas they hold.
     Status(NodeStatusArguments),
+    /// Applies a changed configuration file to a running node, all or nothing.
+    Reload(NodeReloadArguments),
     /// Moves every replica of a node to others, and gives it no more.
     Drain(NodeDrainArguments),
     /// Has a node be given replicas again.
@@ -63,6 +66,7 @@ pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Fa
     match command {
         NodeCommand::List(arguments) => list(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Status(arguments) => status(&arguments, output).await,
+        NodeCommand::Reload(arguments) => reload(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Done),

@@ -75,14 +75,15 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// `quorate serve`
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
-    let mut config = ConfigSource::of_process(arguments.config.clone())?.load()?;
+    let source = ConfigSource::of_process(arguments.config.clone())?;
+    let mut config = source.load()?;
     config.node.compiled_folder =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
     let stop = stop_on_signals()?;
     if arguments.stop_with_input {
         stop_with(io::stdin(), stop.clone())?;
     }
-    run(config, stop, |_| {}).await
+    run(config, Some(source), stop, |_| {}).await
 }
 
 /// `quorate dev`
@@ -96,7 +97,7 @@ pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), F
     // What `plugin test` has compiled need not be compiled again.
     config.compiled_folder = compiled_folder();
     let config = Config { node: config, listen: arguments.listen };
-    run(config, stop_on_signals()?, |config| {
+    run(config, None, stop_on_signals()?, |config| {
         let address = config.node.address.clone();
         serving = gateway.map(|program| nacos::start(&program, &address));
         if let Some(Err(error)) = &serving {
@@ -159,8 +160,13 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     obstacles
 }
 
-/// Runs a node until it is told to stop. `ready` is called once it listens.
-async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config)) -> Result<(), Failure> {
+/// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it listens.
+async fn run(
+    config: Config,
+    source: Option<ConfigSource>,
+    stop: CancellationToken,
+    ready: impl FnOnce(&Config),
+) -> Result<(), Failure> {
     // Before anything on disk is touched: this is what most often goes wrong.
     let listener = bind(&config.listen).await?;
     if let Ok(bound) = listener.local_addr() {
@@ -175,6 +181,13 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
         }
         started => started?,
     };
+    if let Some(source) = source {
+        node.handle().reloader.enable(config.values(), move || {
+            let config = source.load().map_err(|error| error.to_string())?;
+            let values = config.values();
+            Ok((config.node, values))
+        });
+    }
     let server = ApiServer::new(node.handle()).add_service(node.peer_service());
     tracing::info!(
         cluster = %config.node.cluster,

@@ -4,26 +4,25 @@ use super::{
     arguments::ServerArguments,
     exit::Exit,
     failure::Failure,
+    local_socket,
     output::{Output, Report, table, table_text},
     report::time,
     server,
 };
 use clap::{Args, Subcommand, ValueEnum};
 use prost::Message;
-use quorate_api::LOCAL_SOCKET;
 use quorate_client::{ClientConfig, CreateTokenRequest, CreateTokenResponse, Token, TokenRole};
-use quorate_proto::{reason, v1};
+use quorate_proto::reason;
 use quorate_types::TenantName;
 use serde::Serialize;
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read, Write},
-    net::Shutdown,
-    os::unix::{fs::OpenOptionsExt, net::UnixStream},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{signal::ctrl_c, task::spawn_blocking};
+use tokio::signal::ctrl_c;
 
 /// `quorate token`
 #[derive(Debug, Subcommand)]
@@ -218,44 +217,13 @@ async fn revoke(arguments: &TokenIdArguments, output: Output) -> Result<(), Fail
 /// Asks a node by the socket in its data folder.
 async fn recover(arguments: TokenRecoverArguments, output: Output) -> Result<(), Failure> {
     let out = arguments.out.map(TokenFile::create).transpose()?;
-    let socket = arguments.folder.join(LOCAL_SOCKET);
     let request = CreateTokenRequest {
         name: "admin".to_owned(),
         role: TokenRole::Admin.into(),
         replaces: arguments.lost.unwrap_or_default(),
         ..CreateTokenRequest::default()
     };
-    let asked = {
-        let socket = socket.clone();
-        spawn_blocking(move || ask(&socket, &request.encode_to_vec()))
-    };
-    let answer = asked.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
-        let message = format!("the node of this folder cannot be asked at {}: {error}", socket.display());
-        Failure::new(reason::FILE_FAILED, message)
-            .cure("name the data folder of a node that runs, and be the user that it runs as")
-    })?;
-    let nonsense = || Failure::new(reason::INTERNAL, "the node answered what this version does not know");
-    match answer.split_first() {
-        Some((0, made_token)) => {
-            let answer = CreateTokenResponse::decode(made_token).map_err(|_| nonsense())?;
-            made(answer, out, output)
-        }
-        Some((1, failure)) => {
-            let failure = v1::Failure::decode(failure).map_err(|_| nonsense())?;
-            let cure = failure.metadata.get(reason::metadata::CURE).cloned().unwrap_or_default();
-            Err(Failure::new(failure.reason, failure.message).cure(cure))
-        }
-        _ => Err(nonsense()),
-    }
-}
-
-fn ask(socket: &Path, request: &[u8]) -> io::Result<Vec<u8>> {
-    let mut stream = UnixStream::connect(socket)?;
-    stream.write_all(request)?;
-    stream.shutdown(Shutdown::Write)?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer)?;
-    Ok(answer)
+    made(local_socket::call(&arguments.folder, request.encode_to_vec()).await?, out, output)
 }
 
 /// A new file for a token, which only its owner may read. It is there before the token is made: a token that
@@ -458,7 +426,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let [old, new] = ["old.token", "new.token"].map(|name| folder.path().join(name));
         fs::write(&old, "quorate_1").expect("room");
-        for (out, said) in [(&old, "old.token"), (&new, LOCAL_SOCKET)] {
+        for (out, said) in [(&old, "old.token"), (&new, quorate_api::LOCAL_SOCKET)] {
             let arguments = TokenRecoverArguments {
                 folder: folder.path().to_owned(),
                 lost: None,

@@ -1,6 +1,9 @@
-//! Every key of the configuration, with its environment variable.
+//! Every key of the configuration, with its environment variable and its value.
 
-use quorate_runtime::NodeConfig;
+use super::Config;
+use quorate_runtime::{KeyValue, NodeConfig};
+use quorate_tls::TlsSettings;
+use std::path::Path;
 
 /// The prefix of all variables that set a key.
 pub(super) const VARIABLE_PREFIX: &str = "QUORATE_CONFIG_";
@@ -27,37 +30,97 @@ pub(super) struct Key {
     pub(super) section: &'static str,
     pub(super) name: &'static str,
     pub(super) syntax: Syntax,
+    /// Whether a running node can change it.
+    pub(super) is_reloadable: bool,
+}
+
+/// A key with its value in TOML.
+type Row = (Key, fn(&Config) -> String);
+
+const fn key(section: &'static str, name: &'static str, syntax: Syntax) -> Key {
+    Key { section, name, syntax, is_reloadable: false }
+}
+
+const fn reloadable(key: Key) -> Key {
+    Key { is_reloadable: true, ..key }
 }
 
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
-const STRUCTURED: [(&str, &str, Syntax); 15] = [
-    ("", "cluster", Syntax::Text),
-    ("", "node", Syntax::Scalar),
-    ("", "folder", Syntax::Text),
-    ("", "listen", Syntax::Text),
-    ("", "advertise", Syntax::Text),
-    ("", "nodes", Syntax::Nodes),
-    ("http", "advertise", Syntax::Text),
-    ("http", "hosts", Syntax::List),
-    ("http", "origins", Syntax::List),
-    ("tls", "certificate", Syntax::Text),
-    ("tls", "key", Syntax::Text),
-    ("tls", "authorities", Syntax::Text),
-    ("tls", "plain", Syntax::Text),
-    ("traces", "collector", Syntax::Text),
-    ("traces", "begun_per_million", Syntax::Scalar),
+const STRUCTURED: [Row; 15] = [
+    (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
+    (key("", "node", Syntax::Scalar), |config| config.node.node.to_string()),
+    (key("", "folder", Syntax::Text), |config| quoted(&config.node.data_folder.to_string_lossy())),
+    (key("", "listen", Syntax::Text), |config| quoted(&config.listen)),
+    (key("", "advertise", Syntax::Text), |config| quoted(&config.node.address)),
+    (key("", "nodes", Syntax::Nodes), |config| {
+        let nodes = config.node.founders.iter();
+        array(nodes.map(|(id, address)| format!("{{ id = {id}, address = {} }}", quoted(address))))
+    }),
+    (key("http", "advertise", Syntax::Text), |config| quoted(&config.node.http_address)),
+    (reloadable(key("http", "hosts", Syntax::List)), |config| {
+        // The first host is that of `http.advertise`, if it is set.
+        let hosts = config.node.http_hosts.iter().skip(usize::from(!config.node.http_address.is_empty()));
+        array(hosts.map(|host| quoted(host)))
+    }),
+    (reloadable(key("http", "origins", Syntax::List)), |config| {
+        array(config.node.http_origins.iter().map(|origin| quoted(origin)))
+    }),
+    (key("tls", "certificate", Syntax::Text), |config| tls_file(config, |tls| &tls.certificate)),
+    (key("tls", "key", Syntax::Text), |config| tls_file(config, |tls| &tls.key)),
+    (key("tls", "authorities", Syntax::Text), |config| tls_file(config, |tls| &tls.authorities)),
+    (key("tls", "plain", Syntax::Text), |config| {
+        let plain = config.node.tls.as_ref().map(|tls| tls.plain).unwrap_or_default();
+        quoted(&format!("{plain:?}").to_lowercase())
+    }),
+    (key("traces", "collector", Syntax::Text), |config| {
+        quoted(config.node.traces_collector.as_deref().unwrap_or_default())
+    }),
+    (key("traces", "begun_per_million", Syntax::Scalar), |config| {
+        config.node.traces_begun_per_million.to_string()
+    }),
 ];
+
+fn quoted(text: &str) -> String {
+    toml::Value::from(text).to_string()
+}
+
+fn array(items: impl Iterator<Item = String>) -> String {
+    format!("[{}]", items.collect::<Vec<_>>().join(", "))
+}
+
+fn tls_file(config: &Config, file: fn(&TlsSettings) -> &Path) -> String {
+    quoted(&config.node.tls.as_ref().map(|tls| file(tls).to_string_lossy()).unwrap_or_default())
+}
+
+impl Config {
+    /// The value of every key, explicit or not, for comparison on a reload.
+    pub(crate) fn values(&self) -> Vec<KeyValue> {
+        let structured = STRUCTURED.iter().map(|(_, value)| value(self));
+        let values = structured.chain(NodeConfig::KEYS.iter().map(|key| key.get(&self.node).to_string()));
+        let named =
+            |(key, value): (Key, _)| KeyValue { key: key.path(), value, is_reloadable: key.is_reloadable };
+        Key::all().zip(values).map(named).collect()
+    }
+}
 
 impl Key {
     /// All keys, in the order of the example file.
     pub(super) fn all() -> impl Iterator<Item = Self> {
-        let scalars = NodeConfig::KEYS.iter().map(|key| (key.section, key.name, Syntax::Scalar));
-        STRUCTURED.into_iter().chain(scalars).map(|(section, name, syntax)| Self { section, name, syntax })
+        let scalars = NodeConfig::KEYS.iter().map(|known| Self {
+            is_reloadable: known.is_reloadable,
+            ..key(known.section, known.name, Syntax::Scalar)
+        });
+        STRUCTURED.into_iter().map(|(key, _)| key).chain(scalars)
     }
 
     /// The key's section as a top-level key of its own.
     pub(super) fn table(self) -> Option<Self> {
-        (!self.section.is_empty()).then_some(Self { section: "", name: self.section, syntax: Syntax::Table })
+        (!self.section.is_empty()).then_some(Self {
+            section: "",
+            name: self.section,
+            syntax: Syntax::Table,
+            is_reloadable: false,
+        })
     }
 
     /// The dotted name, such as `limits.apply_threads`.

@@ -124,10 +124,15 @@ fn the_page_shows_the_example() {
     let (_, rest) = rest.split_once("```").expect("its end");
     // The table of keys ends the page.
     let (between, _) = rest.split_once("| key |").expect("a table");
-    let row = |key: keys::Key| format!("| `{}` | `{}` |\n", key.path(), key.variable());
+    let row = |key: keys::Key| {
+        let applied = if key.is_reloadable { "reload" } else { "restart" };
+        format!("| `{}` | `{}` | {applied} |\n", key.path(), key.variable())
+    };
     let rows: String = keys::Key::all().map(row).collect();
-    let expected =
-        format!("{before}```toml\n{}```{between}| key | variable |\n| --- | --- |\n{rows}", example());
+    let expected = format!(
+        "{before}```toml\n{}```{between}| key | variable | a change needs |\n| --- | --- | --- |\n{rows}",
+        example()
+    );
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
         fs::write(path, expected).expect("it can be written");
     } else {

@@ -52,6 +52,14 @@ fn every_key_of_the_example_can_be_set_without_a_file() {
     from_variables.node.plugin_instances_fixed = false;
     let from_file = Config::parse(&example, Path::new("node.toml")).expect("valid");
     assert_eq!(format!("{from_variables:?}"), format!("{from_file:?}"));
+
+    // A reload compares and prints these values.
+    for value in from_file.values() {
+        let name = value.key.replace('.', "__").to_uppercase();
+        let (_, written) = variables.iter().find(|(known, _)| *known == name).expect("a key of the example");
+        let parse = |text: &str| text.parse::<toml::Value>().expect("TOML");
+        assert_eq!(parse(&value.value), parse(written), "{name}");
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ use std::{
     collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::Ordering},
 };
 
 const RAFT: &str = "raft";
@@ -215,6 +215,11 @@ impl DataFolder {
     /// When the folder cannot be read.
     pub fn snapshots(&self, group: GroupId) -> Result<Arc<SnapshotStore>, StorageError> {
         self.snapshots.group(group)
+    }
+
+    /// Changes [`StorageOptions::snapshots_kept`]. It applies to each group from its next snapshot on.
+    pub fn set_snapshots_kept(&self, kept: usize) {
+        self.snapshots.kept.store(kept.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
     }
 
     /// Removes the state and the snapshots of a group; its log goes by

@@ -8,13 +8,14 @@ use quorate_types::GroupId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Mutex, PoisonError, Weak, atomic::AtomicUsize},
 };
 
 /// The snapshots of all groups of a node.
 pub(crate) struct SnapshotFolders {
     path: PathBuf,
-    kept: usize,
+    /// How many snapshots each group keeps.
+    pub(crate) kept: Arc<AtomicUsize>,
     /// Groups whose snapshots somebody holds.
     stores: Mutex<BTreeMap<GroupId, Weak<GroupFolder>>>,
     lock: Arc<FolderLock>,
@@ -22,7 +23,7 @@ pub(crate) struct SnapshotFolders {
 
 impl SnapshotFolders {
     pub(crate) fn new(path: PathBuf, kept: usize, lock: Arc<FolderLock>) -> Self {
-        Self { path, kept, stores: Mutex::default(), lock }
+        Self { path, kept: Arc::new(kept.into()), stores: Mutex::default(), lock }
     }
 
     pub(crate) fn group(&self, group: GroupId) -> Result<Arc<SnapshotStore>, StorageError> {
@@ -31,7 +32,7 @@ impl SnapshotFolders {
             return Ok(Arc::new(SnapshotStore::new(store)));
         }
         let path = self.path.join(group.to_string());
-        let store = Arc::new(GroupFolder::open(path, group, self.kept, self.lock.clone())?);
+        let store = Arc::new(GroupFolder::open(path, group, self.kept.clone(), self.lock.clone())?);
         stores.retain(|_, store| store.strong_count() > 0);
         stores.insert(group, Arc::downgrade(&store));
         Ok(Arc::new(SnapshotStore::new(store)))

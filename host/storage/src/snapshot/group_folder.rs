@@ -15,14 +15,17 @@ use std::{
     fmt, fs,
     io::Read,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 /// The folder of one group, and what is known to be in it.
 pub(super) struct GroupFolder {
     pub(super) path: PathBuf,
     pub(super) group: GroupId,
-    kept: usize,
+    kept: Arc<AtomicUsize>,
     snapshots: Mutex<SnapshotIndex>,
     folder_lock: Arc<FolderLock>,
 }
@@ -31,7 +34,7 @@ impl GroupFolder {
     pub(super) fn open(
         path: PathBuf,
         group: GroupId,
-        kept: usize,
+        kept: Arc<AtomicUsize>,
         lock: Arc<FolderLock>,
     ) -> Result<Self, StorageError> {
         let mut snapshots = SnapshotIndex::default();
@@ -151,7 +154,7 @@ impl GroupFolder {
         let before = std::mem::replace(&mut finished.origin, Origin::Own);
         let adopted = finished.clone();
         if before != Origin::Own {
-            for obsolete in snapshots.take_obsolete(index, self.kept) {
+            for obsolete in snapshots.take_obsolete(index, self.kept.load(Ordering::Relaxed)) {
                 // An old snapshot is only in the way, and the next one that is installed tries again.
                 if let Err(error) = self.remove(&mut snapshots, &obsolete.dir.path(&self.path)) {
                     tracing::warn!(group = %self.group, %error, "an old snapshot cannot be removed");
@@ -212,7 +215,7 @@ impl GroupFolder {
         let mut obsolete: Vec<_> = replaced.iter().map(|dir| dir.path(&self.path)).collect();
         obsolete.append(&mut snapshots.damaged);
         if origin == Origin::Own {
-            let old = snapshots.take_obsolete(index, self.kept);
+            let old = snapshots.take_obsolete(index, self.kept.load(Ordering::Relaxed));
             obsolete.extend(old.iter().map(|old| old.dir.path(&self.path)));
         }
         obsolete.extend(self.outdated_transfers(index)?);

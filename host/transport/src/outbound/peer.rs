@@ -42,7 +42,7 @@ impl Peer {
                 .collect(),
             places,
             snapshot_sends: Arc::new(Semaphore::new(inner.config.snapshot_sends_per_node_max.max(1))),
-            snapshot_throttle: Throttle::new(inner.config.snapshot_bytes_per_second_max),
+            snapshot_throttle: inner.snapshot_peer_throttle.with_same_rate(),
             _end: end.drop_guard(),
         }
     }

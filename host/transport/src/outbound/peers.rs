@@ -9,7 +9,7 @@ use crate::{
     AddressError, CallError, Lane, PeerIdentity, PeerInbound, PeersConfig,
     background::Background,
     connection::{Client, Target, check_address},
-    snapshot::Throttle,
+    snapshot::{ConcurrencyLimit, Throttle},
 };
 use quorate_proto::peer::v1::RaftMessage;
 use quorate_types::{GroupId, NodeId};
@@ -18,7 +18,7 @@ use std::{
     fmt,
     sync::{Arc, Mutex, PoisonError, RwLock},
 };
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::runtime::Handle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The calling half of the peer streams.
@@ -42,7 +42,8 @@ impl Peers {
     ) -> Result<PeersHandle, AddressError> {
         let inner = Arc::new(Inner {
             identity,
-            snapshot_sends: Arc::new(Semaphore::new(config.snapshot_sends_max.max(1))),
+            snapshot_sends: ConcurrencyLimit::new(config.snapshot_sends_max),
+            snapshot_peer_throttle: Throttle::new(config.snapshot_bytes_per_second_max),
             snapshot_throttle: Throttle::new(config.snapshot_total_bytes_per_second_max),
             config: Arc::new(config),
             runtime: Handle::current(),
@@ -79,7 +80,9 @@ pub(crate) struct Inner {
     peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
     pub(crate) losses: Arc<Losses>,
     pub(crate) inbound: Arc<dyn PeerInbound>,
-    pub(crate) snapshot_sends: Arc<Semaphore>,
+    pub(crate) snapshot_sends: ConcurrencyLimit,
+    /// Holds the rate of each peer's own throttle.
+    pub(crate) snapshot_peer_throttle: Throttle,
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) shutdown: CancellationToken,
     pub(crate) tasks: TaskTracker,
@@ -132,6 +135,19 @@ impl PeersHandle {
     /// When the address is none.
     pub fn turn_to(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
         self.inner.learn(node, address, |places| places.say(address))
+    }
+
+    /// Changes how many snapshots are sent at a time, and their rate limits to one node and to all; 0 is no rate
+    /// limit. Transfers in progress continue at the new rates.
+    pub fn set_snapshot_limits(
+        &self,
+        sends_max: usize,
+        bytes_per_second_max: u64,
+        total_bytes_per_second_max: u64,
+    ) {
+        self.inner.snapshot_sends.set_max(sends_max);
+        self.inner.snapshot_peer_throttle.set_rate(bytes_per_second_max);
+        self.inner.snapshot_throttle.set_rate(total_bytes_per_second_max);
     }
 
     /// Forgets a node that has left the cluster and closes the lanes to it.

@@ -5,12 +5,14 @@
 //! written. The receiver verifies the whole before it says that it is stored, and only then is raft's message
 //! handed over.
 
+mod concurrency;
 mod receive;
 mod refusal;
 mod send;
 mod throttle;
 mod transfer;
 
+pub(crate) use concurrency::ConcurrencyLimit;
 pub(crate) use receive::{Receives, Receiving};
 pub(crate) use throttle::Throttle;
 pub use transfer::{

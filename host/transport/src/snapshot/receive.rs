@@ -1,3 +1,4 @@
+use super::ConcurrencyLimit;
 use crate::{Lane, PeerInbound, PeersConfig, SnapshotOffer, SnapshotReceiver, SnapshotRefusal};
 use quorate_proto::peer::v1::{
     RaftMessage, SnapshotBegin, SnapshotChunk, SnapshotFrame, SnapshotOffset, SnapshotReply, SnapshotStored,
@@ -8,7 +9,7 @@ use std::{
     collections::HashMap,
     sync::{Arc, Mutex, PoisonError},
 };
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
@@ -17,7 +18,7 @@ type Key = (GroupId, ReplicaId);
 /// The snapshots that arrive: a bounded number, and one for a replica.
 #[derive(Debug)]
 pub(crate) struct Receives {
-    permits: Arc<Semaphore>,
+    pub(crate) permits: Arc<ConcurrencyLimit>,
     active: Mutex<HashMap<Key, Active>>,
 }
 
@@ -32,7 +33,7 @@ struct Active {
 impl Receives {
     pub(crate) fn new(config: &PeersConfig) -> Self {
         Self {
-            permits: Arc::new(Semaphore::new(config.snapshot_receives_max.max(1))),
+            permits: Arc::new(ConcurrencyLimit::new(config.snapshot_receives_max)),
             active: Mutex::default(),
         }
     }

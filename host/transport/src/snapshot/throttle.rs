@@ -1,12 +1,16 @@
 use std::{
-    sync::{Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant},
 };
 
 /// Spreads bytes over time: all transfers to a node share one, and all transfers of this node another.
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    bytes_per_second_max: u64,
+    /// 0 is no limit.
+    bytes_per_second_max: Arc<AtomicU64>,
     /// When the bytes that were let through before have gone.
     free_at: Mutex<Option<Instant>>,
 }
@@ -19,15 +23,26 @@ const CHUNK_BYTES_MIN: u64 = 4 * 1024;
 
 impl Throttle {
     pub(crate) fn new(bytes_per_second_max: u64) -> Self {
-        Self { bytes_per_second_max, free_at: Mutex::new(None) }
+        Self { bytes_per_second_max: Arc::new(bytes_per_second_max.into()), free_at: Mutex::new(None) }
+    }
+
+    /// Another throttle with its own budget, whose rate follows this one's.
+    pub(crate) fn with_same_rate(&self) -> Self {
+        Self { bytes_per_second_max: self.bytes_per_second_max.clone(), free_at: Mutex::new(None) }
+    }
+
+    /// Changes the rate, also for transfers in progress.
+    pub(crate) fn set_rate(&self, bytes_per_second_max: u64) {
+        self.bytes_per_second_max.store(bytes_per_second_max, Ordering::Relaxed);
     }
 
     /// How large chunks should be at this speed.
     pub(crate) fn chunk_bytes(&self, wanted: usize) -> usize {
-        if self.bytes_per_second_max == 0 {
+        let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
+        if rate == 0 {
             return wanted;
         }
-        let bytes = (self.bytes_per_second_max / CHUNKS_PER_SECOND_MIN).max(CHUNK_BYTES_MIN);
+        let bytes = (rate / CHUNKS_PER_SECOND_MIN).max(CHUNK_BYTES_MIN);
         usize::try_from(bytes).map_or(wanted, |bytes| bytes.min(wanted))
     }
 
@@ -40,13 +55,14 @@ impl Throttle {
     }
 
     fn reserve(&self, now: Instant, bytes: usize) -> Duration {
-        if self.bytes_per_second_max == 0 {
+        let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
+        if rate == 0 {
             return Duration::ZERO;
         }
         let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
         let start = free_at.map_or(now, |at| at.max(now));
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second_max);
+        let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate);
         *free_at = start.checked_add(Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)));
         start - now
     }
@@ -73,6 +89,16 @@ mod tests {
         let later = now + Duration::from_secs(60);
         assert_eq!(throttle.reserve(later, 1000), Duration::ZERO);
         assert_eq!(throttle.reserve(later, 1), Duration::from_secs(1));
+    }
+
+    #[test]
+    fn a_changed_rate_reaches_the_throttles_that_follow_it() {
+        let (template, now) = (Throttle::new(0), Instant::now());
+        let throttle = template.with_same_rate();
+        template.set_rate(1000);
+        throttle.reserve(now, 500);
+        assert_eq!(throttle.reserve(now, 1), Duration::from_millis(500));
+        assert_eq!(template.reserve(now, 1), Duration::ZERO);
     }
 
     #[test]

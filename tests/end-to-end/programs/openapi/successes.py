@@ -63,6 +63,7 @@ assert json("Access.GetSecurity")["step"] == "SECURITY_STEP_REQUIRED"
 assert json("Access.GetCaller")["token"]["role"] == "TOKEN_ROLE_ADMIN"
 schema = schemathesis.openapi.from_url(f"{ADDRESS}/openapi.json")
 call("metrics")
+assert not json("Nodes.Reload").get("changes")
 
 json("Access.CreateTenant", name="acme")
 json("Access.ChangeTenant", name="acme", quotas={"groupsMax": "5"})

@@ -1,0 +1,35 @@
+//! `Nodes.Reload`, for callers over the network and on the local socket.
+
+use super::{
+    ApiError,
+    asker::Asker,
+    asks::{Act, Asks},
+};
+use quorate_proto::v1;
+use quorate_runtime::{ActNote, KeyChange, NodeHandle, RequestError};
+use tokio::task::spawn_blocking;
+
+impl Asks for v1::ReloadNodeRequest {
+    const ACT: Act = Act::ReloadNode;
+
+    fn check(&mut self, _asker: &Asker) -> Result<(), ApiError> {
+        Ok(())
+    }
+
+    /// No catalog entry records a reload, so the node audits it itself.
+    fn note(&self, asker: &Asker) -> Option<ActNote> {
+        asker.note_tenant("")
+    }
+}
+
+pub(super) async fn reload(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
+    let reloading = node.clone();
+    let reloaded = spawn_blocking(move || reloading.reloader.reload()).await;
+    let reloaded = reloaded.map_err(|error| RequestError::Internal { why: error.to_string() })?;
+    let changes = reloaded.inspect_err(|error| tracing::warn!("{error}"))?;
+    let change = |KeyChange { key, old, new }| v1::ConfigChange { key, old_value: old, new_value: new };
+    Ok(v1::ReloadNodeResponse {
+        node: node.config.current().node.0,
+        changes: changes.into_iter().map(change).collect(),
+    })
+}

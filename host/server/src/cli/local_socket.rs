@@ -1,0 +1,49 @@
+//! Calls a node on this machine through the socket in its data directory.
+
+use super::failure::Failure;
+use prost::Message;
+use quorate_api::LOCAL_SOCKET;
+use quorate_proto::{reason, v1};
+use std::{
+    io::{self, Read, Write},
+    net::Shutdown,
+    os::unix::net::UnixStream,
+    path::Path,
+};
+use tokio::task::spawn_blocking;
+
+/// Sends an encoded request, and decodes the response or the node's error.
+pub(super) async fn call<Response: Message + Default>(
+    folder: &Path,
+    request: Vec<u8>,
+) -> Result<Response, Failure> {
+    let socket = folder.join(LOCAL_SOCKET);
+    let asked = {
+        let socket = socket.clone();
+        spawn_blocking(move || exchange(&socket, &request))
+    };
+    let answer = asked.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
+        let message = format!("the node of this folder cannot be asked at {}: {error}", socket.display());
+        Failure::new(reason::FILE_FAILED, message)
+            .cure("name the data folder of a node that runs, and be the user that it runs as")
+    })?;
+    let nonsense = || Failure::new(reason::INTERNAL, "the node answered what this version does not know");
+    match answer.split_first() {
+        Some((0, response)) => Response::decode(response).map_err(|_| nonsense()),
+        Some((1, failure)) => {
+            let failure = v1::Failure::decode(failure).map_err(|_| nonsense())?;
+            let cure = failure.metadata.get(reason::metadata::CURE).cloned().unwrap_or_default();
+            Err(Failure::new(failure.reason, failure.message).cure(cure))
+        }
+        _ => Err(nonsense()),
+    }
+}
+
+fn exchange(socket: &Path, request: &[u8]) -> io::Result<Vec<u8>> {
+    let mut stream = UnixStream::connect(socket)?;
+    stream.write_all(request)?;
+    stream.shutdown(Shutdown::Write)?;
+    let mut answer = Vec::new();
+    stream.read_to_end(&mut answer)?;
+    Ok(answer)
+}

@@ -1,0 +1,105 @@
+//! `quorate node reload`
+
+use super::{
+    arguments::ServerArguments,
+    exit::Exit,
+    failure::Failure,
+    local_socket,
+    output::{Output, Report, count},
+    server,
+};
+use clap::{ArgGroup, Args};
+use quorate_api::LOCAL_RELOAD;
+use quorate_client::ClientConfig;
+use quorate_proto::{reason, v1::ReloadNodeResponse};
+use serde::Serialize;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tokio::time::timeout;
+
+/// `quorate node reload`
+#[derive(Args, Debug)]
+#[command(
+    group = ArgGroup::new("target").required(true),
+    after_help = "The node reads its configuration file again. If the file is invalid, or a changed key needs a restart, \
+                  nothing is applied."
+)]
+pub(crate) struct NodeReloadArguments {
+    /// The node, by ID.
+    #[arg(value_name = "NODE", group = "target")]
+    pub(crate) node: Option<u64>,
+    /// The data directory of a node on this machine. Needs no token or TLS, but must be run as the node's
+    /// user or as root.
+    #[arg(long, value_name = "FOLDER", group = "target", conflicts_with_all = ["server", "token_file", "authorities"])]
+    pub(crate) folder: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) server: ServerArguments,
+}
+
+pub(super) async fn reload(arguments: &NodeReloadArguments, output: Output) -> Result<(), Failure> {
+    let reloaded = match &arguments.folder {
+        Some(folder) => reload_local(folder, arguments.server.timeout).await,
+        None => reload_remote(arguments.node.unwrap_or_default(), &arguments.server).await,
+    };
+    let response = reloaded.map_err(|failure| match failure.reason.as_str() {
+        reason::CONFIG_INVALID => failure.exit(Exit::Usage),
+        _ => failure,
+    })?;
+    let changes = response.changes.into_iter();
+    let changes =
+        changes.map(|change| Change { key: change.key, old: change.old_value, new: change.new_value });
+    output.print(&Reloaded { node: response.node, changes: changes.collect() })
+}
+
+async fn reload_local(folder: &Path, limit: Duration) -> Result<ReloadNodeResponse, Failure> {
+    timeout(limit, local_socket::call(folder, LOCAL_RELOAD.to_vec())).await.map_err(|_| {
+        Failure::new(reason::OUTCOME_UNKNOWN, format!("the node did not answer within {limit:?}"))
+            .cure("reload again, with a longer --timeout")
+            .exit(Exit::Unknown)
+    })?
+}
+
+async fn reload_remote(id: u64, arguments: &ServerArguments) -> Result<ReloadNodeResponse, Failure> {
+    let client = server::client(arguments, ClientConfig::default())?;
+    let nodes = client.list_nodes().await?.nodes;
+    let not_found = |message: String| {
+        Failure::new(reason::NODE_NOT_FOUND, message).cure("list the nodes with `quorate node list`")
+    };
+    let node =
+        nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("there is no node {id}")))?;
+    // A replacement may have taken over the address.
+    let answering = client.node_status_at(&node.address).await?.id;
+    if answering != id {
+        return Err(not_found(format!("node {answering} answers at {}, not node {id}", node.address)));
+    }
+    Ok(client.reload_node_at(&node.address).await?)
+}
+
+/// The result of `node reload`.
+#[derive(Debug, Serialize)]
+struct Reloaded {
+    node: u64,
+    changes: Vec<Change>,
+}
+
+/// A key that was applied, with its values in TOML.
+#[derive(Debug, Serialize)]
+struct Change {
+    key: String,
+    old: String,
+    new: String,
+}
+
+impl Report for Reloaded {
+    fn human(&self) -> String {
+        let Self { node, changes } = self;
+        if changes.is_empty() {
+            return format!("the configuration of node {node} is unchanged");
+        }
+        let lines: String =
+            changes.iter().map(|Change { key, old, new }| format!("\n  {key}: {old} -> {new}")).collect();
+        format!("node {node} applied {}:{lines}", count(changes.len() as u64, "change", "changes"))
+    }
+}
