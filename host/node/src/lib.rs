@@ -13,6 +13,7 @@ mod lifecycle;
 mod log_writer;
 mod observing;
 pub mod opening;
+pub mod ordinal;
 pub mod planted;
 pub mod quotas;
 mod refusals;

@@ -9,6 +9,7 @@ mod live;
 pub use key::{Key, Value};
 pub use live::LiveConfig;
 pub(crate) use live::changed;
+pub use quorate_node::ordinal::first_id;
 
 use key::Setting;
 use quorate_node::control::ControlPolicy;
@@ -57,6 +58,9 @@ macro_rules! node_config {
             pub cluster: String,
             /// This node.
             pub node: NodeId,
+            /// Whether `node` comes from a pod's ordinal. The node then runs under a later ID of that pod if its data
+            /// directory has one, or needs one.
+            pub is_ordinal: bool,
             /// Where it keeps everything.
             pub data_folder: PathBuf,
             /// Where it keeps the code of compiled plugins together with other programs of its user; none: in
@@ -115,6 +119,7 @@ macro_rules! node_config {
                 Self {
                     cluster: cluster.to_owned(),
                     node,
+                    is_ordinal: false,
                     data_folder,
                     compiled_folder: None,
                     address: own.map(|founder| founder.1.clone()).unwrap_or_default(),

@@ -6,6 +6,7 @@ mod error;
 mod example;
 mod file;
 mod keys;
+mod node_id;
 mod sections;
 mod source;
 #[cfg(test)]
@@ -109,7 +110,7 @@ impl Source<'_> {
 
     fn config(&self, file: &ConfigFile) -> Result<Config, ConfigError> {
         let cluster = self.cluster(&file.cluster)?;
-        let own = self.node_id("node", &file.node)?;
+        let own = self.own_id(&file.node)?;
         let mut founders = self.founders(&file.nodes)?;
         let advertised = match &file.advertise {
             Some(advertise) => Some(self.reachable("advertise", advertise)?),
@@ -138,6 +139,7 @@ impl Source<'_> {
         let folder = self.folder(&file.folder)?;
         let mut node = NodeConfig::new(&cluster, own, folder, founders.into_iter().collect());
         node.address = address;
+        node.is_ordinal = file.node.get_ref().is_str();
         self.http(&file.http, &mut node)?;
         node.tls = file.tls.as_ref().map(|section| self.tls(section, &node.cluster)).transpose()?;
         self.traces(&file.traces, &mut node)?;

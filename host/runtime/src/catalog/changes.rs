@@ -32,7 +32,9 @@ impl Catalog {
         self.requests.router.entered(deadline).await?;
         let command = self.command(change).encode();
         let mut named = None;
-        let mut others = self.cluster.config.founders.iter().map(|founder| founder.0).cycle();
+        // Connected peers include the replacements of listed nodes.
+        let round = || self.cluster.listed().into_iter().chain(self.cluster.reachable());
+        let mut others = std::iter::repeat_with(round).flatten();
         loop {
             let leader = named.take().or_else(|| self.leader());
             // A node that is to join hears of no leader before it has: it asks those it was told of.

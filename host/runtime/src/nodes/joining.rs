@@ -10,14 +10,13 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_node::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};
-use quorate_transport::PeersHandle;
 use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, GroupId, Met, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 /// How long a node may take to say to which cluster it belongs.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pauses before the others are asked again.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -32,6 +31,8 @@ pub(crate) struct Joining {
     pub(crate) opener: Arc<ReplicaOpener>,
     pub(crate) receiver: Arc<PeerReceiver>,
     pub(crate) health: Arc<StorageHealth>,
+    /// Cancelled once the data directory has a new node ID.
+    pub(crate) renumbered: CancellationToken,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -87,10 +88,8 @@ impl Joining {
                     }
                 }
                 BootstrapStep::Belong(cluster) => break cluster,
-                BootstrapStep::FolderLost { by } => {
-                    return self.receiver.disowned(by, Admission::OtherFolder);
-                }
-                BootstrapStep::Removed { by } => return self.receiver.disowned(by, Admission::Removed),
+                BootstrapStep::FolderLost { by } => return self.refused(by, Admission::OtherFolder).await,
+                BootstrapStep::Removed { by } => return self.refused(by, Admission::Removed).await,
             }
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);
@@ -136,8 +135,20 @@ impl Joining {
     /// Asks all others that are listed to which cluster they belong.
     async fn ask_others(&self) -> Answers {
         let others = self.cluster.config.founders.iter().filter(|founder| founder.0 != self.cluster.node());
-        let asked = others.map(|(node, address)| ask(&self.cluster.peers, *node, address));
-        join_all(asked).await.into_iter().collect()
+        let asked = others.map(|(node, address)| self.ask(*node, address));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Asks a listed node. A replacement answers in addition to it, so it never counts towards bootstrapping.
+    async fn ask(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<Met, NotMet>)> {
+        match self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await {
+            Ok(met) => vec![(node, met.ok_or(NotMet::Older))],
+            Err(error) => {
+                let mut answers = vec![(node, Err(NotMet::Silent(error.to_string())))];
+                answers.extend(self.ask_replacement(node, address, &error).await);
+                answers
+            }
+        }
     }
 
     /// Learns the id of a cluster that had none when this node came. It may be given one before it knows this
@@ -169,13 +180,4 @@ impl Joining {
         let _ = self.cluster.member_of.set(cluster);
         Ok(())
     }
-}
-
-async fn ask(peers: &PeersHandle, node: NodeId, address: &str) -> (NodeId, Result<Met, NotMet>) {
-    let answer = match peers.meet(node, address, ANSWER_TIMEOUT).await {
-        Ok(Some(met)) => Ok(met),
-        Ok(None) => Err(NotMet::Older),
-        Err(error) => Err(NotMet::Silent(error.to_string())),
-    };
-    (node, answer)
 }

@@ -7,6 +7,7 @@ mod cluster;
 mod disk_room;
 mod joining;
 mod passed_on;
+mod pods;
 mod removal;
 mod standing;
 mod troubles;

@@ -14,7 +14,8 @@ use quorate_transport::{
     Troubles, UploadRefusal,
 };
 use quorate_types::{
-    Admission, Attestation, Greeting, GroupId, Met, NodeId, PluginDigest, ReplicaId, TenantShares, TenantUses,
+    Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, PluginDigest, ReplicaId,
+    TenantShares, TenantUses,
 };
 use std::{
     sync::{Arc, OnceLock, Weak},
@@ -123,6 +124,17 @@ impl PeerReceiver {
         self.cluster.standing.send_modify(|_| {});
     }
 
+    /// Tells a node about this one's cluster. None if it is too early to say.
+    fn meet(&self, greeting: &Greeting) -> Option<Met> {
+        // Checked first, so that the answer is at least as new.
+        let catalog = self.registry.get(GroupId::CATALOG);
+        let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within(Duration::MAX));
+        let met = self.cluster.meet(greeting);
+        // A pod takes an unknown ID for a free one, but a catalog that is still being replayed may lack it.
+        let may_mislead = self.cluster.config.is_ordinal && met.is_member && met.knows == Acquaintance::None;
+        (has_caught_up || !may_mislead).then_some(met)
+    }
+
     /// What replicas of another node have noted, for the leaders on this one.
     fn attested(&self, attestations: Vec<Attestation>) {
         for attestation in attestations {
@@ -160,7 +172,7 @@ impl PeerInbound for Inbound {
     }
 
     fn meet(&self, greeting: &Greeting) -> Option<Met> {
-        self.receiver().map(|receiver| receiver.cluster.meet(greeting))
+        self.receiver()?.meet(greeting)
     }
 
     fn greeted(&self, by: NodeId, address: &str) {

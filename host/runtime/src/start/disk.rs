@@ -1,18 +1,32 @@
 //! What a node finds on its disk when it starts.
 
 use crate::NodeConfig;
-use quorate_node::control::HeldReplica;
+use quorate_node::{control::HeldReplica, ordinal::is_same_pod};
 use quorate_storage::{DataFolder, NodeIdentity, StorageError, StorageOptions};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Opens the data folder, of which each database holds at most so many table files open.
-pub(super) fn open_folder(config: &NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
-    let identity = NodeIdentity { cluster: config.cluster.clone(), node: config.node };
+/// Opens the data folder, of which each database holds at most so many table files open. A pod takes over the
+/// ID that it finds there.
+pub(super) fn open_folder(config: &mut NodeConfig, table_files_max: u16) -> Result<DataFolder, StorageError> {
     let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
     let options =
         StorageOptions { snapshots_kept, block_cache_bytes, table_files_max, ..StorageOptions::default() };
-    let folder = DataFolder::open_with(&config.data_folder, identity, &options)?;
+    let open = |config: &NodeConfig| {
+        let identity = NodeIdentity { cluster: config.cluster.clone(), node: config.node };
+        DataFolder::open_with(&config.data_folder, identity, &options)
+    };
+    let folder = match open(config) {
+        Err(StorageError::OtherNode { found, expected, .. })
+            if config.is_ordinal && is_same_pod(found, expected) =>
+        {
+            // The entry of its first ID has this node's own address.
+            config.founders.retain(|(node, _)| *node != expected);
+            config.node = found;
+            open(config)?
+        }
+        opened => opened?,
+    };
     if folder.cluster().is_none() && folder.raft().replica(GroupId::CATALOG)?.is_none() {
         // It may join a cluster that asks for tokens.
         folder.keep_security(None)?;

@@ -120,6 +120,9 @@ impl RunningNode {
             .map_err(|error| StartError::Config { why: format!("starting broke: {error}") })??;
         let Shared { registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
         let joining = node.parts.joining.clone();
+        if cluster.config.is_ordinal {
+            tasks.spawn(stopping.clone().run_until_cancelled_owned(joining.clone().find_replacements()));
+        }
         if cluster.outside().is_some() {
             tasks.spawn(joining.run());
         } else if cluster.id().is_none() {
@@ -163,7 +166,7 @@ impl RunningNode {
         let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
         resources::resolve(&mut config, machine);
         let files = OpenFiles::raise();
-        let folder = Arc::new(open_folder(&config, files.table_files_max)?);
+        let folder = Arc::new(open_folder(&mut config, files.table_files_max)?);
         let security = folder.security()?;
         let certificates = certificates::load(&config)?;
         let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
@@ -215,6 +218,11 @@ impl RunningNode {
     #[must_use]
     pub fn handle(&self) -> NodeHandle {
         self.parts.node.clone()
+    }
+
+    /// Completes when the data directory has been given a new node ID. The node must then be started again.
+    pub fn renumbered(&self) -> impl Future<Output = ()> + use<> {
+        self.parts.joining.renumbered.clone().cancelled_owned()
     }
 
     /// The service that other nodes call, to be served at the node's address.

@@ -79,6 +79,7 @@ impl Shared {
             cluster: cluster.clone(),
             opener: opener.clone(),
             receiver: receiver.clone(),
+            renumbered: Default::default(),
             health: health.clone(),
             stopping: stopping.clone(),
         });

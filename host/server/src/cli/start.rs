@@ -191,7 +191,7 @@ async fn run(
     let server = ApiServer::new(node.handle()).add_service(node.peer_service());
     tracing::info!(
         cluster = %config.node.cluster,
-        node = %config.node.node,
+        node = %node.handle().config.current().node,
         listen = %config.listen,
         address = %config.node.address,
         folder = %config.node.data_folder.display(),
@@ -200,6 +200,7 @@ async fn run(
     ready(&config);
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
+    tokio::spawn(end_if_renumbered(node.renumbered(), ending.clone()));
     server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await;
     tracing::info!("the node has stopped");
     if ending.is_cancelled() && !stop.is_cancelled() {
@@ -228,6 +229,13 @@ fn started_again() -> Failure {
 async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
     if ending.run_until_cancelled(node.nodes.has_room_again()).await.is_some() {
         tracing::info!("the disk has room again: the node begins anew");
+        ending.cancel();
+    }
+}
+
+/// Ends a node whose data directory got a new node ID, so that it restarts under that ID.
+async fn end_if_renumbered(renumbered: impl Future<Output = ()>, ending: CancellationToken) {
+    if ending.run_until_cancelled(renumbered).await.is_some() {
         ending.cancel();
     }
 }

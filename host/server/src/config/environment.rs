@@ -8,7 +8,7 @@ use super::{
     keys::{Key, Syntax, VARIABLE_PREFIX},
 };
 use crate::quotes::unquoted;
-use std::{ffi::OsString, ops::Range};
+use std::{ffi::OsString, fs, ops::Range};
 use toml::{
     Spanned,
     de::{DeTable, DeValue},
@@ -22,14 +22,19 @@ const SUGGESTION_EDITS_MAX: usize = 4;
 pub(super) struct Environment {
     /// Whole sections come first, so that a variable for one key overrides them.
     variables: Vec<(Key, String)>,
+    /// `HOSTNAME`, which container runtimes set.
+    host_name: Option<String>,
 }
 
 impl Environment {
     /// Picks the configuration variables, and refuses one that is unknown or not UTF-8.
     pub(super) fn new(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Self, ConfigError> {
-        let mut variables = Vec::new();
+        let (mut variables, mut host_name) = (Vec::new(), None);
         for (name, value) in all {
             let name = name.to_string_lossy();
+            if name == "HOSTNAME" {
+                host_name = value.to_str().map(str::to_owned);
+            }
             if !name.starts_with(VARIABLE_PREFIX) {
                 continue;
             }
@@ -40,7 +45,13 @@ impl Environment {
             variables.push((key, value.trim().to_owned()));
         }
         variables.sort_by_key(|(key, _)| (key.syntax != Syntax::Table, key.path()));
-        Ok(Self { variables })
+        Ok(Self { variables, host_name })
+    }
+
+    /// The name of this machine or pod; empty if it is unknown.
+    pub(super) fn host_name(&self) -> String {
+        let of_kernel = || fs::read_to_string("/proc/sys/kernel/hostname").ok();
+        self.host_name.clone().or_else(of_kernel).unwrap_or_default().trim().to_owned()
     }
 
     /// Sets the variables' keys in a parsed file whose text has `text_bytes` bytes.

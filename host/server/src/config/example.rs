@@ -7,7 +7,8 @@ use std::fmt::Write;
 /// The keys of [`ConfigFile`](super::file::ConfigFile) itself, which most files say.
 const HEAD: &str = r#"# The name of the cluster, the same on all nodes. It cannot be changed later.
 cluster = "production"
-# This node: one of [[nodes]], unless it joins. It cannot be changed later.
+# This node: one of [[nodes]], unless it joins. It cannot be changed later. In a StatefulSet,
+# "ordinal" derives it from the host name.
 node = 1
 # Where this node keeps everything, relative to this file.
 folder = "data"

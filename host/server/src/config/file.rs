@@ -10,8 +10,8 @@ use toml::Spanned;
 pub(super) struct ConfigFile {
     /// The name of the cluster, the same on all its nodes.
     pub(super) cluster: Spanned<String>,
-    /// The number of this node, one of `[[nodes]]`.
-    pub(super) node: Spanned<u64>,
+    /// The number of this node, one of `[[nodes]]`; or `"ordinal"`.
+    pub(super) node: Spanned<toml::Value>,
     /// Where this node keeps its data.
     pub(super) folder: Spanned<PathBuf>,
     /// Where it listens; its address in `[[nodes]]` when missing.

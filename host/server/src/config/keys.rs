@@ -48,7 +48,9 @@ const fn reloadable(key: Key) -> Key {
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
 const STRUCTURED: [Row; 15] = [
     (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
-    (key("", "node", Syntax::Scalar), |config| config.node.node.to_string()),
+    (key("", "node", Syntax::Scalar), |config| {
+        if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
+    }),
     (key("", "folder", Syntax::Text), |config| quoted(&config.node.data_folder.to_string_lossy())),
     (key("", "listen", Syntax::Text), |config| quoted(&config.listen)),
     (key("", "advertise", Syntax::Text), |config| quoted(&config.node.address)),

@@ -136,3 +136,23 @@ fn only_an_explicit_instance_count_is_fixed() {
     assert!(!is_fixed(&[]) && !is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "auto")]));
     assert!(is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "2000")]));
 }
+
+#[test]
+fn an_ordinal_comes_from_the_host_name() {
+    let load = |host: &str| {
+        let variables = [
+            ("HOSTNAME", host),
+            ("QUORATE_CONFIG_CLUSTER", "c"),
+            ("QUORATE_CONFIG_NODE", "ordinal"),
+            ("QUORATE_CONFIG_FOLDER", "data"),
+            ("QUORATE_CONFIG_NODES", "1=db-0.db:7300,2=db-1.db:7300"),
+        ];
+        ConfigSource::new(None, variables.map(|(name, value)| (name.into(), value.into())).into())?.load()
+    };
+    let node = load("my-db-1.nodes.prod-7").expect("valid").node;
+    assert_eq!((node.node, node.is_ordinal, node.address.as_str()), (NodeId(2), true, "db-1.db:7300"));
+    for host in ["db", "db-x", "db-999"] {
+        let error = load(host).expect_err("no ordinal").to_string();
+        assert!(error.contains("QUORATE_CONFIG_NODE") && error.contains(&format!("{host:?}")), "{error}");
+    }
+}

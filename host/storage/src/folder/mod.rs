@@ -4,6 +4,7 @@ mod evidence;
 mod identity;
 mod lock;
 mod refusals;
+mod renumber;
 mod security;
 #[cfg(test)]
 mod tests;

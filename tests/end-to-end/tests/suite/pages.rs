@@ -39,7 +39,9 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages of which nothing is run here, and why.
-const ELSEWHERE: [(&str, &str); 5] = [
+const ELSEWHERE: [(&str, &str); 7] = [
+    ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),
+    ("docs/operate/containers.md", "`kubernetes` follows it, on local processes"),
     ("docs/nacos.md", "it needs a gateway; the tests of `tests/nacos-clients` start one"),
     ("docs/operate/encryption.md", "`encryption` follows it, on nodes that speak TLS"),
     ("docs/plugins/first.md", "`first_plugins` follows it in every language"),

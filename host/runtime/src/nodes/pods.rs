@@ -1,0 +1,77 @@
+//! Joining with `node = "ordinal"`, where a pod that lost its volume takes a new ID at its old address.
+
+use super::{Joining, joining::ANSWER_TIMEOUT};
+use crate::{blocking::run_blocking, shard::StorageFailure};
+use futures::future::join_all;
+use quorate_node::{NotMet, ordinal};
+use quorate_transport::{CallError, HelloRefused};
+use quorate_types::{Admission, Met, NodeId};
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+/// The pause between two searches for the other pods' current IDs.
+const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+
+impl Joining {
+    /// Handles the news that this node's ID is used up. A pod takes its next ID, and any other node stays excluded.
+    pub(super) async fn refused(&self, by: NodeId, why: Admission) {
+        let old = self.cluster.node();
+        let Some(new) = ordinal::next_id(old).filter(|_| self.cluster.config.is_ordinal) else {
+            return self.receiver.disowned(by, why);
+        };
+        let folder = self.opener.folder.clone();
+        let renumbered = run_blocking(move || Ok::<_, String>(folder.renumber(new))).await;
+        let renumbered = renumbered.map_err(StorageFailure::Failed);
+        if let Err(failure) = renumbered.and_then(|done| done.map_err(|error| StorageFailure::from(&error))) {
+            self.health.fail(failure);
+            return;
+        }
+        if why == Admission::Removed {
+            tracing::info!("node {old} was removed from the cluster: restarting as node {new}");
+        } else {
+            tracing::warn!(
+                "node {old} had another data directory: restarting as node {new}; to restore redundancy, run `quorate node \
+                 drain {old}` and `quorate node remove {old}`"
+            );
+        }
+        self.renumbered.cancel();
+    }
+
+    /// Asks the node that has replaced a listed one, if the error shows that there is one.
+    pub(super) async fn ask_replacement(
+        &self,
+        listed: NodeId,
+        address: &str,
+        error: &CallError,
+    ) -> Option<(NodeId, Result<Met, NotMet>)> {
+        let node = replacement(listed, error).filter(|_| self.cluster.config.is_ordinal)?;
+        Some((node, Ok(self.cluster.peers.meet(node, address, ANSWER_TIMEOUT).await.ok()??)))
+    }
+
+    /// Connects to the replacements of listed nodes until this node is registered. After that the catalog names them.
+    pub(crate) async fn find_replacements(self: Arc<Self>) {
+        let (cluster, peers) = (&self.cluster, &self.cluster.peers);
+        let find = |(listed, address): (NodeId, String)| async move {
+            let error = peers.meet(listed, &address, ANSWER_TIMEOUT).await.err()?;
+            peers.add_address(replacement(listed, &error)?, &address).ok()
+        };
+        while cluster.catalog_state().node(cluster.node()).is_none() {
+            // A node connects to none before it belongs to a cluster.
+            if cluster.outside().is_none() {
+                let others = cluster.config.founders.iter().filter(|(node, _)| *node != cluster.node());
+                join_all(others.cloned().map(find).collect::<Vec<_>>()).await;
+            }
+            sleep(SEARCH_PAUSE).await;
+        }
+    }
+}
+
+/// The later ID of the same pod that answered in place of a listed node.
+fn replacement(listed: NodeId, error: &CallError) -> Option<NodeId> {
+    match error {
+        CallError::Refused { refused: HelloRefused::WrongNode { node }, .. } => {
+            ordinal::is_same_pod(listed, *node).then_some(*node)
+        }
+        _ => None,
+    }
+}

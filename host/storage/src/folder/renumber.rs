@@ -1,0 +1,44 @@
+use super::{DataFolder, NodeIdentity};
+use crate::StorageError;
+use quorate_types::{GroupId, NodeId};
+use std::sync::PoisonError;
+
+impl DataFolder {
+    /// Atomically gives a directory that has never joined a cluster to another node ID. This handle keeps the old
+    /// ID, so it must be dropped without joining.
+    ///
+    /// # Errors
+    /// If the directory has joined a cluster under its current ID, or cannot be written.
+    pub fn renumber(&self, node: NodeId) -> Result<(), StorageError> {
+        let joined = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        let cluster = self.identity.cluster.clone();
+        if joined.is_some() || self.raft.replica(GroupId::CATALOG)?.is_some() {
+            let (path, found) = (self.path.clone(), self.identity.node);
+            return Err(StorageError::OtherNode { path, cluster, found, expected: node });
+        }
+        NodeIdentity { cluster, node }.write(&self.path, self.id, true, None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::{ClusterId, ClusterIdentity};
+
+    #[test]
+    fn only_a_directory_that_never_joined_changes_its_node_id() {
+        let path = tempfile::tempdir().expect("a directory");
+        let open = |node| {
+            DataFolder::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })
+        };
+        open(1).expect("new").renumber(NodeId(1_001)).expect("it has not joined");
+        assert!(matches!(open(1), Err(StorageError::OtherNode { found: NodeId(1_001), .. })));
+
+        let folder = open(1_001).expect("renumbered");
+        let founders = [(NodeId(2), folder.id())].into();
+        folder.join(&ClusterIdentity { id: ClusterId::of("c", &founders), founders }).expect("written");
+        folder.renumber(NodeId(2_001)).expect_err("it has joined");
+        drop(folder);
+        open(1_001).expect("unchanged");
+    }
+}

@@ -1,0 +1,302 @@
+//! The Kubernetes manifest, with its command, environment and probes run as local processes.
+//!
+//! Only what the cluster would provide is substituted: DNS names become loopback ports, and volumes directories.
+
+use quorate_cluster::Ports;
+use quorate_end_to_end::{Output, binary, component, plain_http, quorate, wait};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, Permissions},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    thread,
+};
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+use yaml_rust2::{Yaml, YamlLoader};
+
+const MANIFEST: &str = include_str!("../../../../packaging/kubernetes/quorate.yaml");
+const NAMESPACE: &str = "prod";
+
+fn resources(kind: &str) -> Vec<Yaml> {
+    let documents = YamlLoader::load_from_str(MANIFEST).expect("the manifest is YAML");
+    documents.into_iter().filter(|document| document["kind"].as_str() == Some(kind)).collect()
+}
+
+fn text(value: &Yaml) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("not a string: {value:?}"))
+}
+
+fn list(value: &Yaml) -> &[Yaml] {
+    value.as_vec().unwrap_or_else(|| panic!("not a list: {value:?}"))
+}
+
+/// The StatefulSet's pods, by ordinal.
+struct Pods {
+    set: Yaml,
+    running: BTreeMap<u64, Child>,
+    /// What an operator adds to the environment of the pods.
+    added: Vec<(&'static str, PathBuf)>,
+    /// What an operator adds to each command.
+    client_options: Vec<String>,
+    ports: Ports,
+    folder: TempDir,
+}
+
+impl Pods {
+    fn new() -> Self {
+        Self {
+            set: resources("StatefulSet").remove(0),
+            running: BTreeMap::new(),
+            added: Vec::new(),
+            client_options: Vec::new(),
+            ports: Ports::claim().expect("free ports"),
+            folder: TempDir::new().expect("a directory"),
+        }
+    }
+
+    fn container(&self) -> &Yaml {
+        &self.set["spec"]["template"]["spec"]["containers"][0]
+    }
+
+    fn name(&self, ordinal: u64) -> String {
+        format!("{}-{ordinal}", text(&self.set["metadata"]["name"]))
+    }
+
+    fn address(&self, ordinal: u64) -> String {
+        self.ports.address(ordinal + 1)
+    }
+
+    fn volume(&self, ordinal: u64) -> PathBuf {
+        self.folder.path().join(format!("data-{ordinal}"))
+    }
+
+    fn log(&self, ordinal: u64) -> PathBuf {
+        self.folder.path().join(format!("{ordinal}.log"))
+    }
+
+    /// The container's variables as the kubelet expands them, with local addresses and paths.
+    fn environment(&self, ordinal: u64) -> Vec<(String, String)> {
+        let mut variables = vec![("HOSTNAME".to_owned(), self.name(ordinal))];
+        for variable in list(&self.container()["env"]) {
+            let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+                Some("metadata.name") => self.name(ordinal),
+                Some("metadata.namespace") => NAMESPACE.to_owned(),
+                _ => variables.iter().fold(text(&variable["value"]).to_owned(), |value, (name, earlier)| {
+                    value.replace(&format!("$({name})"), earlier)
+                }),
+            };
+            variables.push((text(&variable["name"]).to_owned(), value));
+        }
+        let port = self.container()["ports"][0]["containerPort"].as_i64().expect("a port");
+        let domain = format!("{}.{NAMESPACE}.svc:{port}", text(&self.set["spec"]["serviceName"]));
+        let mount = text(&self.container()["volumeMounts"][0]["mountPath"]);
+        let mut local: Vec<_> =
+            (0..4).map(|pod| (format!("{}.{domain}", self.name(pod)), self.address(pod))).collect();
+        local.push((format!("0.0.0.0:{port}"), self.address(ordinal)));
+        local.push((mount.to_owned(), self.volume(ordinal).display().to_string()));
+        for (name, value) in &mut variables {
+            *value = local.iter().fold(value.clone(), |value, (real, local)| value.replace(real, local));
+            assert!(!value.contains(&format!(":{port}")), "{name} has an address of no pod: {value}");
+        }
+        let folder = ("QUORATE_CONFIG_FOLDER".to_owned(), self.volume(ordinal).display().to_string());
+        assert!(variables.contains(&folder), "the data directory is not the volume");
+        variables
+    }
+
+    fn start(&mut self, ordinal: u64) {
+        // A new volume, as `fsGroup` leaves it.
+        fs::create_dir_all(self.volume(ordinal).join("lost+found")).expect("a volume");
+        fs::set_permissions(self.volume(ordinal), Permissions::from_mode(0o2775)).expect("its mode");
+        assert_eq!(list(&self.container()["command"]).iter().map(text).collect::<Vec<_>>(), ["quorate"]);
+        let log = File::options().create(true).append(true).open(self.log(ordinal)).expect("a log");
+        let process = Command::new(binary())
+            .args(list(&self.container()["args"]).iter().map(text))
+            // So that no pod outlives the test.
+            .arg("--stop-with-input")
+            .envs(self.environment(ordinal))
+            .envs(self.added.clone())
+            .stdin(Stdio::piped())
+            .stderr(log)
+            .spawn();
+        self.running.insert(ordinal, process.expect("the binary starts"));
+    }
+
+    fn kill(&mut self, ordinal: u64) {
+        let mut process = self.running.remove(&ordinal).expect("the pod runs");
+        // It may have ended by itself.
+        let _ = process.kill();
+        process.wait().expect("a child");
+    }
+
+    fn lose_volume(&mut self, ordinal: u64) {
+        self.kill(ordinal);
+        fs::remove_dir_all(self.volume(ordinal)).expect("the volume exists");
+    }
+
+    /// The HTTP status of a probe, if the pod listens.
+    async fn probe(&self, ordinal: u64, probe: &str) -> Option<u16> {
+        let get = &self.container()[probe]["httpGet"];
+        assert_eq!(get["port"], self.container()["ports"][0]["name"]);
+        TcpStream::connect(self.address(ordinal)).await.ok()?;
+        Some(
+            plain_http::ask(&self.address(ordinal), &format!("GET {}", text(&get["path"])), "", b"")
+                .await
+                .status,
+        )
+    }
+
+    /// Waits until a pod is registered under this ID, and passes its probes.
+    async fn runs_as(&self, ordinal: u64, id: u64) {
+        wait::until(&format!("pod {ordinal} is node {id}"), async || {
+            let status = self.run_at(ordinal, &format!("node status {id} --output json --timeout 1s"));
+            let node = (status.code == 0).then(|| status.json()["nodes"][0].clone()).unwrap_or_default();
+            let is_it =
+                node["id"] == id && node["address"] == self.address(ordinal) && node["registered"] == true;
+            if is_it { Ok(()) } else { Err(format!("{status:?}")) }
+        })
+        .await;
+        for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+            self.passes(ordinal, probe).await;
+        }
+    }
+
+    async fn passes(&self, ordinal: u64, probe: &str) {
+        wait::until(&format!("pod {ordinal} passes its {probe}"), async || {
+            match self.probe(ordinal, probe).await {
+                Some(200) => Ok(()),
+                status => Err(format!("{status:?}")),
+            }
+        })
+        .await;
+    }
+
+    fn run_at(&self, ordinal: u64, line: &str) -> Output {
+        let arguments: Vec<&str> =
+            line.split(' ').chain(self.client_options.iter().map(String::as_str)).collect();
+        quorate(&self.address(ordinal), &arguments, "")
+    }
+
+    /// Repeats a command until it succeeds, and returns its output.
+    async fn run(&self, line: &str) -> Output {
+        let ordinal = *self.running.keys().next().expect("a pod runs");
+        wait::until(line, async || {
+            let output = self.run_at(ordinal, line);
+            if output.code == 0 { Ok(output) } else { Err(format!("{output:?}")) }
+        })
+        .await
+    }
+
+    async fn start_all(&mut self) {
+        let replicas = self.set["spec"]["replicas"].as_i64().expect("a number").unsigned_abs();
+        (0..replicas).for_each(|ordinal| self.start(ordinal));
+        for ordinal in 0..replicas {
+            self.runs_as(ordinal, ordinal + 1).await;
+        }
+    }
+
+    /// Replaces a pod's volume, and removes its old ID as the manual says.
+    async fn replace(&mut self, ordinal: u64, old: u64) {
+        self.lose_volume(ordinal);
+        self.start(ordinal);
+        self.runs_as(ordinal, old + 1_000).await;
+        self.retire(old).await;
+    }
+
+    async fn retire(&self, id: u64) {
+        self.run(&format!("node drain {id}")).await;
+        self.run(&format!("node remove {id}")).await;
+    }
+}
+
+impl Drop for Pods {
+    #[expect(clippy::print_stderr, reason = "a failed test shows the logs")]
+    fn drop(&mut self) {
+        for ordinal in self.running.keys().copied().collect::<Vec<_>>() {
+            self.kill(ordinal);
+            if thread::panicking() {
+                eprintln!(
+                    "---- pod {ordinal}:\n{}",
+                    fs::read_to_string(self.log(ordinal)).unwrap_or_default()
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn the_manifest_lets_pods_meet_before_they_are_ready() {
+    let set = &resources("StatefulSet")[0]["spec"];
+    assert_eq!(text(&set["podManagementPolicy"]), "Parallel");
+    let services = resources("Service");
+    let headless = services.iter().find(|service| service["metadata"]["name"] == set["serviceName"]);
+    let headless = &headless.expect("the StatefulSet's service exists")["spec"];
+    assert_eq!(
+        (text(&headless["clusterIP"]), headless["publishNotReadyAddresses"].as_bool()),
+        ("None", Some(true))
+    );
+    let labels = &set["template"]["metadata"]["labels"];
+    assert!(services.iter().all(|service| service["spec"]["selector"] == *labels));
+    let budget = &resources("PodDisruptionBudget")[0]["spec"];
+    assert_eq!((budget["maxUnavailable"].as_i64(), &budget["selector"]["matchLabels"]), (Some(1), labels));
+}
+
+#[tokio::test]
+async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
+    let mut pods = Pods::new();
+    pods.start_all().await;
+    let by_service =
+        plain_http::ask(&pods.address(0), "GET /openapi.json", "host: quorate.prod.svc\r\n", b"").await;
+    assert_eq!(by_service.status, 200);
+    pods.run(&format!("plugin upload test/counter@1 {} --timeout 60s", component("counter").display())).await;
+    pods.run("group create test/count --plugin test/counter@1").await;
+    assert_eq!(quorate(&pods.address(0), &["submit", "test/count", "add 7", "--timeout", "60s"], "").code, 0);
+    let cluster_id = pods.run("node list --output json").await.json()["cluster_id"].clone();
+
+    pods.replace(0, 1).await;
+    pods.replace(1, 2).await;
+    // From here on no ID of QUORATE_CONFIG_NODES answers.
+    pods.replace(2, 3).await;
+
+    // Pod 0 loses its volume a second time, and starts alone: it must wait, not bootstrap.
+    pods.lose_volume(0);
+    [1, 2].into_iter().for_each(|ordinal| pods.kill(ordinal));
+    pods.start(0);
+    pods.passes(0, "livenessProbe").await;
+    assert_eq!(pods.probe(0, "readinessProbe").await, Some(503));
+    [1, 2].into_iter().for_each(|ordinal| pods.start(ordinal));
+    // Scaling up adds a pod that is not listed.
+    pods.start(3);
+    for (ordinal, id) in [(1, 1_002), (2, 1_003), (0, 2_001), (3, 4)] {
+        pods.runs_as(ordinal, id).await;
+    }
+    pods.retire(1_001).await;
+
+    for ordinal in 0..4 {
+        assert_eq!(pods.run_at(ordinal, "node list --output json").json()["cluster_id"], cluster_id);
+    }
+    assert_eq!(pods.run("query test/count get").await.stdout.trim(), "7");
+}
+
+#[tokio::test]
+async fn a_wildcard_certificate_covers_the_new_id_of_a_pod() {
+    let mut pods = Pods::new();
+    let tls = pods.folder.path().join("certificates");
+    let config = pods.folder.path().join("names.toml");
+    let names = "cluster = \"production\"\nnode = 1\nfolder = \"unused\"\nnodes = [{ id = 1, address = \"127.0.0.1:7300\" }]";
+    fs::write(&config, names).expect("written");
+    let (config, folder) = (config.display(), tls.display());
+    let create =
+        format!("certificates create --config {config} --folder {folder} --name *.production.quorate");
+    assert_eq!(pods.run_at(0, &create).code, 0);
+    pods.added = vec![
+        ("QUORATE_CONFIG_TLS__CERTIFICATE", tls.join("node-1.pem")),
+        ("QUORATE_CONFIG_TLS__KEY", tls.join("node-1.key")),
+        ("QUORATE_CONFIG_TLS__AUTHORITIES", tls.join("authorities.pem")),
+        ("QUORATE_CONFIG_TLS__PLAIN", Path::new("nobody").into()),
+    ];
+    pods.client_options = vec![format!("--authorities={folder}/authorities.pem")];
+    pods.start_all().await;
+    pods.replace(1, 2).await;
+}
