@@ -13,8 +13,13 @@ pub struct Key {
     pub comment: &'static str,
     /// What it is when it is not said, as it would be written.
     pub default: &'static str,
+    /// Whether it may be `"auto"`.
+    pub accepts_auto: bool,
+    /// Whether a running node can change it.
+    pub is_reloadable: bool,
     /// The numbers that it may be; empty: every one that its comment allows.
     pub(super) allowed: &'static [RangeInclusive<u64>],
+    pub(super) get: fn(&NodeConfig) -> Value,
     pub(super) set: fn(&mut NodeConfig, Value) -> Result<(), &'static str>,
 }
 
@@ -28,12 +33,34 @@ impl Key {
             Value::Number(number) => {
                 self.allowed.is_empty() || self.allowed.iter().any(|range| range.contains(&number))
             }
-            Value::Switch(_) => true,
+            Value::Auto if self.accepts_auto => {
+                config.auto.insert(self.name);
+                return Ok(());
+            }
+            Value::Switch(_) | Value::Auto => true,
         };
         if !fits {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
         (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
+    }
+
+    /// Its value as it would be written.
+    #[must_use]
+    pub fn get(&self, config: &NodeConfig) -> Value {
+        if config.auto.contains(self.name) { Value::Auto } else { (self.get)(config) }
+    }
+
+    pub(super) fn copy(&self, from: &NodeConfig, to: &mut NodeConfig) {
+        let set = (self.set)(to, (self.get)(from));
+        debug_assert!(set.is_ok(), "{} does not accept its own value", self.name);
+    }
+
+    /// Sets a numeric key to the value in its main range that is closest to this number.
+    pub(crate) fn set_clamped(&self, config: &mut NodeConfig, number: u64) {
+        let number = self.allowed.first().map_or(number, |range| number.clamp(*range.start(), *range.end()));
+        let set = (self.set)(config, Value::Number(number));
+        debug_assert!(set.is_ok(), "{} is not numeric", self.name);
     }
 
     /// The numbers that it may be, such as `1000 to 60000 or 0`; empty when its comment says it.
@@ -54,6 +81,8 @@ pub enum Value {
     Number(u64),
     /// `true` or `false`.
     Switch(bool),
+    /// `"auto"`: derived from the machine when the node starts.
+    Auto,
 }
 
 impl fmt::Display for Value {
@@ -61,7 +90,20 @@ impl fmt::Display for Value {
         match self {
             Self::Number(number) => number.fmt(formatter),
             Self::Switch(switch) => switch.fmt(formatter),
+            Self::Auto => formatter.write_str("\"auto\""),
         }
+    }
+}
+
+impl From<u64> for Value {
+    fn from(number: u64) -> Self {
+        Self::Number(number)
+    }
+}
+
+impl From<bool> for Value {
+    fn from(switch: bool) -> Self {
+        Self::Switch(switch)
     }
 }
 
@@ -71,7 +113,7 @@ impl TryFrom<Value> for u64 {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Number(number) => Ok(number),
-            Value::Switch(_) => Err("a number"),
+            Value::Switch(_) | Value::Auto => Err("a number"),
         }
     }
 }
@@ -82,7 +124,7 @@ impl TryFrom<Value> for bool {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Switch(switch) => Ok(switch),
-            Value::Number(_) => Err("true or false"),
+            Value::Number(_) | Value::Auto => Err("true or false"),
         }
     }
 }
@@ -93,26 +135,36 @@ pub(super) trait Setting {
     type Written;
 
     fn of(written: Self::Written) -> Self;
+
+    /// The inverse of [`of`](Self::of).
+    fn written(&self) -> Self::Written;
 }
 
 macro_rules! settings {
-    ($($type:ty, $written:ident: $from:ty => $value:expr;)+) => {
+    ($($type:ty, $written:ident: $from:ty => $value:expr, $field:ident => $back:expr;)+) => {
         $(impl Setting for $type {
             type Written = $from;
 
             fn of($written: $from) -> Self {
                 $value
             }
+
+            fn written(&self) -> $from {
+                let $field = *self;
+                $back
+            }
         })+
     };
 }
 
 settings! {
-    u64, number: u64 => number;
-    usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX);
-    u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX);
-    bool, switch: bool => switch;
-    Duration, milliseconds: u64 => Self::from_millis(milliseconds);
-    Option<u64>, number: u64 => (number > 0).then_some(number);
-    Option<Duration>, milliseconds: u64 => (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
+    u64, number: u64 => number, field => field;
+    usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field as u64;
+    u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field.into();
+    bool, switch: bool => switch, field => field;
+    Duration, milliseconds: u64 => Self::from_millis(milliseconds),
+        field => u64::try_from(field.as_millis()).unwrap_or(u64::MAX);
+    Option<u64>, number: u64 => (number > 0).then_some(number), field => field.unwrap_or(0);
+    Option<Duration>, milliseconds: u64 => (milliseconds > 0).then(|| Duration::from_millis(milliseconds)),
+        field => field.unwrap_or_default().written();
 }
