@@ -2,9 +2,10 @@
 //!
 //! The released plugin writes a state by running the first case of `released/NAME.toml`. The second case then runs
 //! on that state twice: with the released plugin, and with the plugin built from today's source. Today's plugin must
-//! give every answer and event that the released one gives. It may add JSON fields.
+//! give exactly the same replies and events. Fields with default values are omitted from replies, so an additional
+//! field may mean a misread state.
 
-use crate::data::{Release, archive, holds};
+use crate::data::{Release, archive};
 use quorate_end_to_end::component;
 use quorate_machine::{CodeCacheConfig, Engine, EngineConfig};
 use quorate_replica::{
@@ -13,25 +14,16 @@ use quorate_replica::{
     ports::{Call, GroupLimits, Outcome},
 };
 use quorate_script::{Case, Script, Step, TIME_MS};
-use serde_json::Value;
 use std::{env, fs, path::Path};
 
-/// Parses each line as JSON. A configuration's content stays text.
-fn lines(bytes: &[u8]) -> Value {
-    let parse = |line: &str| serde_json::from_str(line).unwrap_or_else(|_| Value::from(line));
-    String::from_utf8_lossy(bytes).lines().map(parse).collect()
-}
-
 /// The reply of a call, followed by its events.
-fn observed(step: &Step, call: &Call) -> Value {
+fn observed(step: &Step, call: &Call) -> String {
     let Outcome::Reply(reply) = &call.outcome else { panic!("{step:?}: {:?}", call.outcome) };
-    let events =
-        call.events.iter().map(|event| Value::from([Value::from(&*event.topic), lines(&event.payload)]));
-    [lines(reply)].into_iter().chain(events).collect()
+    format!("{reply:?} {:?}", call.events)
 }
 
 /// Runs the steps of a case and returns the result of each.
-fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Value> {
+fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Vec<String>> {
     let mut results = Vec::new();
     for (step, _) in &case.steps {
         let calls = match step {
@@ -65,14 +57,14 @@ fn assert_reads_released_state(name: &str) {
         let opened =
             InMemoryReplica::open(released.clone(), released.checked().digest, GroupLimits::default());
         let (mut replica, mut time_ms) = (opened.expect("a replica"), TIME_MS);
-        let written = Value::from(run(&mut replica, &mut time_ms, write)).to_string();
+        let written = run(&mut replica, &mut time_ms, write).concat().concat();
         assert!(!written.contains("refused"), "the script does not write its whole state: {written}");
         replica.start.plugin = reader;
         replica.reopen().expect("the replica opens with the other plugin");
         run(&mut replica, &mut time_ms, read)
     });
     for (((step, _), then), now) in read.steps.iter().zip(then).zip(now) {
-        assert!(holds(&now, &then), "{step:?}\nreleased: {then}\ntoday: {now}");
+        assert_eq!(now, then, "today (left) and released (right) differ at {step:?}");
     }
 }
 

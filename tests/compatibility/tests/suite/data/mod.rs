@@ -67,7 +67,7 @@ impl Expected {
 }
 
 /// Whether all that was told then is told now. More may be.
-pub(crate) fn holds(now: &Value, then: &Value) -> bool {
+fn holds(now: &Value, then: &Value) -> bool {
     match (now, then) {
         (Value::Object(now), Value::Object(then)) => {
             then.iter().all(|(key, then)| now.get(key).is_some_and(|now| holds(now, then)))
