@@ -44,7 +44,7 @@ fn the_tarball_unpacks_to_usr_local() {
 fn the_debian_package_declares_its_version_libraries_and_configuration() {
     if !debian::has_tools() {
         // Written directly, because the test harness hides the output of macros.
-        writeln!(io::stderr(), "skipped: the Debian package: dpkg-dev is not installed").unwrap();
+        let _ = writeln!(io::stderr(), "skipped: the Debian package: dpkg-dev is not installed");
         return;
     }
     let (build, out) = (build(), TempDir::new().unwrap());

@@ -28,7 +28,7 @@ impl Starting {
                 NotifyState::Status("Opening the data directory"),
                 extension(EXTENSION),
                 NotifyState::Watchdog,
-            ])
+            ]);
         };
         extend();
         let started = CancellationToken::new();
