@@ -79,6 +79,7 @@ pub use quorate_proto::v1::{
     SecurityStep, SettingsChange, SnapshotGroupResponse, Tenant, Token, TokenRole, TransferGroupResponse,
     TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome, VerifyUpgradeResponse,
 };
+pub use quorate_proto::v1::{ConfigChange, ReloadNodeResponse};
 pub use session::{OnceCommand, Session};
 pub use watch::{Watch, Watched};
 

@@ -109,6 +109,7 @@ acts! {
     ClusterVersion = "quorate.v1.Nodes/ClusterVersion", Needs::Operator;
     FinalizeCluster = "quorate.v1.Nodes/Finalize", Needs::Operator;
     CatchUp = "quorate.v1.Nodes/CatchUp", Needs::Operator;
+    ReloadNode = "quorate.v1.Nodes/Reload", Needs::Operator;
     SetNodeUse = "quorate.v1.Nodes/SetUse", Needs::Operator;
     RemoveNode = "quorate.v1.Nodes/Remove", Needs::Operator;
 

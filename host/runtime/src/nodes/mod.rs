@@ -9,6 +9,7 @@ mod disk_room;
 mod finalization;
 mod joining;
 mod passed_on;
+mod pods;
 mod removal;
 mod standing;
 mod troubles;
@@ -91,6 +92,13 @@ impl Nodes {
     #[must_use]
     pub fn catches_up(&self) -> Option<String> {
         self.catch_up.waits_for()
+    }
+
+    /// Wakes the shard and waits until it has taken a step, which needs neither peers nor the disk.
+    ///
+    /// Returns false if the shard has stopped, and does not return while it is stuck.
+    pub async fn shard_steps(&self) -> bool {
+        self.requests.shard_steps().await
     }
 
     /// Whether a node of the cluster is reached at this host, as the configuration or the catalog says.

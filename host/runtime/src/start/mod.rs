@@ -1,8 +1,11 @@
 //! Starts a node and ends it.
 
+mod address_space;
 mod disk;
+mod machine;
 mod open_files;
 mod parts;
+mod resources;
 mod settings;
 mod shared;
 
@@ -17,6 +20,7 @@ use crate::{
     traces::{Exporter, Traces},
 };
 use disk::open_folder;
+use machine::Machine;
 use open_files::OpenFiles;
 use parts::Parts;
 use quorate_consensus::Shard;
@@ -81,7 +85,6 @@ impl From<OpenError> for StartError {
 pub struct RunningNode {
     shared: Shared,
     parts: Parts,
-    peer_server: PeerServer,
     shard: JoinHandle<()>,
     log_writer: JoinHandle<()>,
 }
@@ -115,8 +118,11 @@ impl RunningNode {
         let node = started
             .await
             .map_err(|error| StartError::Config { why: format!("starting broke: {error}") })??;
-        let Shared { config, registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
+        let Shared { registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
         let joining = node.parts.joining.clone();
+        if cluster.config.is_ordinal {
+            tasks.spawn(stopping.clone().run_until_cancelled_owned(joining.clone().find_replacements()));
+        }
         if cluster.outside().is_some() {
             tasks.spawn(joining.run());
         } else if cluster.id().is_none() {
@@ -141,13 +147,15 @@ impl RunningNode {
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
-        tasks.spawn(run_schedule(config.clone(), registry.clone(), stopping.clone()));
+        tasks.spawn(run_schedule(services.config.clone(), registry.clone(), stopping.clone()));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }
 
-    fn start_blocking(config: NodeConfig, loader: Option<Arc<dyn PluginLoader>>) -> Result<Self, StartError> {
-        let config = Arc::new(config);
+    fn start_blocking(
+        mut config: NodeConfig,
+        loader: Option<Arc<dyn PluginLoader>>,
+    ) -> Result<Self, StartError> {
         if config.founders.is_empty() || config.address.is_empty() {
             let why = format!("node {} knows no node of its cluster, or has no address", config.node);
             return Err(StartError::Config { why });
@@ -155,11 +163,15 @@ impl RunningNode {
         config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
         // The threads are there already when another node has started in this process.
         let _ = compilers(Priority::Lower).build_global();
+        let machine = Machine::detect(config.compiled_folder.as_ref().unwrap_or(&config.data_folder));
+        resources::resolve(&mut config, machine);
         let files = OpenFiles::raise();
-        let folder = Arc::new(open_folder(&config, files.table_files_max)?);
+        let folder = Arc::new(open_folder(&mut config, files.table_files_max)?);
         let security = folder.security()?;
         let certificates = certificates::load(&config)?;
-        let engine = start_engine(&config, &folder)?;
+        let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
+        resources::log(&config, machine);
+        let config = Arc::new(config);
         let shard = Shard::new(shard_config(&config))
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
@@ -179,6 +191,7 @@ impl RunningNode {
         let peers = Peers::start(identity.clone(), peers_config.clone(), [], Arc::new(inbound.clone()))?;
         let shared = Shared {
             cluster: Arc::new(cluster(config.clone(), &services, peers.clone(), &identity)),
+            peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
             services,
             registry: Arc::default(),
             connections_max: files.connections_max,
@@ -194,12 +207,11 @@ impl RunningNode {
         let (shard, log_writer) = start_threads(&shared, shard).map_err(StartError::Thread)?;
         parts.joining.enter_unasked()?;
         inbound.connect(&parts.receiver);
-        let peer_server = PeerServer::new(identity, peers_config, Arc::new(inbound));
         if let Some(exporter) = exporter {
             shared.tasks.spawn(exporter.run(shared.stopping.clone()));
         }
         shared.tasks.spawn(attest(peers, shared.tasks.clone(), shared.stopping.clone(), noted));
-        Ok(Self { shared, parts, peer_server, shard, log_writer })
+        Ok(Self { shared, parts, shard, log_writer })
     }
 
     /// The handle for whoever serves the node's API.
@@ -208,10 +220,15 @@ impl RunningNode {
         self.parts.node.clone()
     }
 
+    /// Completes when the data directory has been given a new node ID. The node must then be started again.
+    pub fn renumbered(&self) -> impl Future<Output = ()> + use<> {
+        self.parts.joining.renumbered.clone().cancelled_owned()
+    }
+
     /// The service that other nodes call, to be served at the node's address.
     #[must_use]
     pub fn peer_service(&self) -> quorate_proto::peer::v1::peer_server::PeerServer<PeerServer> {
-        self.peer_server.clone().into_service()
+        self.shared.peer_server.clone().into_service()
     }
 
     /// Ends the node in good order: plugins are told, what is committed here is applied, everything is
@@ -227,9 +244,9 @@ impl RunningNode {
 
     /// Ends the node without a word to its plugins and the other nodes.
     pub(crate) async fn halt(self) {
-        let Self { shared, peer_server, shard, log_writer, .. } = self;
+        let Self { shared, shard, log_writer, .. } = self;
         shared.stopping.cancel();
-        peer_server.shutdown().await;
+        shared.peer_server.shutdown().await;
         shared.cluster.peers.shutdown().await;
         shared.services.inbox.stop();
         shared.tasks.close();
@@ -276,7 +293,7 @@ fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, J
     let thread = ShardThread {
         shard,
         tick: config.heartbeat_interval,
-        checks_by_time: config.check_interval.is_some(),
+        config: services.config.subscribe(),
         services: services.clone(),
         registry: registry.clone(),
         log,

@@ -5,6 +5,7 @@ mod arguments;
 mod audit;
 mod certificates;
 mod cluster_upgrade;
+mod completions;
 mod demo;
 mod drain;
 mod example_plugin;
@@ -15,9 +16,11 @@ mod help;
 mod limits;
 mod lines;
 mod local_plugin;
+mod local_socket;
 mod log_queue;
 mod logging;
 mod malloc;
+mod man_pages;
 mod nacos;
 mod new_plugin;
 mod node_wait;
@@ -28,6 +31,7 @@ mod plugin_lines;
 mod plugin_test;
 mod plugins;
 mod query;
+mod reload;
 mod report;
 mod security;
 mod server;
@@ -35,6 +39,7 @@ mod start;
 mod stop;
 mod submit;
 mod submit_lines;
+mod systemd;
 mod tenants;
 mod tokens;
 mod watch;
@@ -136,6 +141,8 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Cluster(command) => return security::run(command, output).await,
         Command::Audit(command) => audit::run(command, output).await?,
         Command::Certificates(command) => certificates::run(command, output)?,
+        Command::Completions(arguments) => completions::run(&arguments, output)?,
+        Command::ManPages(arguments) => man_pages::run(&arguments, output)?,
     }
     Ok(Exit::Done)
 }

@@ -7,6 +7,7 @@ use super::{
     failure::Failure,
     node_wait::{self, NodeWaitArguments},
     output::Output,
+    reload::{NodeReloadArguments, reload},
     report::{NodeList, NodeRemoved, NodeReport, NodeStatusList},
     server,
 };
@@ -24,6 +25,8 @@ pub(crate) enum NodeCommand {
     Status(NodeStatusArguments),
     /// Waits until a restarted node has caught up, so that the next one may be restarted.
     Wait(NodeWaitArguments),
+    /// Applies a changed configuration file to a running node, all or nothing.
+    Reload(NodeReloadArguments),
     /// Moves every replica of a node to others, and gives it no more.
     Drain(NodeDrainArguments),
     /// Has a node be given replicas again.
@@ -67,6 +70,7 @@ pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Fa
         NodeCommand::List(arguments) => list(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Status(arguments) => status(&arguments, output).await,
         NodeCommand::Wait(arguments) => node_wait::run(&arguments, output).await.map(|()| Exit::Done),
+        NodeCommand::Reload(arguments) => reload(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Done),

@@ -8,8 +8,9 @@ use super::{
     logging, nacos,
     output::{Output, Report},
     stop::{stop_on_signals, stop_with},
+    systemd,
 };
-use crate::{config::Config, config::ConfigError};
+use crate::config::{Config, ConfigError, ConfigSource};
 use clap::Args;
 use quorate_api::{ApiServer, ServeError, bind};
 use quorate_machine::EngineError;
@@ -28,9 +29,10 @@ const COMPILED_VARIABLE: &str = "QUORATE_COMPILED";
 #[derive(Args, Debug)]
 #[command(after_long_help = serve_help())]
 pub(crate) struct ServeArguments {
-    /// The configuration file, in TOML (`--help` shows every key).
+    /// The configuration file, in TOML (`--help` shows every key). QUORATE_CONFIG_ variables override
+    /// it, or replace it.
     #[arg(long, short, value_name = "FILE")]
-    pub(crate) config: PathBuf,
+    pub(crate) config: Option<PathBuf>,
     /// Where the native code of plugins is kept, which several nodes of one user may share. [default:
     /// QUORATE_COMPILED of the environment, or the node's own folder]
     #[arg(long, value_name = "FOLDER")]
@@ -44,7 +46,12 @@ pub(crate) struct ServeArguments {
 fn serve_help() -> String {
     let example = crate::config::example();
     let lines: Vec<String> = example.lines().map(|line| format!("  {line}").trim_end().to_owned()).collect();
-    format!("The configuration file, with the defaults:\n{}", lines.join("\n"))
+    format!(
+        "The configuration file, with the defaults:\n{}\n\n\
+         Every key has an environment variable that overrides the file, such as QUORATE_CONFIG_CLUSTER=production, \
+         QUORATE_CONFIG_LIMITS__APPLY_THREADS=4 or QUORATE_CONFIG_NODES=1=one.example:7300,2=two.example:7300.",
+        lines.join("\n")
+    )
 }
 
 /// `quorate dev`
@@ -69,14 +76,15 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// `quorate serve`
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
-    let mut config = Config::load(&arguments.config)?;
+    let source = ConfigSource::of_process(arguments.config.clone())?;
+    let mut config = source.load()?;
     config.node.compiled_folder =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
     let stop = stop_on_signals()?;
     if arguments.stop_with_input {
         stop_with(io::stdin(), stop.clone())?;
     }
-    run(config, stop, |_| {}).await
+    run(config, Some(source), stop, |_| {}).await
 }
 
 /// `quorate dev`
@@ -91,7 +99,7 @@ pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), F
     // What `plugin test` has compiled need not be compiled again.
     config.compiled_folder = compiled_folder();
     let config = Config { node: config, listen: arguments.listen };
-    run(config, stop_on_signals()?, |config| {
+    run(config, None, stop_on_signals()?, |config| {
         let address = config.node.address.clone();
         serving = gateway.map(|program| nacos::start(&program, &address));
         if let Some(Err(error)) = &serving {
@@ -154,8 +162,13 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     obstacles
 }
 
-/// Runs a node until it is told to stop. `ready` is called once it listens.
-async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config)) -> Result<(), Failure> {
+/// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it listens.
+async fn run(
+    config: Config,
+    source: Option<ConfigSource>,
+    stop: CancellationToken,
+    ready: impl FnOnce(&Config),
+) -> Result<(), Failure> {
     // Before anything on disk is touched: this is what most often goes wrong.
     let listener = bind(&config.listen).await?;
     if let Ok(bound) = listener.local_addr() {
@@ -163,6 +176,7 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
             tracing::warn!("{obstacle}");
         }
     }
+    let starting = systemd::Starting::begin();
     let node = match RunningNode::start(config.node.clone()).await {
         Err(StartError::Storage(error)) if error.is_disk_full() => {
             drop(listener);
@@ -170,18 +184,27 @@ async fn run(config: Config, stop: CancellationToken, ready: impl FnOnce(&Config
         }
         started => started?,
     };
+    if let Some(source) = source {
+        node.handle().reloader.enable(config.values(), move || {
+            let config = source.load().map_err(|error| error.to_string())?;
+            let values = config.values();
+            Ok((config.node, values))
+        });
+    }
     let server = ApiServer::new(node.handle()).add_service(node.peer_service());
     tracing::info!(
         cluster = %config.node.cluster,
-        node = %config.node.node,
+        node = %node.handle().config.current().node,
         listen = %config.listen,
         address = %config.node.address,
         folder = %config.node.data_folder.display(),
         "the node runs"
     );
+    starting.ready(node.handle(), stop.clone(), config.node.shutdown_timeout);
     ready(&config);
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
+    tokio::spawn(end_if_renumbered(node.renumbered(), ending.clone()));
     server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await;
     tracing::info!("the node has stopped");
     if ending.is_cancelled() && !stop.is_cancelled() {
@@ -210,6 +233,13 @@ fn started_again() -> Failure {
 async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
     if ending.run_until_cancelled(node.nodes.has_room_again()).await.is_some() {
         tracing::info!("the disk has room again: the node begins anew");
+        ending.cancel();
+    }
+}
+
+/// Ends a node whose data directory got a new node ID, so that it restarts under that ID.
+async fn end_if_renumbered(renumbered: impl Future<Output = ()>, ending: CancellationToken) {
+    if ending.run_until_cancelled(renumbered).await.is_some() {
         ending.cancel();
     }
 }

@@ -10,8 +10,8 @@ use toml::Spanned;
 pub(super) struct ConfigFile {
     /// The name of the cluster, the same on all its nodes.
     pub(super) cluster: Spanned<String>,
-    /// The number of this node, one of `[[nodes]]`.
-    pub(super) node: Spanned<u64>,
+    /// The number of this node, one of `[[nodes]]`; or `"ordinal"`.
+    pub(super) node: Spanned<toml::Value>,
     /// Where this node keeps its data.
     pub(super) folder: Spanned<PathBuf>,
     /// Where it listens; its address in `[[nodes]]` when missing.
@@ -64,11 +64,11 @@ pub(super) struct HttpSection {
 #[serde(deny_unknown_fields)]
 pub(super) struct TlsSection {
     /// The certificate of the node.
-    pub(super) certificate: PathBuf,
+    pub(super) certificate: Spanned<PathBuf>,
     /// The key of that.
-    pub(super) key: PathBuf,
+    pub(super) key: Spanned<PathBuf>,
     /// The authorities of all nodes.
-    pub(super) authorities: PathBuf,
+    pub(super) authorities: Spanned<PathBuf>,
     /// Who may speak without TLS.
     pub(super) plain: Option<Spanned<String>>,
 }

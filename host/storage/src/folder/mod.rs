@@ -4,6 +4,7 @@ mod evidence;
 mod identity;
 mod lock;
 mod refusals;
+mod renumber;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -247,6 +248,11 @@ impl DataFolder {
     /// When the folder cannot be read.
     pub fn snapshots(&self, group: GroupId) -> Result<Arc<SnapshotStore>, StorageError> {
         self.snapshots.group(group)
+    }
+
+    /// Changes [`StorageOptions::snapshots_kept`]. It applies to each group from its next snapshot on.
+    pub fn set_snapshots_kept(&self, kept: usize) {
+        self.snapshots.kept.store(kept.max(SNAPSHOTS_KEPT_MIN), Ordering::Relaxed);
     }
 
     /// Removes the state and the snapshots of a group; its log goes by
