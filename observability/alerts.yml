@@ -138,3 +138,12 @@ groups:
         annotations:
           summary: "A certificate ({{ $labels.certificate }}) of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           runbook: docs/operate/alerts.md#quoratecertificateends
+      - alert: QuorateUpgradeUnfinalized
+        # The window bridges restarts, which would otherwise reset the week.
+        expr: max(max_over_time(quorate_upgrade_unfinalized[15m])) > 0
+        for: 7d
+        labels:
+          severity: warning
+        annotations:
+          summary: "An upgrade of Quorate has not been finalized for a week"
+          runbook: docs/operate/alerts.md#quorateupgradeunfinalized

@@ -40,7 +40,7 @@ errors! {
     COMMAND_TOO_LARGE {
         code: INVALID_ARGUMENT,
         cause: "commands are copied to every replica and kept in the log",
-        remedy: "send less at once, or create the group with a higher `command_bytes_max`",
+        remedy: "send less at once, or raise `command_bytes_max` with `quorate group set`",
     }
     /// The configuration file or a `QUORATE_CONFIG_` variable cannot be used.
     CONFIG_INVALID {
@@ -64,7 +64,7 @@ errors! {
     FINALIZATION_BLOCKED {
         code: FAILED_PRECONDITION,
         cause: "every node must be reachable and run the new release, because it could not rejoin otherwise",
-        remedy: "upgrade or start those nodes, or drain and remove those that are gone for good",
+        remedy: "upgrade or start those nodes, or drain and remove those that are permanently lost",
     }
     /// Another process uses the data folder.
     FOLDER_IN_USE {
@@ -397,7 +397,7 @@ errors! {
     REQUEST_TOO_LARGE {
         code: INVALID_ARGUMENT,
         cause: "requests are copied into the plugin's memory",
-        remedy: "send less at once, or create the group with a higher `command_bytes_max`",
+        remedy: "send less at once, or raise `command_bytes_max` with `quorate group set`",
     }
     /// A reload was refused, and nothing was applied.
     RESTART_REQUIRED {
@@ -421,8 +421,8 @@ errors! {
     SESSIONS_FULL {
         code: RESOURCE_EXHAUSTED,
         cause: "every replica keeps them in memory until they are closed or expire",
-        remedy: "use one session for many commands, close unused ones, or create the group with a higher \
-            `sessions_max`",
+        remedy: "use one session for many commands, close unused ones, or raise \
+            `sessions_max` with `quorate group set`",
     }
     /// The answer of this command is no longer kept.
     SESSION_ANSWERED {
@@ -452,8 +452,8 @@ errors! {
     SNAPSHOT_FAILED {
         code: FAILED_PRECONDITION,
         cause: "the plugin could not save its state, or the host could not write it",
-        remedy: "see the node's log; mend the plugin's `save`, or create the group with a higher \
-            `fuel_per_snapshot`",
+        remedy: "see the node's log; mend the plugin's `save`, or raise \
+            `fuel_per_snapshot` with `quorate group set`",
     }
     /// A node cannot write to its disk, or has lost what was written, and takes no part.
     STORAGE_FAILED {

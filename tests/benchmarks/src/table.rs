@@ -21,6 +21,8 @@ pub(crate) enum Goal {
     MicrosecondsAtMost(f64),
     /// At least this ratio.
     RatioAtLeast(f64),
+    /// At most this ratio.
+    RatioAtMost(f64),
 }
 
 impl Table {
@@ -45,6 +47,7 @@ impl Table {
             Goal::None => (String::new(), None),
             Goal::MicrosecondsAtMost(most) => (format!("≤ {most} µs"), Some(figure <= most)),
             Goal::RatioAtLeast(least) => (format!("≥ {least}"), Some(figure >= least)),
+            Goal::RatioAtMost(most) => (format!("≤ {most}"), Some(figure <= most)),
         };
         let verdict = match met {
             None => String::new(),

@@ -164,11 +164,12 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
 
 /// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it listens.
 async fn run(
-    config: Config,
+    mut config: Config,
     source: Option<ConfigSource>,
     stop: CancellationToken,
     ready: impl FnOnce(&Config),
 ) -> Result<(), Failure> {
+    config.node.release = crate::RELEASE;
     // Before anything on disk is touched: this is what most often goes wrong.
     let listener = bind(&config.listen).await?;
     if let Ok(bound) = listener.local_addr() {

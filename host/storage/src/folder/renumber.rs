@@ -16,7 +16,7 @@ impl DataFolder {
             let (path, found) = (self.path.clone(), self.identity.node);
             return Err(StorageError::OtherNode { path, cluster, found, expected: node });
         }
-        NodeIdentity { cluster, node }.write(&self.path, self.id, true, None)
+        NodeIdentity { cluster, node }.write(&self.path, self.id, true, None, self.level())
     }
 }
 

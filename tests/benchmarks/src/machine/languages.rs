@@ -12,7 +12,7 @@ use quorate_replica::ports::{GroupLimits, Plugin};
 use std::time::{Duration, Instant};
 
 /// Their names, and those of their folders, by which their plugins begin.
-const LANGUAGES: [(&str, &str); 5] =
+pub(super) const LANGUAGES: [(&str, &str); 5] =
     [("Rust", "rust"), ("C", "c"), ("Go", "go"), ("JavaScript", "js"), ("Python", "python")];
 /// Commands of one entry.
 const IN_ENTRY: usize = 100;
@@ -59,7 +59,7 @@ pub(super) fn measure(rounds: u32) -> Table {
     table
 }
 
-fn is_there(file: &str) -> bool {
+pub(super) fn is_there(file: &str) -> bool {
     let folder = std::env::var_os("QUORATE_PLUGINS").map(std::path::PathBuf::from).unwrap_or_default();
     folder.join(file).exists()
 }

@@ -1,6 +1,7 @@
 //! What it costs that a machine is a plugin: the same logic as a component and as native code, side by side.
 
 mod calls;
+mod depth;
 mod driver;
 mod end_to_end;
 mod floor;
@@ -14,9 +15,11 @@ use crate::{
     table::Table,
 };
 use clap::Args;
-use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
+use quorate_machine::{
+    CodeCacheConfig, CompiledPlugin, Engine, EngineConfig, WASMTIME_VERSION, on_plugin_stack,
+};
 use quorate_replica::ports::Plugin;
-use quorate_types::MachineKind;
+use quorate_types::{ExecutionVersion, MachineKind};
 use std::{fs, sync::Arc};
 
 /// Instances that the engines of this program have room for.
@@ -44,6 +47,7 @@ enum Part {
     Instances,
     Snapshots,
     Languages,
+    Depth,
     EndToEnd,
 }
 
@@ -95,28 +99,35 @@ pub(crate) async fn run(arguments: &Arguments) {
     let subjects = Subjects::new();
     line(&format!(
         "{}; the best of {} rounds, component and native in turns",
-        subjects.engine.fingerprint(),
+        format_args!("wasmtime {WASMTIME_VERSION}, execution version {}", ExecutionVersion::LATEST),
         arguments.rounds
     ));
     let wanted = |part| arguments.only.is_none_or(|only| only == part);
     let mut missed = 0;
     let mut print = |table: Table| missed += table.print();
-    if wanted(Part::Calls) {
-        say("commands");
-        print(calls::measure(&subjects, arguments.rounds));
-    }
-    if wanted(Part::Instances) {
-        say("instances, compiled code and traps");
-        print(instances::measure(&subjects, arguments.rounds));
-    }
-    if wanted(Part::Snapshots) {
-        say("saving and loading");
-        print(snapshots::measure(&subjects, arguments.mebibytes, arguments.rounds));
-    }
-    if wanted(Part::Languages) {
-        say("languages");
-        print(languages::measure(arguments.rounds));
-    }
+    // As on a node's apply threads, which have room for a plugin's stack.
+    on_plugin_stack(|| {
+        if wanted(Part::Calls) {
+            say("commands");
+            print(calls::measure(&subjects, arguments.rounds));
+        }
+        if wanted(Part::Instances) {
+            say("instances, compiled code and traps");
+            print(instances::measure(&subjects, arguments.rounds));
+        }
+        if wanted(Part::Snapshots) {
+            say("saving and loading");
+            print(snapshots::measure(&subjects, arguments.mebibytes, arguments.rounds));
+        }
+        if wanted(Part::Languages) {
+            say("languages");
+            print(languages::measure(arguments.rounds));
+        }
+        if wanted(Part::Depth) {
+            say("counted call depth");
+            print(depth::measure(arguments.rounds));
+        }
+    });
     if wanted(Part::EndToEnd) {
         say("end to end");
         print(end_to_end::measure(&subjects, arguments.rounds, arguments.load_ms).await);

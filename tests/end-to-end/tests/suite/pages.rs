@@ -39,7 +39,8 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages of which nothing is run here, and why.
-const ELSEWHERE: [(&str, &str); 7] = [
+const ELSEWHERE: [(&str, &str); 8] = [
+    ("docs/operate/upgrade.md", "`rolling_upgrade` in tests/compatibility follows it"),
     ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),
     ("docs/operate/containers.md", "`kubernetes` follows it, on local processes"),
     ("docs/nacos.md", "it needs a gateway; the tests of `tests/nacos-clients` start one"),
