@@ -11,6 +11,7 @@ const KEEP_ALIVES_PER_TIMEOUT: u32 = 4;
 /// cancelled.
 pub(crate) fn ready(stop: CancellationToken) {
     notify(NotifyState::Ready);
+    let stopping = Stopping;
     tokio::spawn(async move {
         if let Some(timeout) = sd_notify::watchdog_enabled() {
             while stop.run_until_cancelled(sleep(timeout / KEEP_ALIVES_PER_TIMEOUT)).await.is_some() {
@@ -18,8 +19,18 @@ pub(crate) fn ready(stop: CancellationToken) {
             }
         }
         stop.cancelled().await;
-        notify(NotifyState::Stopping);
+        drop(stopping);
     });
+}
+
+/// Reports stopping when dropped. A gateway that is still waiting for its cluster exits so quickly that the runtime may
+/// drop the task without polling it again.
+struct Stopping;
+
+impl Drop for Stopping {
+    fn drop(&mut self) {
+        notify(NotifyState::Stopping);
+    }
 }
 
 fn notify(state: NotifyState<'_>) {
