@@ -33,7 +33,8 @@ impl Catalog {
         let command = self.command(change).encode();
         let mut named = None;
         // Connected peers include the replacements of listed nodes.
-        let round = || self.cluster.listed().into_iter().chain(self.cluster.reachable());
+        let connected = || self.cluster.reachable().into_iter().filter(|node| *node != self.cluster.node());
+        let round = || self.cluster.listed().into_iter().chain(connected());
         let mut others = std::iter::repeat_with(round).flatten();
         loop {
             let leader = named.take().or_else(|| self.leader());

@@ -59,7 +59,7 @@ impl Reservation {
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
         // SAFETY: the kernel chooses an unused range, so no existing mapping is affected.
         let start = unsafe { libc::mmap(ptr::null_mut(), bytes, libc::PROT_NONE, flags, -1, 0) };
-        (start != libc::MAP_FAILED).then(|| Self { start, bytes })
+        if start == libc::MAP_FAILED { None } else { Some(Self { start, bytes }) }
     }
 }
 

@@ -77,11 +77,11 @@ async fn the_leader_the_catalog_and_a_follower_that_is_watched_are_waited_for() 
 async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<NodeId> {
     let node = cluster.node(number);
     match node.requests.submit(group, command("a"), soon()).await {
-        Ok(_) => Some(node.config.node),
+        Ok(_) => Some(node.config.current().node),
         Err(RequestError::NotLeader { leader, .. }) => {
             let leader = leader?;
             let named = cluster.node(usize::try_from(leader.node.0).expect("small"));
-            assert_eq!(leader.address, named.config.address);
+            assert_eq!(leader.address, named.config.current().address);
             Some(leader.node)
         }
         Err(RequestError::OutcomeUnknown { .. } | RequestError::GroupNotReady { .. }) => None,

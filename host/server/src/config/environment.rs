@@ -114,7 +114,6 @@ fn parse(syntax: Syntax, text: &str) -> Result<DeValue<'_>, String> {
         DeValue::parse(text).map(Spanned::into_inner).map_err(invalid)
     };
     let items = || unquoted(text).split(',').map(str::trim).filter(|item| !item.is_empty());
-    // An IPv6 address also begins with a bracket, but no list of hosts or origins begins with one.
     let is_array = text.starts_with('[');
     match syntax {
         Syntax::Text => Ok(string(text)),

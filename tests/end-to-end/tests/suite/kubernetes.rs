@@ -151,7 +151,10 @@ impl Pods {
     async fn runs_as(&self, ordinal: u64, id: u64) {
         wait::until(&format!("pod {ordinal} is node {id}"), async || {
             let status = self.run_at(ordinal, &format!("node status {id} --output json --timeout 1s"));
-            let node = (status.code == 0).then(|| status.json()["nodes"][0].clone()).unwrap_or_default();
+            if status.code != 0 {
+                return Err(format!("{status:?}"));
+            }
+            let node = &status.json()["nodes"][0];
             let is_it =
                 node["id"] == id && node["address"] == self.address(ordinal) && node["registered"] == true;
             if is_it { Ok(()) } else { Err(format!("{status:?}")) }
