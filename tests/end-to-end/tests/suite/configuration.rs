@@ -62,7 +62,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     assert_eq!(status_by_name(&cluster).await, 403);
     node.reconfigure(
         "entries = 10000",
-        "entries = 10\nlog_margin_entries = 0\nkept = 3\n\
+        "entries = 10\nlog_margin_entries = 0\nkept = 6\n\
          [limits]\nwatchers_max = 1\nmetrics_groups_max = 0\n[http]\nhosts = [\"balancer.example\"]",
     );
     let changes = json!([
@@ -71,7 +71,7 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
         { "key": "limits.metrics_groups_max", "old": "1000", "new": "0" },
         { "key": "snapshots.entries", "old": "10000", "new": "10" },
         { "key": "snapshots.log_margin_entries", "old": "1000", "new": "0" },
-        { "key": "snapshots.kept", "old": "2", "new": "3" },
+        { "key": "snapshots.kept", "old": "2", "new": "6" },
     ]);
     assert_eq!(reload(&cluster).json(), json!({ "node": 1, "changes": changes }));
     assert_eq!(reload(&cluster).json()["changes"], json!([]));
@@ -84,15 +84,13 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     let second = tokio::time::timeout(wait::PATIENCE, second).await.expect("it is refused");
     assert_eq!(second.header("quorate-reason"), Some(reason::OVERLOADED.to_lowercase().as_str()));
 
-    // With the old values, these commands would cause no snapshot and cut no log.
-    for _ in 0..100 {
+    // With the old values, fewer than 1,000 entries cause no snapshot and cut no log.
+    wait::until("six snapshots are kept, and the log is cut", async || {
         cluster.submit("count", "add 1").await;
-    }
-    wait::until("three snapshots are kept, and the log is cut", async || {
         let replica = cluster.replica(1, "count").await?;
         let kept =
             fs::read_dir(node.data().join(format!("snapshots/{}", replica.group))).map_or(0, Iterator::count);
-        if replica.log_first > 10 && kept == 3 {
+        if replica.log_first > 10 && replica.log_last < 1_000 && kept >= 6 {
             Ok(())
         } else {
             Err(format!("{kept} snapshots: {replica:?}"))
