@@ -4,7 +4,7 @@ use crate::settings::TARGET;
 use std::{env::consts, fmt};
 
 /// The exact version of wasmtime that is linked. The manifest pins it, and a test compares it with the lock file.
-pub const WASMTIME_VERSION: &str = "48.0.8";
+pub const WASMTIME_VERSION: &str = "48.0.12";
 
 /// Identifies how a node runs execution version 1. The replicas of a version 1 group need the same fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
