@@ -139,7 +139,7 @@ impl v1::nodes_server::Nodes for Api {
                 id: status.node.0,
                 address: status.address,
                 version: env!("CARGO_PKG_VERSION").to_owned(),
-                release: self.node.config.release.to_owned(),
+                release: self.node.config.current().release.to_owned(),
                 wasmtime: WASMTIME_VERSION.to_owned(),
                 level: Level::READ.0,
                 data_format: status.data_format,

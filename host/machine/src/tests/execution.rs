@@ -101,7 +101,7 @@ fn a_native_stack_overflow_is_never_the_outcome_of_a_command() {
     let body = format!("(call $chain) {OK}");
     let text = Guest::store().apply(&body).query(&body).text().replace("(core module $Main", &modules);
     let text = text.replace("(instantiate $Main", r#"(instantiate $Main (with "chain" (instance $link40))"#);
-    let plugin = engine().load(&quorate_guests::wat(&text), V2).expect("it compiles");
+    let plugin = engine().load(&wat(&text), V2).expect("it compiles");
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("it starts");
     let fault = start().apply(at(10), &Bytes::new(), Overlay::empty()).err().expect("a host fault");
     assert!(fault.to_string().contains("native stack"), "{fault}");

@@ -169,7 +169,7 @@ async fn run(
     stop: CancellationToken,
     ready: impl FnOnce(&Config),
 ) -> Result<(), Failure> {
-    config.node.release = crate::RELEASE;
+    config.node.release = crate::release::RELEASE;
     // Before anything on disk is touched: this is what most often goes wrong.
     let listener = bind(&config.listen).await?;
     if let Ok(bound) = listener.local_addr() {
