@@ -54,7 +54,7 @@ fn may_call_itself(component: &[u8]) -> Result<bool> {
                 scopes.pop();
             }
             (Payload::CodeSectionEntry(body), Some(scope)) => {
-                scope.has_code |= !TRIVIAL_BODIES.contains(&body.as_bytes())
+                scope.has_code |= !TRIVIAL_BODIES.contains(&body.as_bytes());
             }
             (Payload::ComponentInstanceSection(instances), Some(scope)) => {
                 for instance in instances {

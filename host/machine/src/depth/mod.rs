@@ -47,10 +47,10 @@ pub(crate) fn instrument(bytes: &[u8]) -> Result<Vec<u8>> {
             (_, Some(module)) => module.add_section(&payload, bytes, &validator)?,
             (_, None) => match payload {
                 Payload::Version { encoding: Encoding::Module, .. } => {
-                    open_module = Some(ModuleRewriter::default())
+                    open_module = Some(ModuleRewriter::default());
                 }
                 Payload::Version { range, .. } => {
-                    outer.push(std::mem::replace(&mut component, bytes[range].to_vec()))
+                    outer.push(std::mem::replace(&mut component, bytes[range].to_vec()));
                 }
                 Payload::End(_) if outer.len() == 1 => return Ok(component),
                 Payload::End(_) => {

@@ -103,7 +103,7 @@ fn a_native_stack_overflow_is_never_the_outcome_of_a_command() {
     let text = text.replace("(instantiate $Main", r#"(instantiate $Main (with "chain" (instance $link40))"#);
     let plugin = engine().load(&wat(&text), V2).expect("it compiles");
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("it starts");
-    let fault = start().apply(at(10), &Bytes::new(), Overlay::empty()).err().expect("a host fault");
+    let fault = start().apply(at(10), &Bytes::new(), Overlay::empty()).expect_err("a host fault");
     assert!(fault.to_string().contains("native stack"), "{fault}");
     assert_eq!(trapped(&query(start().as_mut(), b"")).0, TrapKind::StackOverflow);
 }

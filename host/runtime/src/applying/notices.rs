@@ -25,7 +25,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
             tracing::warn!(%group, %plugin, why, "the group goes on with the plugin that it ran");
         }
         Notice::Reconfigured { edit, failure: None } => {
-            tracing::info!(%group, %edit, "the group is reconfigured")
+            tracing::info!(%group, %edit, "the group is reconfigured");
         }
         Notice::Reconfigured { edit, failure: Some(why) } => {
             tracing::warn!(%group, %edit, why, "the reconfiguration failed, and the group keeps its settings");

@@ -92,10 +92,10 @@ impl ControlTask {
         let kept = run_blocking(move || folder.finalize(level)).await;
         match &kept {
             Ok(()) => {
-                tracing::info!(%level, "the data directory is finalized: earlier releases refuse it from now on")
+                tracing::info!(%level, "the data directory is finalized: earlier releases refuse it from now on");
             }
             Err(why) => {
-                tracing::warn!(%level, why, "the finalization cannot be recorded in the data directory")
+                tracing::warn!(%level, why, "the finalization cannot be recorded in the data directory");
             }
         }
         self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });

@@ -176,11 +176,10 @@ fn chosen(leaving: &[Leaving], emptied: &Node, nodes: &[Node]) -> Vec<Result<u64
             taken: one.taken.clone(),
             // Releases before 0.3.0 report neither field, and bind every group to the engine of its nodes.
             engine_fingerprint: Some(if one.group.execution == 0 {
-                &emptied.engine
+                emptied.engine.as_str()
             } else {
-                &one.group.engine
+                one.group.engine.as_str()
             })
-            .map(String::as_str)
             .filter(|engine| runs(one) && !engine.is_empty()),
         })
         .collect();

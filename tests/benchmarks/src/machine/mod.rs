@@ -53,7 +53,6 @@ enum Part {
 
 /// The plugins, each as a component and as native code.
 struct Subjects {
-    engine: Engine,
     memory: Subject,
     store: Subject,
     floor: Subject,
@@ -78,7 +77,7 @@ impl Subjects {
         let memory = subject("memory machine", MachineKind::Memory, component("tally-memory"));
         let store = subject("store machine", MachineKind::Store, component("tally-store"));
         let floor = subject("floor of a store machine", MachineKind::Store, floor::component());
-        Self { engine, memory, store, floor }
+        Self { memory, store, floor }
     }
 }
 

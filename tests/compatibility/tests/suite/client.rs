@@ -149,7 +149,7 @@ async fn tend_nodes(client: Client) -> Result<(), ClientError> {
 
 async fn connect_securely() -> Result<Client, ClientError> {
     let config = ClientConfig { batches: false, ..ClientConfig::default() };
-    Client::connect_with_token(["10.0.0.1:7300"], config.clone(), "token").await?;
+    Client::connect_with_token(["10.0.0.1:7300"], config, "token").await?;
     let client = Client::connect_with_tls(["10.0.0.1:7300"], config, b"PEM", Some("token")).await?;
     client.replace_token("token")?;
     client.replace_authorities(b"PEM")?;

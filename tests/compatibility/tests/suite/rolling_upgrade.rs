@@ -2,6 +2,7 @@
 //! again, finalize, and move all groups to execution version 2. `cargo xtask demo upgrade` runs it and shows its output.
 
 #![expect(clippy::print_stdout, reason = "the output is the demo")]
+#![expect(clippy::unwrap_used, reason = "the helpers are part of the test")]
 
 use crate::released_nodes::released;
 use quorate_client::{Client, ClientConfig, Outcome};
@@ -99,7 +100,7 @@ impl Upgrade {
     }
 
     fn json(&self, command: &str) -> Value {
-        self.cluster.quorate(&command.split(' ').chain(["--json"]).collect::<Vec<_>>()).json()
+        self.cluster.quorate(&command.split(' ').chain(["--output", "json"]).collect::<Vec<_>>()).json()
     }
 
     /// The IDs of all replicas. A replica that was replaced would have a new one.

@@ -10,7 +10,7 @@ fn run(cluster: &Cluster, command: &str) -> Output {
 }
 
 fn json_of(cluster: &Cluster, command: &str) -> Value {
-    run(cluster, &format!("{command} --json")).json()
+    run(cluster, &format!("{command} --output json")).json()
 }
 
 #[track_caller]
@@ -21,7 +21,7 @@ fn refused(cluster: &Cluster, command: &str, text: &str) {
 
 async fn traps(cluster: &Cluster, command: &str) -> bool {
     matches!(
-        cluster.submit("group", command).await.outcome.unwrap().result,
+        cluster.submit("group", command).await.outcome.expect("an outcome").result,
         Some(outcome::Result::Trapped(_))
     )
 }
@@ -30,7 +30,7 @@ async fn executions(cluster: &Cluster) -> Vec<u32> {
     cluster.replicas_are_equal("group").await;
     let mut executions = Vec::new();
     for node in 1..=3 {
-        executions.push(cluster.replica(node, "group").await.unwrap().execution);
+        executions.push(cluster.replica(node, "group").await.expect("a replica").execution);
     }
     executions
 }

@@ -89,6 +89,6 @@ fn python_behaves_as_recorded() {
     }
     let component = fs::read(built.join("python-corpus.wasm")).unwrap();
     run(&component, |results, version| {
-        results.check_local_build("python", version, &built, &short_hash(&component))
+        results.check_local_build("python", version, &built, &short_hash(&component));
     });
 }

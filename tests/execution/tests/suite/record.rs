@@ -56,7 +56,7 @@ impl Results {
             match recorded.remove(case.as_str()) {
                 Some(expected) if expected == result => {}
                 Some(expected) => {
-                    differences.push(format!("{case}\n  recorded: {expected}\n  now:      {result}"))
+                    differences.push(format!("{case}\n  recorded: {expected}\n  now:      {result}"));
                 }
                 None => differences.push(format!("{case}\n  is not recorded: run with {RECORD_VARIABLE}=1")),
             }
