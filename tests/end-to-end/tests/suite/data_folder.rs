@@ -112,7 +112,8 @@ async fn a_folder_of_another_format_version_is_refused() {
     assert!(node.terminate().success());
     let identity = node.data().join("identity");
     let before = fs::read_to_string(&identity).expect("a file that says whose the folder is");
-    let after = before.replace("format = 3\n", "format = 99\n");
+    let format = before.lines().find(|line| line.starts_with("format = ")).expect("a format line");
+    let after = before.replace(format, "format = 99");
     assert_ne!(before, after, "nothing was replaced");
     fs::write(&identity, after).expect("the file");
     let log = refused(node, 1);
