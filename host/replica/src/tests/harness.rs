@@ -14,6 +14,11 @@ use std::{
     sync::Arc,
 };
 
+/// Makes `limits` the limits that the group was created with.
+pub(super) fn set_initial_limits(start: &mut ReplicaStart, limits: GroupLimits) {
+    Arc::make_mut(&mut start.initial_settings).limits = limits;
+}
+
 pub(super) const FUEL: u64 = 1_000;
 pub(super) const MEMORY_BYTES: u64 = 1_000;
 

@@ -270,7 +270,10 @@ fn a_callback_that_traps_spoils_nothing() {
 fn a_query_under_its_own_budget_is_charged_that_when_it_traps() {
     let mut host = Host::new(MachineKind::Memory);
     let mut start = host.start.clone();
-    start.limits = crate::ports::GroupLimits { fuel_per_query: 50, ..limits() };
+    super::harness::set_initial_limits(
+        &mut start,
+        crate::ports::GroupLimits { fuel_per_query: 50, ..limits() },
+    );
     host.replica = crate::Replica::open(start).expect("empty");
     host.observer = host.replica.observer();
     let call = host.query("sum");

@@ -1,8 +1,8 @@
 //! The bound on what the calls of one entry give back.
 
-use super::harness::{BOTH, Host, entry_of, limits, text, trap_kind};
+use super::harness::{BOTH, Host, entry_of, limits, set_initial_limits, text, trap_kind};
 use crate::{
-    EntryBody, Replica, ReplicaStart,
+    EntryBody, Replica,
     ports::{Call, GroupLimits, TrapKind},
 };
 use quorate_types::MachineKind;
@@ -16,7 +16,9 @@ const FULL_ENTRY: [&str; 8] =
 /// Opens a replica from the disk of the host, in a group with this bound.
 fn open(host: &mut Host, entry_output_bytes_max: u64) {
     let limits = GroupLimits { entry_output_bytes_max, ..limits() };
-    host.replica = Replica::open(ReplicaStart { limits, ..host.start.clone() }).expect("its disk opens");
+    let mut start = host.start.clone();
+    set_initial_limits(&mut start, limits);
+    host.replica = Replica::open(start).expect("its disk opens");
     host.observer = host.replica.observer();
     host.catch_up().expect("no fault");
 }

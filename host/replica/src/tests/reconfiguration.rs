@@ -5,8 +5,7 @@ use super::{
     harness::{BOTH, FUEL, Host, entry_of, limits, text, trap_kind},
 };
 use crate::{
-    Command, EntryBody, Order, ReplicaFault, Ticket,
-    in_memory::InMemoryReplica,
+    Command, EntryBody, Order, Ticket,
     interception::{InterceptedPlugin, Interceptor, Request},
     ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
     testing::NativePlugin,
@@ -79,7 +78,7 @@ fn a_repeated_order_does_nothing() {
     let mut host = host(MachineKind::Store);
     failure(&mut host, order(1, Some(ExecutionVersion::V2), &[]));
     failure(&mut host, order(2, Some(ExecutionVersion::V1), &[]));
-    assert_eq!(host.append(order(1, Some(ExecutionVersion::V2), &[])).activation, None);
+    assert!(failure(&mut host, order(1, Some(ExecutionVersion::V2), &[])).is_some());
     assert_eq!(host.replica.code().execution, ExecutionVersion::V1);
 }
 
@@ -105,14 +104,11 @@ fn a_replica_waits_for_the_code_of_the_new_version() {
     for kind in BOTH {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let before = host.replica.applied().clone();
-        let waited = InMemoryReplica::append(&mut host, order(1, Some(ExecutionVersion::V2), &[]));
-        assert!(
-            matches!(waited, Err(ReplicaFault::PluginMissing { code }) if code.execution == ExecutionVersion::V2)
-        );
-        assert_eq!(*host.replica.applied(), before);
+        let order = order(1, Some(ExecutionVersion::V2), &[]);
+        assert_eq!(host.replica.lacks_for(&order).map(|code| code.execution), Some(ExecutionVersion::V2));
         compile(&host, ExecutionVersion::V2);
-        host.catch_up().unwrap();
+        assert_eq!(host.replica.lacks_for(&order), None);
+        assert_eq!(failure(&mut host, order), None);
         assert_eq!((host.replica.code().execution, host.get("a")), (ExecutionVersion::V2, "1".to_owned()));
     }
 }

@@ -22,7 +22,7 @@ impl ExecutionChoice {
         plugin: PluginDigest,
         deadline: Deadline,
     ) -> Result<ExecutionVersion, RequestError> {
-        let newest = self.catalog.newest_execution(deadline).await;
+        let newest = self.catalog.cluster.newest_execution(deadline).await;
         if newest == ExecutionVersion::V1 {
             return Ok(newest);
         }

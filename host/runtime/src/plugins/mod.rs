@@ -62,7 +62,7 @@ impl PublishedPlugins {
             return Ok(published);
         }
         // Compiled and tried as well: what fails in that must not be published.
-        let newest = self.catalog.newest_execution(deadline).await;
+        let newest = self.catalog.cluster.newest_execution(deadline).await;
         let checked = self.examiner.examine(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;
         if let Some(published) = published(digest) {

@@ -44,6 +44,11 @@ def fit_together(operation, body):
             body["maxStalenessMs"] = body.get("maxStalenessMs") or 1
         case "Groups.Create":
             body |= {"nodes": [int(NODE)], "replicas": 1, "witnesses": 0, "witnessNodes": []}
+        case "Groups.Reconfigure":
+            # An empty request is refused, and arbitrary limits would break the other operations on this group.
+            body |= {"execution": 2, "limits": {"timersMax": "7"}}
+        case "Plugins.Remove":
+            body["reference"] = f"{TENANT}/counter@unused"
         case "Groups.SetPriority":
             body["priority"] = 1
         case "Groups.ChangeMembers":

@@ -113,7 +113,7 @@ async fn only_a_version_that_no_group_needs_is_removed() {
     assert_eq!(run(&cluster, "group upgrade test/group test/counter@2 --timeout 2min").code, 0);
     refused(&cluster, "plugin remove test/counter@1", "test/group");
 
-    assert_eq!(run(&cluster, "group delete test/group --yes").code, 0);
+    assert_eq!(run(&cluster, "group delete test/group").code, 0);
     assert_eq!(run(&cluster, "plugin remove test/counter@1").code, 0);
     let listed = run(&cluster, "plugin list").stdout;
     assert!(listed.contains("test/counter@2") && !listed.contains("test/counter@1"), "{listed}");

@@ -4,7 +4,7 @@
 mod log;
 mod notes;
 
-use super::harness::{BOTH, Host, limits, trap_kind};
+use super::harness::{BOTH, Host, limits, set_initial_limits, trap_kind};
 use crate::{
     CheckpointResult, Command, EntryBody, EntryResult,
     interception::InterceptedPlugin,
@@ -48,7 +48,8 @@ impl Recorder {
         for (digest, state_version) in plugins().into_iter().zip([0, 0, 1]) {
             host.disk.plugins.add(digest, plugin(state_version));
         }
-        (host.start.plugin, host.start.limits) = (plugin(0), tight_limits());
+        host.start.plugin = plugin(0);
+        set_initial_limits(&mut host.start, tight_limits());
         host.reopen().expect("an empty disk opens");
         Self { host, notes }
     }
