@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     Command, EntryBody, Order, Ticket,
+    in_memory::InMemoryReplica,
     interception::{InterceptedPlugin, Interceptor, Request},
     ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
     testing::NativePlugin,
