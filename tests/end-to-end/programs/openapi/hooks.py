@@ -46,7 +46,8 @@ def fit_together(operation, body):
             body |= {"nodes": [int(NODE)], "replicas": 1, "witnesses": 0, "witnessNodes": []}
         case "Groups.Reconfigure":
             # An empty request is refused, and arbitrary limits would break the other operations on this group.
-            body |= {"execution": 2, "limits": {"timersMax": "7"}}
+            body["execution"] = 2
+            body.pop("limits", None)
         case "Plugins.Remove":
             body["reference"] = f"{TENANT}/counter@unused"
         case "Groups.SetPriority":
