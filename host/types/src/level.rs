@@ -28,8 +28,10 @@ impl Level {
     pub const MEMORY: Self = Self(8);
     /// Groups have execution versions, and are reconfigured by log entries.
     pub const EXECUTION: Self = Self(9);
+    /// Session IDs are scoped to their group, and trapped timers can be retried.
+    pub const SAFEGUARDS: Self = Self(10);
     /// What this version reads.
-    pub const READ: Self = Self::EXECUTION;
+    pub const READ: Self = Self::SAFEGUARDS;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 
