@@ -16,13 +16,16 @@ use tonic::{Request, Status, Streaming};
 
 /// The metadata in which a watcher who comes back says what it has seen.
 const LAST_EVENT_ID: &str = "last-event-id";
+/// The time of that event, which tells it from one at the same index in a re-created group.
+const LAST_EVENT_TIME: &str = "last-event-time";
 
 /// What a watcher is told.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Watched {
     /// The plugin emitted an event.
     Event(Event),
-    /// The watcher was too slow: this many events, of any topic, were dropped; 0: nobody knows how many.
+    /// A gap of at least this many events, of any topic; 0 if the number is unknown. The watcher was too slow, or the
+    /// replica was restored from a snapshot. Query the state to catch up.
     Missed(u64),
 }
 
@@ -67,10 +70,11 @@ impl Open {
     async fn begin(attempt: Attempt, request: WatchRequest, seen: Option<Seen>) -> Result<Self, Status> {
         // Without a deadline of its own, which would be the whole stream's.
         let mut request = Request::new(request);
-        if let Some(Seen { position: Position { index, ordinal, .. }, count }) = seen
+        if let Some(Seen { position: Position { index, ordinal, time_ms }, count }) = seen
             && let Ok(id) = format!("{index}.{ordinal}.{count}").parse()
         {
             request.metadata_mut().insert(LAST_EVENT_ID, id);
+            request.metadata_mut().insert(LAST_EVENT_TIME, time_ms.into());
         }
         let mut messages = attempt.commands().watch(request).await?.into_inner();
         match messages.message().await? {

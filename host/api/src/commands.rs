@@ -43,8 +43,7 @@ impl v1::commands_server::Commands for Api {
             let v1::OpenSessionRequest { group, timeout_ms } = request;
             let timeout_ms = if timeout_ms == 0 { SESSION_TIMEOUT_MS_DEFAULT } else { timeout_ms };
             let group = asker.resolve(&group, deadline).await?;
-            let opened =
-                self.node.requests.submit(group, Command::OpenSession { timeout_ms }, deadline).await?;
+            let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
             convert::opened_session(opened.outcome)
         })
         .await
@@ -119,7 +118,7 @@ impl v1::commands_server::Commands for Api {
     type WatchStream = watch::Responses;
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let seen = watch::Seen::of(request.metadata())?;
+        let seen = watch::last_event(request.metadata())?;
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
         self.answer_to(request, |request, deadline, asker| async move {
             let topics = watch::topics(request.topics)?;
@@ -128,7 +127,11 @@ impl v1::commands_server::Commands for Api {
             let group = self.node.groups.resolve(&name, deadline).await?;
             let (first, events) = match seen {
                 Some(seen) => {
-                    seen.missed(self.node.requests.watch_since(group, seen.position)?, topics.as_ref())
+                    let since = self
+                        .node
+                        .requests
+                        .watch_since(group, seen, |event| watch::is_wanted(topics.as_ref(), event))?;
+                    (watch::catch_up(since.recent), since.next)
                 }
                 None => (Vec::new(), self.node.requests.watch(group)?),
             };

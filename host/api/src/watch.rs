@@ -4,9 +4,9 @@ use futures::{
     stream::{self, BoxStream},
 };
 use quorate_proto::v1::{self, watch_response::Message};
-use quorate_runtime::{ConnectionTasks, EventReceiver, EventsSince, GroupEvent, RequestError};
-use quorate_types::{GroupId, Position};
-use std::{collections::HashSet, fmt, str::FromStr};
+use quorate_runtime::{ConnectionTasks, EventId, EventReceiver, GroupEvent, RequestError, WatchItem};
+use quorate_types::GroupId;
+use std::{collections::HashSet, str::FromStr};
 use tokio::sync::{
     broadcast::error::{RecvError, TryRecvError},
     mpsc,
@@ -31,65 +31,35 @@ pub(super) fn topics(topics: Vec<String>) -> Result<Option<HashSet<String>>, Api
     Ok(if topics.is_empty() { None } else { Some(topics.into_iter().collect()) })
 }
 
-/// The last event that a watcher has seen, who comes back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
-    pub(super) position: Position,
-    /// How many of the events of that command the watcher has seen, of the topics that it watches.
-    pub(super) count: u32,
-}
+/// The metadata with the ID of the last event that a resuming watcher received.
+pub(super) const LAST_EVENT_ID: &str = "last-event-id";
+/// The time of that event. gRPC clients send it separately, because earlier releases refuse an ID with a time.
+const LAST_EVENT_TIME: &str = "last-event-time";
 
-impl Seen {
-    /// The metadata in which a watcher says it.
-    pub(super) const METADATA: &str = "last-event-id";
-
-    pub(super) fn of(metadata: &MetadataMap) -> Result<Option<Self>, ApiError> {
-        let Some(id) = metadata.get(Self::METADATA) else { return Ok(None) };
-        let seen = id.to_str().ok().and_then(|id| id.parse().ok());
-        seen.map(Some).ok_or_else(|| validate::invalid("last-event-id", "it is not the id of an event"))
+/// The event after which a watch resumes.
+pub(super) fn last_event(metadata: &MetadataMap) -> Result<Option<EventId>, ApiError> {
+    fn parse<T: FromStr<Err: ToString>>(
+        metadata: &MetadataMap,
+        key: &'static str,
+    ) -> Result<Option<T>, ApiError> {
+        let parsed = metadata.get(key).map(|value| value.to_str().unwrap_or_default().parse::<T>());
+        parsed.transpose().map_err(|error| validate::invalid(key, error.to_string()))
     }
-
-    /// The event behind this one in a stream, which is at that place.
-    pub(super) fn next(before: Option<Self>, position: Position) -> Self {
-        let place = |position: Position| (position.index, position.ordinal);
-        let of_same = before.filter(|before| place(before.position) == place(position));
-        Self { position, count: of_same.map_or(1, |before| before.count.saturating_add(1)) }
-    }
-
-    /// What the watcher is told first, and where all else comes from.
-    pub(super) fn missed(
-        self,
-        since: EventsSince,
-        topics: Option<&HashSet<String>>,
-    ) -> (Vec<Message>, EventReceiver) {
-        let Some(recent) = since.recent else {
-            // Nobody knows how many there were.
-            return (vec![missed(0)], since.next);
-        };
-        let seen = usize::try_from(self.count).unwrap_or(usize::MAX);
-        let wanted =
-            recent.into_iter().filter(|event| topics.is_none_or(|topics| topics.contains(&event.topic)));
-        (wanted.skip(seen).map(|event| Message::Event(convert::event(event))).collect(), since.next)
+    match (parse::<EventId>(metadata, LAST_EVENT_ID)?, parse(metadata, LAST_EVENT_TIME)?) {
+        (id, None) => Ok(id),
+        (Some(id), time_ms) if id.time_ms.is_none() => Ok(Some(EventId { time_ms, ..id })),
+        _ => Err(validate::invalid(LAST_EVENT_TIME, "it requires a last-event-id without a time")),
     }
 }
 
-impl fmt::Display for Seen {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}.{}.{}", self.position.index, self.position.ordinal, self.count)
-    }
+pub(super) fn is_wanted(topics: Option<&HashSet<String>>, event: &GroupEvent) -> bool {
+    topics.is_none_or(|topics| topics.contains(&event.topic))
 }
 
-impl FromStr for Seen {
-    type Err = ();
-
-    fn from_str(id: &str) -> Result<Self, ()> {
-        let mut parts = id.split('.');
-        let mut number = || parts.next()?.parse::<u64>().ok();
-        let (index, ordinal, count) = (number().ok_or(())?, number().ok_or(())?, number().ok_or(())?);
-        let small = |number: u64| u32::try_from(number).map_err(|_| ());
-        let position = Position { index, ordinal: small(ordinal)?, ..Position::default() };
-        if parts.next().is_none() { Ok(Self { position, count: small(count)? }) } else { Err(()) }
-    }
+/// The first messages of a resumed watch: the events that were emitted meanwhile, or a gap.
+pub(super) fn catch_up(recent: Option<Vec<GroupEvent>>) -> Vec<Message> {
+    let Some(recent) = recent else { return vec![missed(0)] };
+    recent.into_iter().map(|event| Message::Event(convert::event(event))).collect()
 }
 
 /// Tells that so many events are lost.
@@ -148,9 +118,9 @@ async fn next(
     events: &mut EventReceiver,
     topics: Option<&HashSet<String>>,
 ) -> Result<Vec<Message>, ApiError> {
-    let told = |event: GroupEvent| {
-        let is_wanted = topics.is_none_or(|topics| topics.contains(&event.topic));
-        is_wanted.then(|| Message::Event(convert::event(event)))
+    let told = |item| match item {
+        WatchItem::Event(event) => is_wanted(topics, &event).then(|| Message::Event(convert::event(event))),
+        WatchItem::Gap => Some(missed(0)),
     };
     let mut messages = Vec::new();
     while messages.is_empty() {
@@ -158,7 +128,8 @@ async fn next(
             Ok(event) => told(event),
             Err(RecvError::Lagged(count)) => Some(missed(count)),
             Err(RecvError::Closed) => {
-                let why = "its replica on this node was closed".to_owned();
+                let why = "its replica on this node was closed, or is not receiving the log from a leader"
+                    .to_owned();
                 return Err(RequestError::GroupNotReady { group, why }.into());
             }
         });

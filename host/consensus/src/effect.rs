@@ -27,6 +27,16 @@ pub struct Persist {
     pub hard_state: Option<HardState>,
 }
 
+/// Identifies a snapshot transfer among those whose outcome has not been reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SnapshotTransferId {
+    pub group: GroupId,
+    /// The receiving replica.
+    pub to: ReplicaId,
+    /// The term of the leader that sends it.
+    pub term: u64,
+}
+
 /// What the host is to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
@@ -39,12 +49,13 @@ pub enum Effect {
     /// [`GroupInput::SnapshotSent`](crate::GroupInput::SnapshotSent) as not delivered; the next try will name
     /// the newest one. Or a later one, with the message changed by [`standing_at`](crate::standing_at).
     SendSnapshot {
-        group: GroupId,
-        to: ReplicaId,
+        id: SnapshotTransferId,
         node: NodeId,
         /// A message to be handed in there as [`Input::Message`](crate::Input::Message).
         message: RaftMessage,
     },
+    /// Abort this transfer if it is still in flight. Its report is ignored.
+    CancelSnapshot(SnapshotTransferId),
     /// Apply these in order. Entries of a group come without gaps and once.
     Apply {
         group: GroupId,
@@ -111,6 +122,9 @@ pub enum Effect {
     HibernatesSoon { group: GroupId },
     /// The group hibernates: nothing is asked of its machine until it wakes.
     Hibernated { group: GroupId },
+    /// Replication to this replica has stalled for [`STALL_ELECTION_TIMEOUTS`](crate::STALL_ELECTION_TIMEOUTS), or has
+    /// resumed. The rest of the group may be committing entries meanwhile.
+    ReplicationStalled { group: GroupId, is_stalled: bool },
     /// A follower needs a snapshot and there is none that is new enough.
     SnapshotWanted {
         group: GroupId,

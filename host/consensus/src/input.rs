@@ -1,4 +1,6 @@
-use crate::{Command, EntryBody, GivingWay, LogEntry, LogPoint, Order, RaftMessage, RaftState};
+use crate::{
+    Command, EntryBody, GivingWay, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
+};
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -92,7 +94,7 @@ pub enum GroupInput {
     },
     /// What became of an [`Effect::SendSnapshot`](crate::Effect::SendSnapshot). Every one must be answered.
     SnapshotSent {
-        to: ReplicaId,
+        id: SnapshotTransferId,
         /// Whether that replica's node has stored the snapshot and been given the message.
         delivered: bool,
     },

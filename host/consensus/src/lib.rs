@@ -57,7 +57,7 @@ pub use admission::GivingWay;
 pub use clock_reading::ClockReading;
 pub use clocks::{CLOCKS_APART_MAX, ClockReport};
 pub use config::{ConfigError, ShardConfig};
-pub use effect::{Effect, Persist, RestoredLog};
+pub use effect::{Effect, Persist, RestoredLog, SnapshotTransferId};
 pub use input::{GroupInput, Input, Now, ReadMode, Request, RequestId};
 pub use log_index::LogIndex;
 pub use message::{Lane, lane, standing_at};
@@ -68,7 +68,7 @@ pub use quorate_proto::entry::{
 pub use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 pub use raft_state::{HardState, RaftState};
 pub use refusal::Refusal;
-pub use replica::{LARGE_ENTRY_COMMANDS, answer_for_stopped};
+pub use replica::{LARGE_ENTRY_COMMANDS, STALL_ELECTION_TIMEOUTS, answer_for_stopped};
 pub use shard::{Shard, ShardWork};
 pub use status::{MemberProgress, ReplicaLag, ReplicaStatus, Role};
 

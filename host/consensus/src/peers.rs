@@ -1,8 +1,8 @@
 //! The other nodes: which of them live, and which groups hibernate because they do.
 //!
 //! Every tick, a node sends one message to each node that it shares hibernated groups with. A node that is
-//! silent for an election timeout wakes here the groups that it leads, and no others: paced, and in an order
-//! that is drawn, so that they neither all campaign at once nor at the same time as their other members.
+//! silent for an election timeout wakes the groups that it leads, and those led here that lose their quorum with it.
+//! They wake a few at a time and in random order, so that they do not all campaign at once.
 
 use crate::{ShardConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup};
 use quorate_types::{GroupId, NodeId};
@@ -161,12 +161,22 @@ impl Peers {
             })
             .collect();
         for node in silent {
-            let led = self.groups_on(node).filter(|(_, hibernated)| hibernated.leader == Some(node));
-            let led: Vec<_> = led.map(|(group, _)| self.order(group)).collect();
-            self.waking.extend(led);
+            let lost = self.groups_on(node).filter(|(_, hibernated)| !self.has_live_leader(hibernated));
+            let lost: Vec<_> = lost.map(|(group, _)| self.order(group)).collect();
+            self.waking.extend(lost);
         }
         let count = self.waking.len().min(self.wakes_per_tick_max);
         (0..count).filter_map(|_| self.waking.pop_first().map(|(_, group)| group)).collect()
+    }
+
+    /// Whether the leader's node is alive or, if that is this node, whether it still hears a quorum. An isolated leader
+    /// must wake to step down; otherwise its watchers would wait while the other members continue.
+    fn has_live_leader(&self, hibernated: &HibernatedGroup) -> bool {
+        if hibernated.leader != Some(self.own) {
+            return hibernated.leader.is_some_and(|leader| self.is_alive(leader));
+        }
+        let other_voters = hibernated.others.iter().filter(|node| !hibernated.learners.contains(node));
+        2 * other_voters.clone().filter(|node| self.is_alive(**node)).count() >= other_voters.count()
     }
 
     /// The groups that this node leads are to wake, a few at a time.
@@ -184,7 +194,7 @@ impl Peers {
                 self.peers.entry(*node).or_default().groups.insert(group);
             }
         }
-        if hibernated.leader.is_none_or(|leader| leader != own && !self.is_alive(leader)) {
+        if !self.has_live_leader(&hibernated) {
             // There is no leader, or its node fell silent meanwhile and will not do so again.
             self.waking.insert(self.order(group));
         }
@@ -220,6 +230,7 @@ mod tests {
         HibernatedGroup {
             leader: (leader > 0).then_some(NodeId(leader)),
             others: vec![NodeId(2), NodeId(3)],
+            learners: Vec::new(),
             absent,
         }
     }
@@ -257,6 +268,13 @@ mod tests {
     }
 
     #[test]
+    fn an_isolated_node_also_wakes_the_groups_that_it_leads() {
+        let mut peers = hibernating();
+        let woken: BTreeSet<_> = (0..10).flat_map(|tick| peers.tick(ms(1_100 + tick * 100))).collect();
+        assert_eq!(woken, (0..30).map(GroupId).collect());
+    }
+
+    #[test]
     fn a_node_that_begins_anew_wakes_what_it_led_and_what_is_led_here() {
         let mut peers = hibernating();
         peers.heartbeat(NodeId(3), 31, ms(200));
@@ -268,6 +286,7 @@ mod tests {
     #[test]
     fn a_node_that_comes_back_wakes_what_it_has_missed() {
         let mut peers = peers();
+        peers.heartbeat(NodeId(2), 20, ms(0));
         peers.hibernate(GroupId(1), group(1, &[3]));
         peers.hibernate(GroupId(2), group(1, &[]));
         peers.heartbeat(NodeId(3), 30, ms(100));

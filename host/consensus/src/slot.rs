@@ -57,6 +57,7 @@ fn is_final(effect: &Effect) -> bool {
         Effect::Refused { .. }
             | Effect::ReadReady { .. }
             | Effect::LeaderTransferred { .. }
+            | Effect::CancelSnapshot(_)
             | Effect::Apply { .. }
             | Effect::RoleChanged { .. }
     )

@@ -21,6 +21,7 @@ mod refusals;
 pub mod requests;
 mod rights;
 mod runs;
+pub mod watching;
 
 pub use admission::{acquaintance, admission};
 pub use bootstrap::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};

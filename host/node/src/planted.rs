@@ -65,6 +65,10 @@ mod bugs {
         ForgetWaiting,
         /// A command of a session that is repeated is told as new, where the repeat stands.
         RepeatIsNew,
+        /// Session IDs do not depend on the group.
+        UnscopedSession,
+        /// Watchers are not notified when a snapshot replaces entries.
+        GapUnreported,
         /// At a planned stop a group is handed to a member that may never lead.
         AnySuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.

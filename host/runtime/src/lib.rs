@@ -57,10 +57,11 @@ pub use plugins::{Examined, PluginLoader, PublishedPlugins, examine, examine_and
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
+pub use quorate_node::watching::{EventId, GroupEvent};
 pub use quorate_storage::FOLDER_FORMAT;
 pub use quotas::{ConnectionTasks, Held, TenantQuotas};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
-pub use replicas::{EventReceiver, EventsSince};
+pub use replicas::{EventReceiver, EventsSince, WatchItem};
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake, on_behalf_of};
 pub use start::{RunningNode, StartError};
@@ -68,7 +69,7 @@ pub use thread_priority::drive_in_short_turns;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::Versions;
 pub use view::{
-    Consistency, CreateGroup, GroupEvent, GroupRecovered, GroupView, LeadershipMoved, MemberView,
-    MembersChangeView, NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView,
-    SnapshotFailureView, SnapshotTaken, Submitted, TermOfLeader,
+    Consistency, CreateGroup, GroupRecovered, GroupView, LeadershipMoved, MemberView, MembersChangeView,
+    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, SnapshotFailureView,
+    SnapshotTaken, Submitted, TermOfLeader,
 };

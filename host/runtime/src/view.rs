@@ -13,7 +13,7 @@ pub use quorate_node::{
 use quorate_replica::ports::{GroupLimits, Outcome, Poison};
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, MachineKind, Member, NodeId, PluginDigest,
-    PluginReference, Position, ReplicaId,
+    PluginReference, ReplicaId,
 };
 use std::path::PathBuf;
 
@@ -279,15 +279,4 @@ pub struct NodeStatus {
     pub catalog_leader: Option<NodeId>,
     /// Every replica it holds, by group, the catalog's first.
     pub replicas: Vec<ReplicaView>,
-}
-
-/// Something a plugin emitted for those who watch its group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupEvent {
-    /// The command that emitted it.
-    pub position: Position,
-    /// Its topic.
-    pub topic: String,
-    /// Its content.
-    pub payload: Bytes,
 }

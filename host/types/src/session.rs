@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 /// given out twice in a group, also not when the group was recovered and has lost the entry that gave it out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
-    /// The term of the entry that opened it.
+    /// The term of the entry that opened it, plus that entry's scope times 2^32.
     pub term: u64,
     /// Which of the group's sessions it is, counted from 1.
     pub number: u64,

@@ -20,6 +20,8 @@ pub enum Command {
         /// The session ends when so much of the log's time has passed since it was last used, in
         /// milliseconds.
         timeout_ms: u64,
+        /// Makes the ID differ from those of other groups: see [`SessionId::term`]. 0 before level 10.
+        scope: u32,
     },
     /// A session is used, without a command for the machine.
     KeepSession {
@@ -122,7 +124,9 @@ impl From<&Command> for wire::SessionCommand {
                     command: bytes.clone(),
                 })
             }
-            Command::OpenSession { timeout_ms } => What::Open(wire::OpenSession { timeout_ms: *timeout_ms }),
+            Command::OpenSession { timeout_ms, scope } => {
+                What::Open(wire::OpenSession { timeout_ms: *timeout_ms, scope: *scope })
+            }
             Command::KeepSession { session, answered_below } => What::Keep(wire::KeepSession {
                 session: Some((*session).into()),
                 answered_below: *answered_below,
@@ -147,7 +151,7 @@ impl TryFrom<wire::SessionCommand> for Command {
                 let ticket = Ticket { session: session(id)?, sequence, answered_below };
                 Self::Apply { bytes, ticket: Some(ticket) }
             }
-            What::Open(wire::OpenSession { timeout_ms }) => Self::OpenSession { timeout_ms },
+            What::Open(wire::OpenSession { timeout_ms, scope }) => Self::OpenSession { timeout_ms, scope },
             What::Keep(wire::KeepSession { session: id, answered_below }) => {
                 Self::KeepSession { session: session(id)?, answered_below }
             }

@@ -16,7 +16,7 @@ fn session_commands() -> Vec<Command> {
         Command::new("one"),
         once(ticket, vec![7; 300]),
         once(Ticket { session: SessionId { term: 1, number: 2 }, sequence: 1, answered_below: 0 }, ""),
-        Command::OpenSession { timeout_ms: 60_000 },
+        Command::OpenSession { timeout_ms: 60_000, scope: u32::MAX },
         Command::KeepSession { session, answered_below: 9 },
         Command::CloseSession { session },
     ]
@@ -35,7 +35,7 @@ fn bodies() -> Vec<EntryBody> {
         EntryBody::commands(1_700_000_000_000, commands.clone()),
         EntryBody::commands(0, commands),
         EntryBody::commands(1_700_000_000_000, session_commands()),
-        EntryBody::commands(0, vec![Command::OpenSession { timeout_ms: 0 }]),
+        EntryBody::commands(0, vec![Command::OpenSession { timeout_ms: 0, scope: 0 }]),
         EntryBody::Checkpoint { time_ms: u64::MAX },
         EntryBody::Checkpoint { time_ms: 0 },
         EntryBody::Timers { time_ms: 1_700_000_000_000 },
@@ -117,7 +117,7 @@ fn the_bytes_of_an_entry_never_change() {
     assert_eq!(body.encode().as_ref(), [&[1, 11, 8, 1, 0x12, 16, 0x12, 14][..], &ticket].concat());
     let mixed = [
         Command::new("a"),
-        Command::OpenSession { timeout_ms: 5 },
+        Command::OpenSession { timeout_ms: 5, scope: 0 },
         Command::KeepSession { session, answered_below: 4 },
         Command::CloseSession { session },
     ];

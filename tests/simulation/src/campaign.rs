@@ -10,7 +10,8 @@ use std::{
 };
 
 /// States that few seeds get to.
-const RARE: [&str; 17] = [
+const RARE: [&str; 18] = [
+    "snapshot transfers displaced",
     "snapshots unused",
     "histories undecided",
     "observers behind",

@@ -17,7 +17,7 @@ pub(crate) enum Event {
     /// A message arrives.
     Deliver { from: NodeId, message: Box<RaftMessage> },
     /// A snapshot arrives, with its message.
-    SnapshotArrives { from: NodeId, life: u64, snapshot: Box<WrittenSnapshot>, message: Box<RaftMessage> },
+    SnapshotArrives { transfer: u64, snapshot: Box<WrittenSnapshot>, message: Box<RaftMessage> },
     /// The shard is told something.
     Tell { node: NodeId, life: u64, input: Box<Input> },
     /// What the log writer was writing is on disk.

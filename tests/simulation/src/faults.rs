@@ -57,6 +57,8 @@ fault_kinds! {
     Suspend = "suspend";
     /// Snapshots are lost on their way.
     LostSnapshot = "lost-snapshot";
+    /// Snapshots take seconds to send.
+    SlowSnapshot = "slow-snapshot";
     /// Commands trap, and checkpoints fail.
     Trap = "trap";
     /// Groups lose a majority of their voters for good.

@@ -33,6 +33,9 @@ pub(crate) enum Stream {
     Tears,
     GivingWay,
     Settings,
+    Watches,
+    Transfers,
+    Recreation,
 }
 
 /// A stream of numbers.
@@ -89,6 +92,9 @@ pub(crate) struct Randoms {
     pub(crate) quotas: Random,
     pub(crate) stalls: Random,
     pub(crate) tears: Random,
+    pub(crate) watches: Random,
+    pub(crate) transfers: Random,
+    pub(crate) recreation: Random,
 }
 
 impl Randoms {
@@ -111,6 +117,9 @@ impl Randoms {
             quotas: Random::new(seed, Stream::Quotas),
             stalls: Random::new(seed, Stream::Stalls),
             tears: Random::new(seed, Stream::Tears),
+            watches: Random::new(seed, Stream::Watches),
+            transfers: Random::new(seed, Stream::Transfers),
+            recreation: Random::new(seed, Stream::Recreation),
         }
     }
 }

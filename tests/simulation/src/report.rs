@@ -154,6 +154,18 @@ coverage! {
     snapshots_sent = "snapshots sent";
     /// Of these, lost.
     snapshots_lost = "snapshots lost";
+    /// Transfers that their senders cancelled.
+    transfers_cancelled = "snapshot transfers cancelled";
+    /// Transfers that a newer one displaced at the receiver.
+    transfers_displaced = "snapshot transfers displaced";
+    /// Watches that resumed without a gap.
+    watches_resumed = "watches resumed";
+    /// Watches that ended because replication had stalled.
+    watches_stalled = "watches ended by a stall";
+    /// Gaps that open watches were notified of.
+    gaps_reported = "gaps reported to watchers";
+    /// Tickets of deleted groups that their successors refused.
+    old_tickets_refused = "tickets of deleted groups refused";
     /// Snapshots loaded in place of a state.
     snapshots_installed = "snapshots installed";
     /// Logs cut.

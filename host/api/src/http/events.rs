@@ -4,14 +4,15 @@ use super::{
     Http, answer::Answer, caller::Caller, leaders::Repeat, methods::METHODS, query_string, raw::Callee,
     refused::Refused,
 };
-use crate::watch::Seen;
+use crate::watch::LAST_EVENT_ID;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use prost::{DecodeError, Message};
 use quorate_proto::v1::{WatchRequest, WatchResponse, watch_response};
-use quorate_types::Position;
+use quorate_runtime::EventId;
+use quorate_types::{Level, Position};
 use serde_json::Value;
 use std::{convert::Infallible, time::Duration};
 use tokio::time::timeout;
@@ -29,6 +30,7 @@ pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
 /// A comment, which clients skip.
 const COMMENT: &str = ": nothing has happened\n\n";
+const BEGUN: &str = ": the watch has begun\n\n";
 /// What no proxy may keep, hold back or pack.
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", EVENT_STREAM),
@@ -96,27 +98,38 @@ pub(super) fn last_seen<T>(
     headers: &HeaderMap,
     read: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, Refused> {
-    let Some(id) = headers.get(Seen::METADATA) else { return Ok(None) };
-    let wrong = || Refused::request(StatusCode::BAD_REQUEST, Seen::METADATA, "it is not the id of an event");
+    let Some(id) = headers.get(LAST_EVENT_ID) else { return Ok(None) };
+    let wrong = || Refused::request(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "it is not the id of an event");
     id.to_str().ok().and_then(read).map(Some).ok_or_else(wrong)
 }
 
-/// What a watch of a group tells.
-fn of_group(mut seen: Option<Seen>) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
+/// Renders the messages of a watch. `has_times` says whether all nodes accept event IDs with a time.
+fn of_group(
+    mut seen: Option<EventId>,
+    reconnects: bool,
+    has_times: bool,
+) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
     move |message| {
         Ok(match WatchResponse::decode(message)?.message {
             Some(watch_response::Message::Event(emitted)) => {
                 let place = emitted.position.unwrap_or_default();
                 let position =
                     Position { index: place.index, ordinal: place.ordinal, time_ms: place.time_ms };
-                let id = Seen::next(seen, position);
+                let id = EventId::next(seen, position);
                 seen = Some(id);
+                let id = EventId { time_ms: id.time_ms.filter(|_| has_times), ..id };
                 event("message", Some(id.to_string()), &METHODS.json("quorate.v1.Event", &emitted))
             }
             Some(watch_response::Message::Missed(missed)) => {
+                // The count starts over if a lagging replica repeats the last command.
+                seen = None;
                 event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
             }
-            Some(watch_response::Message::Started(_)) | None => ": the watch has begun\n\n".to_owned(),
+            // Without an ID, a browser that reconnects before its first event would not be notified of the gap.
+            Some(watch_response::Message::Started(_)) if reconnects && seen.is_none() => {
+                format!("id: {}\n{BEGUN}", EventId::default())
+            }
+            Some(watch_response::Message::Started(_)) | None => BEGUN.to_owned(),
         })
     }
 }
@@ -124,7 +137,7 @@ fn of_group(mut seen: Option<Seen>) -> impl FnMut(Bytes) -> Result<String, Decod
 impl Http {
     pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
         let caller = Caller::of(parts, &self.node.config, None)?;
-        let seen = last_seen(&parts.headers, |id| id.parse::<Seen>().ok())?;
+        let seen = last_seen(&parts.headers, |id| id.parse::<EventId>().ok())?;
         let mut topics = Vec::new();
         for (name, value) in query_string(parts) {
             if name != "topic" {
@@ -136,11 +149,12 @@ impl Http {
         let message = WatchRequest { group, topics }.encode_to_vec();
         let watch = |callee: Callee, mut request: Request<Bytes>| {
             if let Some(id) = seen.and_then(|seen| seen.to_string().parse().ok()) {
-                request.metadata_mut().insert(Seen::METADATA, id);
+                request.metadata_mut().insert(LAST_EVENT_ID, id);
             }
             callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
         };
         let messages = self.follow(&caller, Repeat::Harmless, message.into(), watch).await?;
-        Ok(streamed(messages, of_group(seen)))
+        let has_times = self.node.nodes.level() >= Level::SAFEGUARDS;
+        Ok(streamed(messages, of_group(seen, comes_back(parts), has_times)))
     }
 }

@@ -22,10 +22,14 @@ struct Watcher(BufReader<TcpStream>);
 impl Watcher {
     /// Begins to read a stream, which nobody on the way may keep, hold back or pack.
     async fn of(served: &Served, path: &str, last: Option<&str>) -> Self {
-        let mut stream = TcpStream::connect(&served.address).await.expect("it listens");
         let last = last.map(|last| format!("last-event-id: {last}\r\n")).unwrap_or_default();
+        Self::with_headers(served, path, &last).await
+    }
+
+    async fn with_headers(served: &Served, path: &str, headers: &str) -> Self {
+        let mut stream = TcpStream::connect(&served.address).await.expect("it listens");
         let host = &served.address;
-        let head = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{last}\r\n");
+        let head = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{headers}\r\n");
         stream.write_all(head.as_bytes()).await.expect("it reads");
         let mut watcher = Self(BufReader::new(stream));
         let (mut head, mut line) = (Vec::new(), watcher.next().await);
@@ -72,8 +76,15 @@ async fn a_watcher_who_comes_back_gets_what_it_has_missed_or_is_told() {
 
     let mut back = Watcher::of(&served, &topics, Some(&id)).await;
     assert!(back.line("data: ").await.contains("\"topic\":\"two\""), "first what came meanwhile");
-    let mut stranger = Watcher::of(&served, GROUP, Some("999999.0.1")).await;
-    assert_eq!(stranger.line("event: ").await, "missed");
+    let (without_time, _) = id.rsplit_once('.').expect("an ID with a time");
+    let mut released = Watcher::of(&served, &topics, Some(without_time)).await;
+    assert!(released.line("data: ").await.contains("\"topic\":\"two\""));
+    let mut browser = Watcher::with_headers(&served, GROUP, "accept: text/event-stream\r\n").await;
+    let (before_any_event, of_deleted_group) = (browser.line("id: ").await, format!("{without_time}.1"));
+    for unknown in ["999999.0.1", &before_any_event, &of_deleted_group] {
+        let mut stranger = Watcher::of(&served, GROUP, Some(unknown)).await;
+        assert_eq!(stranger.line("event: ").await, "missed", "{unknown}");
+    }
 
     let create = async |name: &str| {
         let request = CreateTenantRequest { name: name.to_owned() };

@@ -4,7 +4,7 @@ use crate::{gate::Gate, watch};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_proto::v1::{EventsMissed, WatchStarted, watch_response::Message};
-use quorate_runtime::{ConnectionTasks, EventReceiver, GroupEvent, RequestError};
+use quorate_runtime::{ConnectionTasks, EventReceiver, GroupEvent, RequestError, WatchItem};
 use quorate_types::{GroupId, Position};
 use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::{
@@ -13,7 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-fn channel(events_max: usize) -> (broadcast::Sender<GroupEvent>, EventReceiver) {
+fn channel(events_max: usize) -> (broadcast::Sender<WatchItem>, EventReceiver) {
     let (events, receiver) = broadcast::channel(events_max);
     (events, EventReceiver::new(receiver, Arc::default()))
 }
@@ -40,7 +40,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let emit = |topic: &str, index: u64| {
         let position = Position { index, ordinal: 0, time_ms: 0 };
         let event = GroupEvent { position, topic: topic.to_owned(), payload: Bytes::from_static(b"x") };
-        events.send(event).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("somebody watches");
     };
     emit("unwanted", 1);
     emit("wanted", 2);
@@ -62,7 +62,7 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
         let event = GroupEvent { position, topic: "x".to_owned(), payload: Bytes::new() };
-        events.send(event).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("somebody watches");
     }
     drop(events);
     let (mut indexes, mut wakes) = (Vec::new(), 0);
@@ -96,7 +96,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
     for _ in 0..EVENTS {
         let event =
             GroupEvent { position: Position::default(), topic: "x".to_owned(), payload: Bytes::new() };
-        events.send(event).expect("somebody watches");
+        events.send(WatchItem::Event(event)).expect("somebody watches");
     }
     // The watch waits for room.
     tokio::time::sleep(Duration::from_millis(50)).await;

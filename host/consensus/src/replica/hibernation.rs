@@ -36,6 +36,8 @@ pub(crate) struct HibernatedGroup {
     pub(crate) leader: Option<NodeId>,
     /// The nodes of the other members.
     pub(crate) others: Vec<NodeId>,
+    /// The nodes among `others` whose members do not vote.
+    pub(crate) learners: Vec<NodeId>,
     /// As leader: those of them on which a member has not agreed, because its node seemed dead.
     pub(crate) absent: Vec<NodeId>,
 }
@@ -90,6 +92,7 @@ impl Replica {
         Some(HibernatedGroup {
             leader,
             others: others().map(|member| member.node).collect(),
+            learners: others().filter(|member| !member.role.votes()).map(|member| member.node).collect(),
             absent: others().filter(|member| !has_agreed(member)).map(|member| member.node).collect(),
         })
     }

@@ -21,7 +21,9 @@ mod reads;
 mod ready;
 mod receive;
 mod recovery;
+mod snapshot_transfers;
 mod snapshots;
+mod stall;
 mod ticks;
 mod transfer;
 mod witness;
@@ -36,6 +38,7 @@ pub(crate) use proposals::refuse;
 #[cfg(test)]
 pub(crate) use recovery::TERMS_SKIPPED;
 pub use recovery::answer_for_stopped;
+pub use stall::STALL_ELECTION_TIMEOUTS;
 
 use applying::Applying;
 use commit_notices::CommitNotices;
@@ -95,6 +98,8 @@ pub(crate) struct Replica {
     restoring: Option<Restoring>,
     /// A snapshot that came while apply was at work.
     held_snapshot: Option<Box<Message>>,
+    snapshot_transfers: Vec<snapshot_transfers::InFlight>,
+    stall: stall::Stall,
     transfer: Option<Transfer>,
     promotion: Option<Promotion>,
     witnesses: Witnesses,
@@ -158,7 +163,7 @@ impl Replica {
             GroupInput::Applied { index } => self.applied(index, effects),
             GroupInput::Restored { index, time_ms } => self.restored(index, time_ms),
             GroupInput::Fetched { first, entries } => self.fetched(first, entries)?,
-            GroupInput::SnapshotSent { to, delivered } => self.snapshot_sent(to, delivered),
+            GroupInput::SnapshotSent { id, delivered } => self.snapshot_sent(id, delivered),
             GroupInput::SnapshotTaken(point) => self.snapshot_taken(point, effects),
             GroupInput::SnapshotSendable(point) => self.snapshot_sendable(point),
         }
@@ -292,6 +297,7 @@ impl Replica {
     pub(crate) fn close(&mut self, effects: &mut Vec<Effect>) {
         self.proposals.close(self.group, effects);
         self.reads.close(self.group, effects);
+        self.cancel_all_snapshots(effects);
         self.end_transfer(&Refusal::Closed { appended: false }, effects);
         self.end_promotion(&Refusal::Closed { appended: true }, effects);
         self.end_recovery(&Refusal::Closed { appended: false }, effects);

@@ -73,6 +73,8 @@ impl Replica {
             applying: Applying::new(applied),
             restoring: None,
             held_snapshot: None,
+            snapshot_transfers: Vec::new(),
+            stall: super::stall::Stall::default(),
             transfer: None,
             promotion: None,
             witnesses: Witnesses::default(),

@@ -42,6 +42,8 @@ impl Replica {
                 break;
             }
         }
+        self.cancel_obsolete_snapshots(effects);
+        self.report_stall(effects);
         self.ask_to_restore(effects);
         self.send_released(effects);
         self.want_snapshot(effects);
@@ -232,7 +234,7 @@ impl Replica {
                 self.raw.report_snapshot(to.0, SnapshotStatus::Finish);
             }
             (Some(message), Some(node)) if is_snapshot => {
-                effects.push(Effect::SendSnapshot { group: self.group, to, node, message });
+                self.send_snapshot(to, node, message, effects);
             }
             (Some(message), _) => effects.push(Effect::Send(message)),
             // A snapshot that leads nowhere is lost, and raft must know.

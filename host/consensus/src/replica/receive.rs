@@ -56,6 +56,7 @@ impl Replica {
                     self.step(message, effects);
                 }
                 self.note_contact(kind, from.0, term, (stamp, promise_ms));
+                self.note_leader_log(wire_kind, term, mark.1);
                 self.note_time(kind, from.0, term, group_ms);
                 self.note_hibernation_mark(wire_kind, from.0, term, mark);
             }

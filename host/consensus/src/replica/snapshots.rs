@@ -2,11 +2,7 @@
 
 use super::Replica;
 use crate::{Configuration, Effect, LogPoint, RaftMessage, RaftMessageType};
-use quorate_types::ReplicaId;
-use raft::{
-    SnapshotStatus,
-    eraftpb::{Message, SnapshotMetadata},
-};
+use raft::eraftpb::{Message, SnapshotMetadata};
 
 /// A snapshot that is to take the place of the machine's state.
 pub(super) struct Restoring {
@@ -84,11 +80,6 @@ impl Replica {
         log.offer_snapshot(restoring.point);
     }
 
-    pub(super) fn snapshot_sent(&mut self, to: ReplicaId, delivered: bool) {
-        let status = if delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
-        self.raw.report_snapshot(to.0, status);
-    }
-
     /// Offers the snapshot to followers, and cuts the log behind it with a margin.
     pub(super) fn snapshot_taken(&mut self, point: LogPoint, effects: &mut Vec<Effect>) {
         // A snapshot is of applied state; what it covers is committed, so that cutting behind it loses
@@ -116,7 +107,9 @@ impl Replica {
         let log = self.raw.mut_store();
         let Some(snapshot) = log.snapshot_point() else { return };
         let by_bytes = log.newest_bytes_begin(snapshot.index, bytes_max);
-        let through = snapshot.index.saturating_sub(margin).max(by_bytes);
+        // Otherwise a follower whose transfer outlasts the interval between snapshots needs one after another.
+        let in_flight = self.snapshot_transfers.iter().map(|transfer| transfer.index);
+        let through = in_flight.fold(snapshot.index.saturating_sub(margin), u64::min).max(by_bytes);
         if through <= log.truncated().index {
             return;
         }

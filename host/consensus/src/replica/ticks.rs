@@ -66,6 +66,7 @@ impl Replica {
         let election_ticks = election_ticks(&self.config);
         let has_leader = self.raw.raft.leader_id != raft::INVALID_ID;
         self.reads.tick(self.group, has_leader, election_ticks, effects);
+        self.stall.tick();
         self.tick_transfer(effects);
         self.tick_promotion(effects);
         self.tick_witnesses();

@@ -356,7 +356,8 @@ impl Cluster {
                 self.write(id, group, Write::Cut { truncated, configuration });
             }
             Effect::Send(message) => self.send(id, &message),
-            Effect::SendSnapshot { group, to, node, message } => {
+            Effect::SendSnapshot { id: transfer, node, message } => {
+                let crate::SnapshotTransferId { group, to, .. } = transfer;
                 assert_eq!((message.to_replica, message.to_node), (to.0, node.0));
                 let index = message.snapshot.as_ref().expect("a snapshot").index;
                 let hosted = &self.nodes[&id].groups[&group];
@@ -373,8 +374,10 @@ impl Cluster {
                     let (snapshot, message) = (Box::new(snapshot), Box::new(message));
                     self.schedule(delay, Event::SnapshotArrives { from: id, life, snapshot, message });
                 } else {
-                    let input =
-                        Box::new(Input::group(group, GroupInput::SnapshotSent { to, delivered: false }));
+                    let input = Box::new(Input::group(
+                        group,
+                        GroupInput::SnapshotSent { id: transfer, delivered: false },
+                    ));
                     self.schedule(delay, Event::Input { node: id, life, input });
                 }
             }
@@ -410,6 +413,8 @@ impl Cluster {
                 assert!(log.values().any(|(of, _)| *of == term), "something of term {term} is committed");
             }
             Effect::TimeSet { .. }
+            | Effect::CancelSnapshot(_)
+            | Effect::ReplicationStalled { .. }
             | Effect::ClocksJudged(_)
             | Effect::DiskStalled(_)
             | Effect::HibernatesSoon { .. }
@@ -506,13 +511,13 @@ impl Cluster {
         let target = self.node(to).groups.get_mut(&group);
         let target = target.filter(|hosted| hosted.disk.replica.0 == message.to_replica);
         let delivered = reachable && target.is_some();
-        let replica = ReplicaId(message.to_replica);
+        let id = crate::SnapshotTransferId { group, to: ReplicaId(message.to_replica), term: message.term };
         if let (Some(hosted), true) = (target, delivered) {
             hosted.disk.snapshots.insert(snapshot.applied.index, snapshot);
             self.input(to, Input::Message(message));
         }
         if self.nodes[&from].life == life {
-            self.input(from, Input::group(group, GroupInput::SnapshotSent { to: replica, delivered }));
+            self.input(from, Input::group(group, GroupInput::SnapshotSent { id, delivered }));
         }
     }
 

@@ -154,7 +154,7 @@ fn a_snapshot_is_asked_for_when_there_is_none_and_not_too_often() {
     effects.extend(lone.tick());
     effects.extend(lone.step(vec![heard()]));
     let sent = effects.iter().find_map(|effect| match effect {
-        Effect::SendSnapshot { to, node, message, .. } => Some((*to, *node, message.clone())),
+        Effect::SendSnapshot { id, node, message } => Some((id.to, *node, message.clone())),
         _ => None,
     });
     let (to, node, message) = sent.expect("a snapshot");
@@ -324,7 +324,8 @@ fn a_crash_while_a_snapshot_is_loaded_loads_it_again() {
     let configuration = crate::Configuration::new(voters(1..=3));
     let point = LogPoint { index: 50, term: 3 };
     assert!(effects.contains(&Effect::Restore { group: GROUP, point, configuration }));
-    assert!(lone.ticks(40).is_empty(), "it does not live before");
+    let stalled = Effect::ReplicationStalled { group: GROUP, is_stalled: true };
+    assert_eq!(lone.ticks(40), [stalled], "it does not live before");
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 50, time_ms: 9 })]);
     assert_eq!(lone.status().applied, 50);
     lone.campaign();

@@ -26,6 +26,8 @@ pub enum ApplyEffect<W> {
     LeadersSeen(Vec<TermOfLeader>),
     /// An entry was applied: the plugin's output goes where it belongs, and those who wait are answered.
     Applied(AppliedEntry),
+    /// A snapshot has replaced entries, whose events this replica never sees. Watchers must be notified.
+    EventsSkipped,
     /// These requests are answered.
     Answered(Vec<(RequestId, Answer)>),
     /// The plugin is to be asked by an observer, as of this moment.

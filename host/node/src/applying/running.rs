@@ -113,7 +113,9 @@ impl<W> RunningReplica<W> {
                 self.snapshots.want(index_min, &mut self.replica, leads, effects)?;
             }
             ApplyInput::StateAsked(who) => give_state(who, &self.replica, effects)?,
-            ApplyInput::SnapshotWritten(written) => self.snapshots.written(written, &self.replica, effects),
+            ApplyInput::SnapshotWritten(written) => {
+                self.snapshots.written(written, &mut self.replica, leads, effects)?;
+            }
             ApplyInput::SnapshotUnused { index } => effects.push(ApplyEffect::RemoveSnapshot { index }),
             ApplyInput::CheckpointMode(mode) => self.snapshots.propose_by(mode),
             ApplyInput::Paused(is_paused) => {

@@ -14,8 +14,8 @@ use std::mem;
 pub(super) struct Snapshots<W> {
     /// How the leader proposes checkpoints.
     mode: CheckpointMode,
-    /// Who waits for the next snapshot.
-    asked: Vec<W>,
+    /// The callers that wait for a snapshot, each with the index that was applied when it asked.
+    asked: Vec<(W, u64)>,
     /// Whether one is being written.
     is_writing: bool,
     /// A follower needs the state as of this entry or a later one.
@@ -54,7 +54,7 @@ impl<W> Snapshots<W> {
             effects.push(ApplyEffect::Refused { who, why: NotServed::NotLeader });
             return Ok(());
         }
-        self.asked.push(who);
+        self.asked.push((who, replica.applied().index));
         self.begin(replica, leads, effects)
     }
 
@@ -134,9 +134,10 @@ impl<W> Snapshots<W> {
     pub(super) fn written(
         &mut self,
         written: Result<Box<SnapshotInfo>, String>,
-        replica: &Replica,
+        replica: &mut Replica,
+        leads: bool,
         effects: &mut Effects<W>,
-    ) {
+    ) -> Result<(), ReplicaFault> {
         self.is_writing = false;
         match written {
             Ok(info) => self.taken(*info, effects),
@@ -147,6 +148,8 @@ impl<W> Snapshots<W> {
                 self.refuse_all(&NotServed::NotSaved { why }, effects);
             }
         }
+        // Callers that asked while it was being written may need a newer one.
+        if self.asked.is_empty() { Ok(()) } else { self.begin(replica, leads, effects) }
     }
 
     /// There is a new snapshot.
@@ -180,12 +183,12 @@ impl<W> Snapshots<W> {
     /// Those who wait will not get a snapshot.
     pub(super) fn refuse_all(&mut self, why: &NotServed, effects: &mut Effects<W>) {
         let refused = mem::take(&mut self.asked).into_iter();
-        effects.extend(refused.map(|who| ApplyEffect::Refused { who, why: why.clone() }));
+        effects.extend(refused.map(|(who, _)| ApplyEffect::Refused { who, why: why.clone() }));
     }
 
     fn answer(&mut self, taken: SnapshotTaken, effects: &mut Effects<W>) {
-        let answered = mem::take(&mut self.asked).into_iter();
-        effects.extend(answered.map(|who| ApplyEffect::SnapshotTaken { who, taken }));
+        let answered = self.asked.extract_if(.., |(_, index)| *index <= taken.index);
+        effects.extend(answered.map(|(who, _)| ApplyEffect::SnapshotTaken { who, taken }));
     }
 }
 
@@ -208,5 +211,37 @@ fn proposal(mode: CheckpointMode) -> GroupInput {
         CheckpointMode::Background => {
             GroupInput::ProposeEntry(EntryBody::BackgroundCheckpoint { time_ms: 0 })
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_consensus::Command;
+    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits, testing::NativePlugin};
+    use quorate_types::PluginDigest;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_requested_snapshot_contains_the_commands_before_the_request() {
+        let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
+        let mut host =
+            InMemoryReplica::open(plugin, PluginDigest::of(b""), GroupLimits::default()).expect("opens");
+        let (mut snapshots, mut effects, mut answers) = (Snapshots::new(1), Vec::new(), Vec::new());
+        for caller in ["first", "second"] {
+            host.append(EntryBody::commands(1, [Command::new("add a 1")])).expect("applies");
+            snapshots.ask(caller, &mut host.replica, true, &mut effects).expect("no fault");
+        }
+        while !effects.is_empty() {
+            match effects.remove(0) {
+                ApplyEffect::Save(snapshot) => {
+                    let info = Box::new(snapshot.write().expect("writes"));
+                    snapshots.written(Ok(info), &mut host.replica, true, &mut effects).expect("no fault");
+                }
+                ApplyEffect::SnapshotTaken { who, taken } => answers.push((who, taken.index)),
+                _ => {}
+            }
+        }
+        assert_eq!(answers, [("first", 2), ("second", 3)]);
     }
 }

@@ -170,6 +170,9 @@ impl<W> RunningReplica<W> {
         let (index, time_ms) = (self.replica.applied().index, self.replica.applied().time_ms);
         let newest = self.replica.newest_snapshot()?;
         effects.extend([ApplyEffect::Changed, ApplyEffect::Notice(Notice::Restored { index })]);
+        if !crate::planted::planted!(GapUnreported) {
+            effects.push(ApplyEffect::EventsSkipped);
+        }
         effects.extend(newest.map(ApplyEffect::Saved));
         effects.push(ApplyEffect::Tell(GroupInput::Restored { index, time_ms }));
         self.reads.flush(&self.replica, effects);

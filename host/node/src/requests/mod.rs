@@ -5,10 +5,12 @@ mod batches;
 mod freshness;
 mod pending;
 mod reads;
+mod sessions;
 mod unanswered;
 
 pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
 pub use pending::{Came, PendingRequests};
 pub use reads::{ReadAttempts, ReadCame, ReadStep, Unread};
+pub use sessions::open_session;
 pub use unanswered::Unanswered;

@@ -59,7 +59,8 @@ impl EntrySessions {
     ) -> Option<SessionAnswer> {
         let (term, time_ms, rows) = (self.term, self.time_ms, &mut self.rows);
         match about {
-            Command::OpenSession { timeout_ms } => {
+            Command::OpenSession { timeout_ms, scope } => {
+                let term = term.wrapping_add(u64::from(*scope) << u32::BITS);
                 Some(sessions.open((term, time_ms), *timeout_ms, limits, rows))
             }
             Command::KeepSession { session, answered_below } => {

@@ -121,7 +121,7 @@ fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -
     let mut apply =
         |command| host.append(EntryBody::Commands { time_ms: 9, commands: vec![command] }).commands.remove(0);
     let Outcome::Session(SessionAnswer::Opened(opened)) =
-        apply(Command::OpenSession { timeout_ms: 10_000 }).outcome
+        apply(Command::OpenSession { timeout_ms: 10_000, scope: 0 }).outcome
     else {
         panic!("no session was opened")
     };

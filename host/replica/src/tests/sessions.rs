@@ -34,7 +34,7 @@ fn outcomes(calls: &[Call]) -> Vec<Outcome> {
 }
 
 fn open(host: &mut Host) -> SessionId {
-    let result = apply(host, &[Command::OpenSession { timeout_ms: TIMEOUT_MS }]);
+    let result = apply(host, &[Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 }]);
     match &result.commands[..] {
         [Call { outcome: Outcome::Session(SessionAnswer::Opened(opened)), .. }] => opened.session,
         other => panic!("{other:?}"),
@@ -112,7 +112,7 @@ fn commands(session: SessionId) -> Vec<Command> {
         once(session, 1, "add a 1"),
         plain("add a 4"),
         once(session, 2, "trap"),
-        Command::OpenSession { timeout_ms: TIMEOUT_MS },
+        Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 },
         once(session, 3, "add a 2"),
         once(session, 2, "trap"),
         once(SessionId { term: 9, number: 9 }, 1, "add a 8"),
@@ -293,8 +293,8 @@ fn what_sessions_did_is_in_the_digest() {
             digest(once(session, 1, "add a 1")),
             digest(keep(0)),
             digest(keep(2)),
-            digest(Command::OpenSession { timeout_ms: TIMEOUT_MS }),
-            digest(Command::OpenSession { timeout_ms: TIMEOUT_MS + 1 }),
+            digest(Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 }),
+            digest(Command::OpenSession { timeout_ms: TIMEOUT_MS + 1, scope: 0 }),
             digest(Command::CloseSession { session }),
         ];
         for (place, one) in all.iter().enumerate() {

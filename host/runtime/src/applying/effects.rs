@@ -9,9 +9,8 @@ use crate::{
     shard::StorageFailure,
     thread_priority::has_usual_priority,
     traces::Span,
-    view::{GroupEvent, ReplicaState},
+    view::ReplicaState,
 };
-use bytes::Bytes;
 use quorate_consensus::{EntryBody, Input, RequestId};
 use quorate_machine::on_plugin_stack;
 use quorate_node::{
@@ -45,6 +44,7 @@ impl ApplyWorker {
             ApplyEffect::Changed => self.publish(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.applied(applied),
+            ApplyEffect::EventsSkipped => shared.events.skip(),
             ApplyEffect::Answered(answers) => services.waiters.answer(answers),
             ApplyEffect::Query { point, who: Caller::Read(ticket) } => {
                 if let Err(ObserveWork::Query { ticket, .. }) =
@@ -155,12 +155,7 @@ impl ApplyWorker {
         let answers = applied.into_answers(|PluginOutput { position, events, logs }| {
             let span = usize::try_from(position.ordinal).ok().and_then(|place| spans.get(place)?.as_ref());
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
-            for event in events {
-                deliveries += self.shared.events.publish(|| {
-                    let (topic, payload) = (event.topic.to_string(), Bytes::copy_from_slice(&event.payload));
-                    GroupEvent { position, topic, payload }
-                });
-            }
+            deliveries += self.shared.events.publish(position, &events);
         });
         self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);

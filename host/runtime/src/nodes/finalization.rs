@@ -27,6 +27,12 @@ impl ClusterVersion {
 }
 
 impl Nodes {
+    /// The level that all nodes support, from this node's copy of the catalog.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.cluster.catalog_state().level()
+    }
+
     /// The upgrade state of the cluster, from this node's copy of the catalog.
     #[must_use]
     pub fn cluster_version(&self) -> ClusterVersion {

@@ -3,18 +3,41 @@
 
 use super::snapshot_source::{StateSource, StoredSource};
 use crate::{applying::Caller, blocking::run_blocking, replicas::LocalReplica, services::Services};
-use quorate_consensus::{GroupInput, Input, Lane, LogPoint, RaftMessage, lane, standing_at};
+use quorate_consensus::{
+    GroupInput, Input, Lane, LogPoint, RaftMessage, SnapshotTransferId, lane, standing_at,
+};
 use quorate_node::applying::ApplyInput;
 use quorate_storage::RaftStore;
 use quorate_transport::{PeersHandle, SnapshotSource, SnapshotTransfer};
-use quorate_types::{GroupId, MachineKind, NodeId, ReplicaId};
-use std::{io, sync::Arc};
+use quorate_types::{GroupId, MachineKind, NodeId};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 pub(crate) struct Outbound {
     pub(crate) services: Services,
     pub(crate) peers: PeersHandle,
     pub(crate) store: Arc<RaftStore>,
+    pub(crate) transfers: Arc<Transfers>,
+}
+
+/// The snapshot transfers in flight, with the tokens that cancel them.
+#[derive(Default)]
+pub(crate) struct Transfers(Mutex<BTreeMap<SnapshotTransferId, CancellationToken>>);
+
+impl Transfers {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<SnapshotTransferId, CancellationToken>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn cancel(&self, id: SnapshotTransferId) {
+        let Some(token) = self.lock().remove(&id) else { return };
+        token.cancel();
+    }
 }
 
 impl Outbound {
@@ -45,15 +68,17 @@ impl Outbound {
     pub(crate) fn send_snapshot(
         &self,
         replica: Option<Arc<LocalReplica>>,
-        group: GroupId,
-        to: ReplicaId,
+        id: SnapshotTransferId,
         node: NodeId,
         message: RaftMessage,
     ) {
         let (services, peers) = (self.services.clone(), self.peers.clone());
+        let SnapshotTransferId { group, to, .. } = id;
+        let (transfers, cancelled) = (self.transfers.clone(), CancellationToken::new());
+        transfers.lock().insert(id, cancelled.clone());
         self.services.runtime.spawn(async move {
             // Raft is told also when the task is cut off by the end of the runtime, or panics.
-            let mut report = Report { services, group, to, delivered: false };
+            let mut report = Report { services, transfers, id, delivered: false };
             // The replica may go while the transfer waits for its turn.
             let Some(replica) = replica.map(|replica| Arc::downgrade(&replica)) else { return };
             let transfer = async move {
@@ -67,12 +92,13 @@ impl Outbound {
                 let (index, term) = point.map_or((0, 0), |point| (point.index, point.term));
                 Ok(SnapshotTransfer { group, to, index, term, source, message })
             };
-            match peers.send_snapshot_when_due(node, transfer).await {
-                Ok(()) => {
+            match cancelled.run_until_cancelled(peers.send_snapshot_when_due(node, transfer)).await {
+                None => tracing::info!(%group, %to, %node, "snapshot transfer cancelled"),
+                Some(Ok(())) => {
                     tracing::info!(%group, %to, %node, "snapshot sent");
                     report.delivered = true;
                 }
-                Err(error) => tracing::warn!(%group, %to, %node, %error, "a snapshot was not sent"),
+                Some(Err(error)) => tracing::warn!(%group, %to, %node, %error, "a snapshot was not sent"),
             }
         });
     }
@@ -106,14 +132,16 @@ async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opene
 /// Tells raft what became of a snapshot, however the sending ended.
 struct Report {
     services: Services,
-    group: GroupId,
-    to: ReplicaId,
+    transfers: Arc<Transfers>,
+    id: SnapshotTransferId,
     delivered: bool,
 }
 
 impl Drop for Report {
     fn drop(&mut self) {
-        let (group, to, delivered) = (self.group, self.to, self.delivered);
-        self.services.inbox.feedback([Input::group(group, GroupInput::SnapshotSent { to, delivered })]);
+        let (id, delivered) = (self.id, self.delivered);
+        // First, because the report may start another transfer with this ID.
+        self.transfers.lock().remove(&id);
+        self.services.inbox.feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
     }
 }

@@ -1,10 +1,13 @@
 //! The events of one group, for those who watch it on this node.
 
-use crate::view::GroupEvent;
+use quorate_node::watching::{EventId, GroupEvent, RecentEvents};
+use quorate_replica::ports::Event;
 use quorate_types::Position;
 use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::{
@@ -22,9 +25,6 @@ use tokio::{
 const EVENTS_KEPT: usize = 1024;
 /// Whoever lets events gather is woken at the latest for so many: far from where the oldest are lost.
 const GATHERED_MAX: usize = EVENTS_KEPT / 4;
-/// The last events that are kept for watchers who come back, and their bytes.
-const RECENT_MAX: usize = 256;
-const RECENT_BYTES_MAX: usize = 1024 * 1024;
 /// How long events are kept for a watcher who has gone.
 const ABSENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -33,16 +33,26 @@ const ABSENCE_MAX: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct Events {
     watched: Mutex<Option<Watched>>,
+    /// Whether replication to this replica has stalled. Accessed only while `watched` is locked.
+    is_stalled: AtomicBool,
+}
+
+/// An item in the stream of a group's events.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WatchItem {
+    /// The next event.
+    Event(GroupEvent),
+    /// An unknown number of events was skipped.
+    Gap,
 }
 
 struct Watched {
-    channel: broadcast::Sender<GroupEvent>,
+    channel: broadcast::Sender<WatchItem>,
     /// Wakes those who let events gather, for every so many.
     many: Arc<Notify>,
     /// How many came since it last did.
     gathered: usize,
-    recent: VecDeque<GroupEvent>,
-    recent_bytes: usize,
+    recent: RecentEvents,
     /// When it was first seen that the last watcher has gone.
     left: Option<Instant>,
 }
@@ -50,8 +60,7 @@ struct Watched {
 /// The events behind one that a watcher has seen.
 #[derive(Debug)]
 pub struct EventsSince {
-    /// Those that came from the position of that one on, it among them; none if some that came are not there
-    /// any more.
+    /// The events that were emitted meanwhile; none if some may be missing.
     pub recent: Option<Vec<GroupEvent>>,
     /// All others.
     pub next: EventReceiver,
@@ -60,7 +69,7 @@ pub struct EventsSince {
 /// The events of a group from some time on, for one who watches it.
 #[derive(Debug)]
 pub struct EventReceiver {
-    events: broadcast::Receiver<GroupEvent>,
+    events: broadcast::Receiver<WatchItem>,
     many: Arc<Notify>,
     pause: Duration,
 }
@@ -68,7 +77,7 @@ pub struct EventReceiver {
 impl EventReceiver {
     /// Receives the events of a channel. `many` wakes whoever lets them gather, before some are lost.
     #[must_use]
-    pub fn new(events: broadcast::Receiver<GroupEvent>, many: Arc<Notify>) -> Self {
+    pub fn new(events: broadcast::Receiver<WatchItem>, many: Arc<Notify>) -> Self {
         Self { events, many, pause: Duration::ZERO }
     }
 
@@ -82,7 +91,7 @@ impl EventReceiver {
     ///
     /// # Errors
     /// If some were lost, or nothing more comes.
-    pub async fn recv(&mut self) -> Result<GroupEvent, RecvError> {
+    pub async fn recv(&mut self) -> Result<WatchItem, RecvError> {
         if !self.pause.is_zero() {
             // Before it is looked what there is: it counts all that come from here on.
             let many = self.many.notified();
@@ -97,13 +106,9 @@ impl EventReceiver {
     ///
     /// # Errors
     /// If it is not, or some were lost, or nothing more comes.
-    pub fn try_recv(&mut self) -> Result<GroupEvent, TryRecvError> {
+    pub fn try_recv(&mut self) -> Result<WatchItem, TryRecvError> {
         self.events.try_recv()
     }
-}
-
-fn size(event: &GroupEvent) -> usize {
-    event.topic.len() + event.payload.len()
 }
 
 impl Watched {
@@ -112,8 +117,7 @@ impl Watched {
             channel: broadcast::Sender::new(EVENTS_KEPT),
             many: Arc::default(),
             gathered: 0,
-            recent: VecDeque::new(),
-            recent_bytes: 0,
+            recent: RecentEvents::default(),
             left: None,
         }
     }
@@ -124,23 +128,14 @@ impl Watched {
     }
 
     /// Gives an event to those who watch, and tells how many they are.
-    fn send(&mut self, event: GroupEvent) -> usize {
-        let watchers = self.channel.send(event).unwrap_or_default();
+    fn send(&mut self, item: WatchItem) -> usize {
+        let watchers = self.channel.send(item).unwrap_or_default();
         self.gathered += 1;
         if self.gathered >= GATHERED_MAX {
             self.gathered = 0;
             self.many.notify_waiters();
         }
         watchers
-    }
-
-    fn keep(&mut self, event: GroupEvent) {
-        self.recent_bytes += size(&event);
-        self.recent.push_back(event);
-        while self.recent.len() > RECENT_MAX || self.recent_bytes > RECENT_BYTES_MAX {
-            let Some(oldest) = self.recent.pop_front() else { break };
-            self.recent_bytes -= size(&oldest);
-        }
     }
 }
 
@@ -154,19 +149,28 @@ impl Events {
         self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
     }
 
-    /// All events from now on.
-    pub(crate) fn subscribe(&self) -> EventReceiver {
-        self.watched().get_or_insert_with(Watched::new).subscribe()
+    /// Runs `subscribe` on the channel, unless replication has stalled.
+    fn open<T>(&self, subscribe: impl FnOnce(&mut Watched) -> T) -> Option<T> {
+        let mut watched = self.watched();
+        (!self.is_stalled.load(Ordering::Relaxed))
+            .then(|| subscribe(watched.get_or_insert_with(Watched::new)))
     }
 
-    /// All events behind one that was emitted there.
-    pub(crate) fn since(&self, seen: Position) -> EventsSince {
-        let mut watched = self.watched();
-        let watched = watched.get_or_insert_with(Watched::new);
-        let is_there = watched.recent.iter().any(|event| is_at(event, seen));
-        let behind = watched.recent.iter().skip_while(|event| !is_at(event, seen));
-        let recent = is_there.then(|| behind.cloned().collect());
-        EventsSince { recent, next: watched.subscribe() }
+    /// All events from now on; none while replication has stalled.
+    pub(crate) fn subscribe(&self) -> Option<EventReceiver> {
+        self.open(Watched::subscribe)
+    }
+
+    /// All events after `last`; none while replication has stalled.
+    pub(crate) fn since(
+        &self,
+        last: EventId,
+        is_wanted: impl Fn(&GroupEvent) -> bool,
+    ) -> Option<EventsSince> {
+        self.open(|watched| EventsSince {
+            recent: watched.recent.after(last, is_wanted),
+            next: watched.subscribe(),
+        })
     }
 
     /// Tells those who watch that nothing more comes: the replica does not go on.
@@ -174,20 +178,35 @@ impl Events {
         *self.watched() = None;
     }
 
-    /// Gives an event to those who watch, and tells how many they are. It is not made for nobody.
-    pub(crate) fn publish(&self, event: impl FnOnce() -> GroupEvent) -> usize {
-        self.publish_at(Instant::now, event)
+    /// Ends all watches and refuses new ones while replication has stalled, so that clients move to another node.
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        let mut watched = self.watched();
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
+        watched.take_if(|_| is_stalled);
     }
 
-    fn publish_at(&self, now: impl FnOnce() -> Instant, event: impl FnOnce() -> GroupEvent) -> usize {
+    /// Reports a gap to the current watchers, and to those that resume from before it.
+    pub(crate) fn skip(&self) {
+        if let Some(watched) = &mut *self.watched() {
+            watched.recent.clear();
+            watched.send(WatchItem::Gap);
+        }
+    }
+
+    /// Sends all events of a command at once, so that no watch begins between them. Returns the number of deliveries.
+    pub(crate) fn publish(&self, position: Position, events: &[Event]) -> usize {
+        self.publish_at(Instant::now, position, events)
+    }
+
+    fn publish_at(&self, now: impl FnOnce() -> Instant, position: Position, events: &[Event]) -> usize {
         let mut watched = self.watched();
-        let Some(here) = &mut *watched else { return 0 };
-        let event = event();
-        here.keep(event.clone());
-        let watchers = here.send(event);
-        if watchers > 0 {
+        let Some(here) = watched.as_mut().filter(|_| !events.is_empty()) else { return 0 };
+        let events: Vec<GroupEvent> = events.iter().map(|event| GroupEvent::new(position, event)).collect();
+        here.recent.push(&events);
+        let deliveries = events.into_iter().map(|event| here.send(WatchItem::Event(event))).sum();
+        if deliveries > 0 {
             here.left = None;
-            return watchers;
+            return deliveries;
         }
         // The last of them has gone, and may come back.
         let now = now();
@@ -198,11 +217,6 @@ impl Events {
     }
 }
 
-/// Watchers know the place of an event, not its time.
-fn is_at(event: &GroupEvent, seen: Position) -> bool {
-    (event.position.index, event.position.ordinal) == (seen.index, seen.ordinal)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -210,76 +224,82 @@ mod tests {
     use futures::poll;
     use std::pin::pin;
 
-    fn event(index: u64, topic: &str) -> GroupEvent {
-        let position = Position { index, ..Position::default() };
-        GroupEvent { position, topic: topic.to_owned(), payload: Bytes::new() }
+    fn at(index: u64) -> Position {
+        Position { index, ..Position::default() }
+    }
+
+    fn one(topic: &str) -> [Event; 1] {
+        [Event { topic: topic.into(), payload: Bytes::new() }]
+    }
+
+    fn item(index: u64, topic: &str) -> WatchItem {
+        WatchItem::Event(GroupEvent::new(at(index), &one(topic)[0]))
     }
 
     #[test]
     fn the_channel_is_there_while_somebody_watches_and_a_little_longer() {
         let events = Events::default();
-        events.publish(|| event(1, "unseen"));
+        events.publish(at(1), &one("unseen"));
         assert!(events.watched().is_none());
-        let (mut one, mut other) = (events.subscribe(), events.subscribe());
-        events.publish(|| event(2, "seen"));
-        for watcher in [&mut one, &mut other] {
-            assert_eq!(watcher.try_recv().expect("an event").topic, "seen");
+        let (mut first, mut other) =
+            (events.subscribe().expect("not stalled"), events.subscribe().expect("not stalled"));
+        events.publish(at(2), &one("seen"));
+        for watcher in [&mut first, &mut other] {
+            assert_eq!(watcher.try_recv().expect("an event"), item(2, "seen"));
         }
-        drop((one, other));
+        drop((first, other));
         let left = Instant::now();
-        events.publish_at(|| left, || event(3, "late"));
+        events.publish_at(|| left, at(3), &one("late"));
         assert!(events.watched().is_some());
-        events.publish_at(|| left + ABSENCE_MAX, || event(4, "later"));
+        events.publish_at(|| left + ABSENCE_MAX, at(4), &one("later"));
         assert!(events.watched().is_none());
     }
 
     #[tokio::test]
     async fn who_lets_events_gather_is_woken_for_many_or_after_the_pause() {
         let events = Events::default();
-        let mut watcher = events.subscribe().gathering(Duration::from_secs(3_600));
-        events.publish(|| event(1, "there already"));
-        assert_eq!(watcher.recv().await.expect("an event").position.index, 1);
+        let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_secs(3_600));
+        events.publish(at(1), &one("there already"));
+        assert_eq!(watcher.recv().await.expect("an event"), item(1, "there already"));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(|| event(2, "one"));
+        events.publish(at(2), &one("one"));
         assert!(poll!(&mut next).is_pending(), "it gathers");
-        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(|| event(index, "many")));
-        assert_eq!(next.await.expect("none is lost").position.index, 2);
+        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(at(index), &one("many")));
+        assert_eq!(next.await.expect("none is lost"), item(2, "one"));
 
-        let mut watcher = events.subscribe().gathering(Duration::from_millis(1));
+        let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_millis(1));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(|| event(1_000, "alone"));
-        assert_eq!(next.await.expect("an event").position.index, 1_000);
+        events.publish(at(1_000), &one("alone"));
+        assert_eq!(next.await.expect("an event"), item(1_000, "alone"));
     }
 
     #[test]
     fn who_comes_back_and_goes_again_is_waited_for_anew() {
         let events = Events::default();
-        drop(events.subscribe());
+        drop(events.subscribe().expect("not stalled"));
         let left = Instant::now();
-        events.publish_at(|| left, || event(1, "late"));
-        drop(events.since(Position { index: 1, ..Position::default() }));
-        events.publish_at(|| left + ABSENCE_MAX, || event(2, "late"));
+        events.publish_at(|| left, at(1), &one("late"));
+        drop(events.since(EventId::default(), |_| true));
+        events.publish_at(|| left + ABSENCE_MAX, at(2), &one("late"));
         assert!(events.watched().is_some());
-        drop(events.subscribe());
-        events.publish_at(|| left + 2 * ABSENCE_MAX, || event(3, "late"));
+        drop(events.subscribe().expect("not stalled"));
+        events.publish_at(|| left + 2 * ABSENCE_MAX, at(3), &one("late"));
         assert!(events.watched().is_some());
     }
 
     #[test]
-    fn who_comes_back_gets_what_came_meanwhile_or_is_told_that_something_is_missing() {
+    fn a_gap_is_reported_to_current_and_to_resuming_watchers() {
         let events = Events::default();
-        drop(events.subscribe());
-        (1..=3).for_each(|index| _ = events.publish(|| event(index, "meanwhile")));
-        let place = |index| Position { index, ..Position::default() };
-        let since = events.since(place(2));
-        let indexes =
-            since.recent.expect("all are there").iter().map(|event| event.position.index).collect::<Vec<_>>();
-        assert_eq!(indexes, [2, 3]);
-        assert!(events.since(place(7)).recent.is_none(), "it was never here");
-        (4..=3 + RECENT_MAX as u64).for_each(|index| _ = events.publish(|| event(index, "many")));
-        assert!(events.since(place(3)).recent.is_none(), "it is gone");
-        assert!(events.since(place(4)).recent.is_some());
+        let mut watcher = events.subscribe().expect("not stalled");
+        let missed = || events.since(EventId::next(None, at(1)), |_| true).expect("not stalled").recent;
+        events.publish(at(1), &one("before"));
+        assert_eq!(missed(), Some(Vec::new()));
+        events.skip();
+        events.publish(at(9), &one("after"));
+        let items: Vec<_> = std::iter::from_fn(|| watcher.try_recv().ok()).collect();
+        assert_eq!(items, [item(1, "before"), WatchItem::Gap, item(9, "after")]);
+        assert_eq!(missed(), None);
     }
 }

@@ -12,7 +12,7 @@ mod snapshot_writing;
 mod views;
 mod witness;
 
-pub use events::{EventReceiver, EventsSince};
+pub use events::{EventReceiver, EventsSince, WatchItem};
 pub(crate) use local_replica::{LocalReplica, ReplicaShared, ReplicaStores};
 #[cfg(test)]
 pub(crate) use opening::open_stored;

@@ -23,9 +23,10 @@ use quorate_consensus::{Command, Input, ReplicaStatus, Request};
 use quorate_node::{
     applying::{Answer, ApplyInput},
     quotas::RateExceeded,
-    requests::{ReadAttempts, Unanswered},
+    requests::{ReadAttempts, Unanswered, open_session},
+    watching::{EventId, GroupEvent},
 };
-use quorate_types::{GroupId, Position};
+use quorate_types::GroupId;
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
@@ -83,6 +84,20 @@ impl Requests {
             self.services.metrics.commands_took.note(deadline.waited());
         }
         Ok(submitted)
+    }
+
+    /// Opens a session, whose ID is in the outcome.
+    ///
+    /// # Errors
+    /// Those of [`submit`](Self::submit).
+    pub async fn open_session(
+        &self,
+        group: GroupId,
+        timeout_ms: u64,
+        deadline: Deadline,
+    ) -> Result<Submitted, RequestError> {
+        let command = open_session(&self.router.cluster.catalog_state(), group, timeout_ms);
+        self.submit(group, command, deadline).await
     }
 
     /// Replicates a command, also of the catalog. Hands it on before it first waits.
@@ -170,7 +185,7 @@ impl Requests {
     /// oldest.
     ///
     /// # Errors
-    /// When this node holds no working replica of the group.
+    /// When this node holds no working replica of the group, or replication to it has stalled.
     pub fn watch(&self, group: GroupId) -> Result<EventReceiver, RequestError> {
         self.begin_watch(group, |replica| replica.events.subscribe())
     }
@@ -179,19 +194,27 @@ impl Requests {
     ///
     /// # Errors
     /// As [`watch`](Self::watch).
-    pub fn watch_since(&self, group: GroupId, seen: Position) -> Result<EventsSince, RequestError> {
-        self.begin_watch(group, |replica| replica.events.since(seen))
+    pub fn watch_since(
+        &self,
+        group: GroupId,
+        last: EventId,
+        is_wanted: impl Fn(&GroupEvent) -> bool,
+    ) -> Result<EventsSince, RequestError> {
+        self.begin_watch(group, |replica| replica.events.since(last, is_wanted))
     }
 
     fn begin_watch<T>(
         &self,
         group: GroupId,
-        begin: impl FnOnce(&ReplicaShared) -> T,
+        begin: impl FnOnce(&ReplicaShared) -> Option<T>,
     ) -> Result<T, RequestError> {
         let begun = begin(&self.router.replica(group)?.shared);
-        // One that has stopped just before that has ended its watches already, and not this one.
+        // Check again: a replica that stopped just before the subscription would never close this watch.
         self.router.replica(group)?;
-        Ok(begun)
+        begun.ok_or_else(|| {
+            let why = "its replica on this node is not receiving the log from a leader".to_owned();
+            RequestError::GroupNotReady { group, why }
+        })
     }
 
     /// Whether raft is driven, or was until the node was told to end.

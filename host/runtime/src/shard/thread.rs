@@ -104,8 +104,14 @@ impl ShardThread {
         match effect {
             Effect::Persist(persist) => self.write(LogWork::Persist(persist)),
             Effect::Send(message) => self.outbound.send([message]),
-            Effect::SendSnapshot { group, to, node, message } => {
-                self.outbound.send_snapshot(self.registry.get(group), group, to, node, message);
+            Effect::SendSnapshot { id, node, message } => {
+                self.outbound.send_snapshot(self.registry.get(id.group), id, node, message);
+            }
+            Effect::CancelSnapshot(id) => self.outbound.transfers.cancel(id),
+            Effect::ReplicationStalled { group, is_stalled } => {
+                if let Some(replica) = self.registry.get(group) {
+                    replica.shared.events.set_stalled(is_stalled);
+                }
             }
             Effect::Apply { group, entries } => match self.registry.get(group) {
                 Some(replica) => deferred.apply(&replica, ApplyInput::Entries(entries), now),
@@ -231,6 +237,7 @@ impl Stepped {
             tracing::error!("the shard panicked; this node takes no part until it is restarted");
             self.has_panicked = true;
             self.thread.services.inbox.stop();
+            self.thread.registry.all().iter().for_each(|replica| replica.shared.events.set_stalled(true));
             false
         })
     }

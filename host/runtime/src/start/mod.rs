@@ -297,7 +297,12 @@ fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, J
         services: services.clone(),
         registry: registry.clone(),
         log,
-        outbound: Outbound { services: services.clone(), peers: cluster.peers.clone(), store },
+        outbound: Outbound {
+            services: services.clone(),
+            peers: cluster.peers.clone(),
+            store,
+            transfers: Arc::default(),
+        },
     };
     Ok((thread.start()?, log_writer))
 }

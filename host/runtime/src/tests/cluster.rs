@@ -248,8 +248,10 @@ impl Cluster {
             // Nobody else can be elected.
             return self.bring(group, &Command::new(command(text))).await;
         }
-        let opened =
-            self.bring(group, &Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS }).await.outcome;
+        let opened = self
+            .bring(group, &Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS, scope: 0 })
+            .await
+            .outcome;
         let Outcome::Session(SessionAnswer::Opened(OpenedSession { session, .. })) = opened else {
             panic!("no session but {opened:?}")
         };

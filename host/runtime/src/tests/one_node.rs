@@ -138,7 +138,7 @@ async fn watchers_see_the_events_of_commands() {
     let mut events = cluster.node(1).requests.watch(group).expect("the replica is here");
     cluster.submit(group, "a").await;
     let emitted = cluster.submit(group, "e").await;
-    let event = events.recv().await.expect("an event");
+    let Ok(crate::WatchItem::Event(event)) = events.recv().await else { panic!("no event") };
     assert_eq!((event.topic.as_str(), event.position), ("e", emitted.position));
     assert_eq!(event.payload[..], 2_u64.to_le_bytes());
     cluster.stop_all().await;

@@ -72,3 +72,25 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     cluster.has_logged(NEWCOMER, "the states are damaged and are made anew").await;
     assert!(files(&cluster, "0.sst").len() == 1, "its snapshot is still there");
 }
+
+#[tokio::test]
+async fn a_slow_transfer_completes_although_the_leadership_moves_away_and_back() {
+    const VALUES: u64 = 4;
+    let configuration = format!("[snapshots]\nbytes_per_second_max = {VALUE_BYTES}\n");
+    let cluster =
+        Cluster::start_with(Settings { nodes: NEWCOMER, configuration, ..Settings::default() }).await;
+    cluster.upload("kv").await;
+    cluster.create_on("pairs", "kv", &[1, 2]).await;
+    for number in 0..VALUES {
+        cluster.submit("pairs", &format!("put key-{number} {}", value(number))).await;
+    }
+    cluster.hand_to("pairs", 1).await;
+    let node = NEWCOMER.to_string();
+    let added = cluster.quorate(&["group", "members", "add", "test/pairs", "--node", &node, "--no-wait"]);
+    assert_eq!(added.code, 0, "{added:?}");
+    let has_begun = async || files(&cluster, "0.sst").pop().ok_or_else(|| "no data yet".to_owned());
+    wait::until("the transfer has begun", has_begun).await;
+    cluster.hand_to("pairs", 2).await;
+    cluster.hand_to("pairs", 1).await;
+    cluster.replicas_are_equal_on("pairs", &[1, 2, NEWCOMER]).await;
+}

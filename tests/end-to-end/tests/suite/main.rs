@@ -61,4 +61,5 @@ mod timers;
 mod traces;
 mod transfer;
 mod upgrades;
+mod watches;
 mod witnesses;

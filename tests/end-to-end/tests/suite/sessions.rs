@@ -308,3 +308,21 @@ async fn the_command_line_submits_once_and_shows_what_is_open() {
     let refused = cluster.quorate(&["submit", "test/nothing", "add 3", "--once"]);
     assert!(refused.code == 1 && refused.stderr.contains("GROUP_NOT_FOUND"), "{refused:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recreated_group_refuses_the_sessions_of_its_predecessor() {
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    cluster.upload("counter").await;
+    let first_ticket = async || {
+        cluster.create_on("count", "counter", &[1]).await;
+        Ticket { session: Some(open(&cluster, "count", 300_000).await), sequence: 1, answered_below: 0 }
+    };
+    let old = first_ticket().await;
+    let deleted = cluster.quorate(&["group", "delete", "test/count"]);
+    assert_eq!(deleted.code, 0, "{deleted:?}");
+    let new = first_ticket().await;
+    let refused = once(&cluster, "count", "add 1", old).await.expect_err("its group is gone");
+    assert_eq!(reason_of(&refused), reason::SESSION_EXPIRED);
+    assert!(!once(&cluster, "count", "add 1", new).await.expect("applied").repeated);
+    assert_eq!(cluster.answer("count", "get").await, "1");
+}

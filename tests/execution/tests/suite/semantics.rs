@@ -123,7 +123,10 @@ fn log() -> Vec<EntryBody> {
     let once: Vec<Command> = (1..).zip(commands.clone()).map(in_session).collect();
     vec![
         EntryBody::commands(1_000, commands.clone()),
-        EntryBody::Commands { time_ms: 1_001, commands: vec![Command::OpenSession { timeout_ms: 60_000 }] },
+        EntryBody::Commands {
+            time_ms: 1_001,
+            commands: vec![Command::OpenSession { timeout_ms: 60_000, scope: 0 }],
+        },
         EntryBody::Commands { time_ms: 1_002, commands: once.clone() },
         EntryBody::Checkpoint { time_ms: 1_003 },
         EntryBody::Commands { time_ms: 1_004, commands: once },

@@ -7,17 +7,21 @@ mod members;
 mod quotas;
 mod reads;
 mod recovery;
+mod recreation;
 mod releases;
 mod removal;
 mod sessions;
 mod stalls;
 mod stops;
 mod versions;
+mod watches;
 
 pub(crate) use corruption::VOTERS_MIN;
 pub(crate) use reads::Reads;
 pub(crate) use recovery::Disaster;
+pub(crate) use recreation::Recreation;
 pub(crate) use sessions::Sessions;
+pub(crate) use watches::{Feed, Watcher};
 
 use crate::{
     cluster::Simulation,
@@ -48,6 +52,8 @@ const FILLED_PER_MILLE: u64 = 60;
 const ALONE_PER_MILLE: u64 = 250;
 /// So often an operator goes on with removing a node, in runs where one does.
 const REMOVALS_PER_MILLE: u64 = 60;
+/// The share of actions that also do something about watches.
+const WATCHES_PER_MILLE: u64 = 200;
 
 /// The plugins that groups run: the versions of either kind.
 pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
@@ -79,6 +85,10 @@ impl Simulation {
         let (what, node, group) = (self.random.actions.below(1_000), self.some_node(), self.some_group());
         self.look_at_quotas(group);
         self.maybe_finalize();
+        if self.random.watches.chance(WATCHES_PER_MILLE) {
+            self.use_watch(group);
+        }
+        self.use_old_session(group);
         match what {
             0..550 => {
                 self.submit_somewhere(group);
@@ -344,6 +354,7 @@ impl Simulation {
             let names: Vec<_> = catalog.groups().map(|group| group.name.clone()).collect();
             if let Some(name) = self.random.actions.pick(&names) {
                 self.coverage.groups_deleted += 1;
+                self.recreation.deleted.push(name.clone());
                 self.change_catalog(Change::DeleteGroup { name });
             }
         } else if count < self.plan.groups {
@@ -379,8 +390,13 @@ impl Simulation {
         let execution =
             if catalog.level() >= Level::EXECUTION { self.some_execution() } else { ExecutionVersion::V1 };
         self.coverage.groups_created += 1;
+        let name = self
+            .recreation
+            .deleted
+            .pop()
+            .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a name"));
         self.change_catalog(Change::CreateGroup {
-            name: format!("acme/group-{}", self.groups_named).parse().expect("a name"),
+            name,
             plugin: reference(kind, 1),
             nodes,
             witnesses,

@@ -7,7 +7,10 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{Command, Input, Request, RequestId, Ticket};
-use quorate_node::applying::{Answer, Submitted};
+use quorate_node::{
+    applying::{Answer, Submitted},
+    requests::open_session,
+};
 use quorate_replica::ports::{Outcome, SessionAnswer, SessionRefusal};
 use quorate_types::{GroupId, NodeId, SessionId};
 use std::collections::BTreeMap;
@@ -151,11 +154,12 @@ impl Simulation {
 
     fn open_session(&mut self, node: NodeId, group: GroupId) {
         let timeout_ms = self.random.sessions.pick(&TIMEOUTS_MS).unwrap_or(TIMEOUTS_MS[0]);
-        let request = self.tell_about(node, group, Command::OpenSession { timeout_ms });
+        let command = open_session(&self.known_catalog(node), group, timeout_ms);
+        let request = self.tell_about(node, group, command);
         self.sessions.opening.insert(request, group);
     }
 
-    fn tell_about(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
+    pub(super) fn tell_about(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
         let request = self.request(node);
         self.tell(node, [Input::request(group, request, Request::Propose(command))]);
         request
@@ -218,6 +222,7 @@ impl Simulation {
             }) = answer
             {
                 self.coverage.sessions_opened += 1;
+                self.remember_session(group, opened.session);
                 let session = ClientSession { id: opened.session, next: 1, commands: BTreeMap::new() };
                 self.sessions.open.entry(group).or_default().push(session);
             }

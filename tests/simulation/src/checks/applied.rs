@@ -162,6 +162,15 @@ impl Checks {
         });
     }
 
+    /// The index and ordinal of the first command after this one that emitted an event.
+    pub(crate) fn next_event(&self, group: GroupId, after: (u64, u32)) -> Option<(u64, u32)> {
+        let reference = &self.groups.get(&group)?.reference;
+        let entries = (after.0.max(FIRST)..).map_while(|index| reference.at(index));
+        let mut calls =
+            entries.flat_map(|entry| (0..).map(|ordinal| (entry.point.index, ordinal)).zip(&entry.calls));
+        calls.find(|(place, call)| *place > after && !call.events.is_empty()).map(|(place, _)| place)
+    }
+
     /// A number for how a group stands: for traces.
     pub(crate) fn digest(&self, group: GroupId) -> u64 {
         let last = self.groups.get(&group).and_then(|checks| checks.reference.applied.last());

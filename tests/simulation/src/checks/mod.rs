@@ -74,6 +74,14 @@ invariants! {
     AnsweredOnce = "answered once";
     /// Every request is answered, refused or known to be lost in the end.
     RequestsEnd = "every request ends";
+    /// A leader sends one snapshot at a time to a follower.
+    OneTransfer = "one snapshot transfer per follower";
+    /// A watcher receives every event in order, or is notified of the gap.
+    GapsReported = "gaps in watches are reported";
+    /// A node that is cut off from its group ends its watches.
+    IsolatedWatchesEnd = "isolated nodes end their watches";
+    /// A re-created group or tenant accepts no session of its predecessor, and shows none of its audit records.
+    NothingInherited = "re-created objects inherit nothing";
     /// A witness votes and holds no content.
     Witness = "witnesses only vote";
     /// A group that lost a majority goes on with its survivors, and those it went on without neither lead nor

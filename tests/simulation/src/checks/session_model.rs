@@ -35,7 +35,7 @@ impl SessionModel {
         self.open.retain(|_, open| time_ms <= open.used_ms + open.timeout_ms);
         match command {
             Command::Apply { ticket: None, .. } => Ok(false),
-            Command::OpenSession { timeout_ms } => self.opened(*timeout_ms, time_ms, call).map(|()| true),
+            Command::OpenSession { timeout_ms, .. } => self.opened(*timeout_ms, time_ms, call).map(|()| true),
             Command::CloseSession { session } => {
                 self.open.remove(session);
                 Ok(true)

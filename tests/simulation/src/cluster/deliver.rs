@@ -76,11 +76,11 @@ impl Simulation {
     /// A snapshot has been sent whole: it is put on disk, then its message is handed in.
     pub(super) fn snapshot_arrives(
         &mut self,
-        from: NodeId,
-        life: u64,
+        transfer: u64,
         snapshot: WrittenSnapshot,
         message: RaftMessage,
     ) {
+        let Some(from) = self.transfers.sender(transfer) else { return };
         let (to, group) = (NodeId(message.to_node), GroupId(message.group));
         let replica = ReplicaId(message.to_replica);
         let index = snapshot.info.header.point.index;
@@ -109,6 +109,6 @@ impl Simulation {
         if !heard {
             self.coverage.snapshots_lost += 1;
         }
-        self.snapshot_sent(from, life, group, replica, heard);
+        self.end_transfer(transfer, heard);
     }
 }

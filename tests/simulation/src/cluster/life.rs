@@ -131,6 +131,7 @@ impl Simulation {
         let asleep = running.shard.work().hibernating;
         self.coverage.asleep += u64::try_from(asleep).unwrap_or(0);
         self.step_shard(id);
+        self.check_isolated_watches(id);
     }
 
     /// The node loses everything that is not on disk.

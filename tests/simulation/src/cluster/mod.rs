@@ -6,14 +6,14 @@ mod heal;
 mod life;
 
 use crate::{
-    actions::{Disaster, Reads, Sessions},
+    actions::{Disaster, Reads, Recreation, Sessions, Watcher},
     checks::{Checks, Invariant},
     control::Asked,
     events::{Event, Queue},
     faults::Faults,
     history::History,
     network::Network,
-    node::{Node, Running},
+    node::{Node, Running, Transfers},
     plan::Plan,
     random::Randoms,
     report::{Coverage, Outcome, Settings},
@@ -57,6 +57,10 @@ pub(crate) struct Simulation {
     pub(crate) history: History,
     pub(crate) sessions: Sessions,
     pub(crate) reads: Reads,
+    pub(crate) recreation: Recreation,
+    /// Watchers that will resume.
+    pub(crate) disconnected: Vec<Watcher>,
+    pub(crate) transfers: Transfers,
     /// Commands of sessions so far.
     pub(crate) amounts: u64,
     pub(crate) trace: Trace,
@@ -104,6 +108,9 @@ impl Simulation {
             history: History::default(),
             sessions: Sessions::default(),
             reads: Reads::default(),
+            recreation: Recreation::default(),
+            disconnected: Vec::new(),
+            transfers: Transfers::default(),
             amounts: 0,
             trace: Trace::new(settings.keeps_trace),
             coverage: Coverage::default(),
@@ -186,8 +193,8 @@ impl Simulation {
             Event::Tick { node, life } if self.lives(node, life) => self.tick(node),
             Event::Wake { node, life } if self.lives(node, life) => self.step_shard(node),
             Event::Deliver { from, message } => self.deliver(from, *message),
-            Event::SnapshotArrives { from, life, snapshot, message } => {
-                self.snapshot_arrives(from, life, *snapshot, *message);
+            Event::SnapshotArrives { transfer, snapshot, message } => {
+                self.snapshot_arrives(transfer, *snapshot, *message);
             }
             Event::Tell { node, life, input } if self.lives(node, life) => self.tell(node, [*input]),
             Event::LogWritten { node, life } if self.lives(node, life) => self.log_written(node),

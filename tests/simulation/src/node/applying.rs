@@ -114,7 +114,6 @@ impl Simulation {
     }
 
     fn carry_out_applying(&mut self, id: NodeId, group: GroupId, effect: ApplyEffect<Caller>) {
-        let life = self.node(id).life;
         match effect {
             ApplyEffect::Tell(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
                 if self.settings.bug == Some(Bug::VerdictUnheard) => {}
@@ -130,13 +129,14 @@ impl Simulation {
                 let query = format!("get k{}", asked.key).into();
                 self.observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
+            ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::Reached(_) => self.refreshed(id),
             ApplyEffect::Refused { who: Caller::Client(request), .. } => self.history.refused(request),
-            ApplyEffect::Refused { who: Caller::Transfer { to, .. }, .. } => {
-                self.snapshot_sent(id, life, group, to, false);
+            ApplyEffect::Refused { who: Caller::Transfer { transfer, .. }, .. } => {
+                self.end_transfer(transfer, false);
             }
-            ApplyEffect::State { who: Caller::Transfer { to, message }, state } => {
-                self.send_state(id, group, to, *message, state);
+            ApplyEffect::State { who: Caller::Transfer { transfer, message }, state } => {
+                self.send_state(id, group, transfer, *message, state);
             }
             ApplyEffect::Callback { point, event } => {
                 if let Some(local) = self.local(id, group) {
@@ -207,7 +207,7 @@ impl Simulation {
             _ => 0,
         };
         let is_corrupted = self.is_corrupted(id, group);
-        for (request, answer) in applied.into_answers(|_| {}) {
+        for (request, answer) in applied.into_answers(|output| self.publish_events(id, group, &output)) {
             match answer {
                 // What the machine answers is worth nothing. That the command is in the log is true all the
                 // same.
@@ -222,6 +222,7 @@ impl Simulation {
 
     /// A replica runs here no more. Whoever waits for something of it is told that it will say nothing.
     pub(crate) fn close_replica(&mut self, id: NodeId, group: GroupId) {
+        self.end_watches(id, group);
         let now = self.clocks(id);
         let Some(running) = self.running(id) else { return };
         running.witnesses.remove(&group);
@@ -242,6 +243,7 @@ impl Simulation {
     }
 
     pub(super) fn answer(&mut self, group: GroupId, request: RequestId, answer: Answer) {
+        self.check_old_ticket(group, request, &answer);
         if self.answer_in_session(group, request, &answer) {
             return;
         }

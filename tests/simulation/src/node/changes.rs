@@ -2,7 +2,7 @@
 
 use crate::{checks::Invariant, cluster::Simulation};
 use quorate_catalog::{CatalogCommand, Change};
-use quorate_consensus::{EntryBody, Order};
+use quorate_consensus::{Command, EntryBody, Order};
 use quorate_types::{GroupId, Level, NodeId};
 
 /// The changes of the catalog in an entry of its log.
@@ -19,6 +19,13 @@ impl Simulation {
         let needed = match body {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::NAMED,
             EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
+            EntryBody::Commands { commands, .. }
+                if commands
+                    .iter()
+                    .any(|command| matches!(command, Command::OpenSession { scope: 1.., .. })) =>
+            {
+                Level::SAFEGUARDS
+            }
             _ => changes.iter().map(Change::level).max().unwrap_or_default(),
         };
         // A node of an older version would make something else of what it cannot read, and differ for good.

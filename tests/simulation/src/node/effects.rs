@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, ReadMode, Request, RequestId, Role};
 use quorate_node::{RoleChange, applying::Answer, requests::Unanswered, requests_of};
-use quorate_types::{GroupId, NodeId, ReplicaId};
+use quorate_types::{GroupId, NodeId};
 
 impl Simulation {
     /// Hands the shard of a node something, which it takes in a moment.
@@ -77,8 +77,12 @@ impl Simulation {
         match effect {
             Effect::Persist(persist) => self.persist(id, persist),
             Effect::Send(message) => self.send(id, &message),
-            Effect::SendSnapshot { group, to, node: _, message } => {
-                self.send_snapshot(id, group, to, message);
+            Effect::SendSnapshot { id: transfer, node: _, message } => {
+                self.send_snapshot(id, transfer, message);
+            }
+            Effect::CancelSnapshot(transfer) => self.cancel_transfer(transfer),
+            Effect::ReplicationStalled { group, is_stalled } => {
+                self.replication_stalled(id, group, is_stalled);
             }
             Effect::Apply { group, entries } => {
                 self.check_no_witness(id, group, "is to apply entries");
@@ -237,23 +241,6 @@ impl Simulation {
             _ => {}
         }
         message
-    }
-
-    /// The sender of a snapshot hears what became of it, a while later.
-    pub(crate) fn snapshot_sent(
-        &mut self,
-        from: NodeId,
-        life: u64,
-        group: GroupId,
-        to: ReplicaId,
-        delivered: bool,
-    ) {
-        if !delivered && self.settings.bug == Some(Bug::IgnoreLostSnapshot) {
-            return;
-        }
-        let after = delay(&mut self.random.network, self.faults.message_delay_us_max);
-        let input = Box::new(Input::group(group, GroupInput::SnapshotSent { to, delivered }));
-        self.push(after, Event::Tell { node: from, life, input });
     }
 
     /// The replica of a group that runs on a node.

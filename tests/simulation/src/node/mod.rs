@@ -9,15 +9,18 @@ mod logs;
 mod observing;
 mod opening;
 mod snapshots;
+mod transfers;
 mod twins;
 mod witness;
 
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
+pub(crate) use transfers::Transfers;
 pub(crate) use twins::Twins;
 pub(crate) use witness::LocalWitness;
 
 use crate::{
+    actions::Feed,
     clock::Clock,
     control::Refresh,
     disk::{Disk, LogHistory, LogQueue, SnapshotIndex, State},
@@ -109,7 +112,7 @@ pub(crate) enum Caller {
     /// A client that reads, or the node itself, which wants to know how the catalog stands.
     Client(RequestId),
     /// Another replica, for the state.
-    Transfer { to: ReplicaId, message: Box<RaftMessage> },
+    Transfer { transfer: u64, message: Box<RaftMessage> },
     /// Somebody who wants a snapshot to be taken.
     Operator,
 }
@@ -122,6 +125,7 @@ pub(crate) struct Local {
     pub(crate) plugin: Option<HeldPlugin>,
     pub(crate) applier: Applier<Caller>,
     pub(crate) observer: ObserverDriver,
+    pub(crate) feed: Feed,
     pub(crate) work: VecDeque<ApplyInput>,
     pub(crate) observing: VecDeque<ObserveWork>,
     /// What the plugin is to be told, in this order.

@@ -113,6 +113,7 @@ impl Simulation {
             plugin: held,
             applier: Applier::new(place, self.plan.applying(), replica),
             observer,
+            feed: Default::default(),
             work: VecDeque::from([ApplyInput::CheckpointMode(checkpoint_mode)]),
             observing: VecDeque::new(),
             to_tell: VecDeque::new(),

@@ -5,23 +5,28 @@ use crate::{
     cluster::Simulation,
     disk::{WrittenSnapshot, lock},
     events::Event,
+    faults::FaultKind,
     network::delay,
     planted::Bug,
 };
-use quorate_consensus::{LogPoint, RaftMessage, standing_at};
+use quorate_consensus::{LogPoint, RaftMessage, SnapshotTransferId, standing_at};
 use quorate_replica::{
     BackgroundCheckpoint, StoreSnapshot,
     ports::{SnapshotHeader, SnapshotInfo, Snapshots},
 };
-use quorate_types::{GroupId, MachineKind, NodeId, ReplicaId};
+use quorate_types::{GroupId, MachineKind, NodeId};
 use std::{
     io::{self, Write},
     mem,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 /// Bytes of a state that are read at a time.
 const PIECE_BYTES_MAX: usize = 1 << 16;
+/// The share of transfers that may outlast several elections.
+const SLOW_TRANSFERS_PER_MILLE: u64 = 200;
+const SLOW_TRANSFER_MS_MAX: u64 = 6_000;
 
 impl Simulation {
     /// Writes a snapshot of a store machine, which takes a while.
@@ -60,26 +65,20 @@ impl Simulation {
 
     /// A follower is to be brought to where its leader is: by the snapshot that the message names, or by the
     /// state of a store machine as it is when its turn has come.
-    pub(super) fn send_snapshot(
-        &mut self,
-        from: NodeId,
-        group: GroupId,
-        to: ReplicaId,
-        message: RaftMessage,
-    ) {
+    pub(super) fn send_snapshot(&mut self, from: NodeId, id: SnapshotTransferId, message: RaftMessage) {
         self.coverage.snapshots_sent += 1;
         let index = message.snapshot.as_ref().map_or(0, |point| point.index);
-        let life = self.node(from).life;
+        let (group, transfer) = (id.group, self.begin_transfer(from, id));
         let Some(local) = self.local(from, group) else {
-            return self.snapshot_sent(from, life, group, to, false);
+            return self.end_transfer(transfer, false);
         };
         if local.kind == MachineKind::Store {
-            let who = Caller::Transfer { to, message: Box::new(message) };
+            let who = Caller::Transfer { transfer, message: Box::new(message) };
             return self.work(from, group, ApplyInput::StateAsked(who));
         }
         match local.snapshots.get(index) {
-            Some(snapshot) => self.transfer_snapshot(from, group, to, message, snapshot),
-            None => self.snapshot_sent(from, life, group, to, false),
+            Some(snapshot) => self.transfer_snapshot(from, group, transfer, message, snapshot),
+            None => self.end_transfer(transfer, false),
         }
     }
 
@@ -87,7 +86,7 @@ impl Simulation {
         &mut self,
         from: NodeId,
         group: GroupId,
-        to: ReplicaId,
+        transfer: u64,
         message: RaftMessage,
         state: StoreSnapshot,
     ) {
@@ -106,7 +105,7 @@ impl Simulation {
         let message = standing_at(message, place, &stream.header().point.configuration);
         let bytes = u64::try_from(content.len()).unwrap_or(u64::MAX);
         let snapshot = WrittenSnapshot { info: SnapshotInfo { header, bytes }, content: content.into() };
-        self.transfer_snapshot(from, group, to, message, snapshot);
+        self.transfer_snapshot(from, group, transfer, message, snapshot);
     }
 
     /// The snapshot is on its way, or lost.
@@ -114,26 +113,29 @@ impl Simulation {
         &mut self,
         from: NodeId,
         group: GroupId,
-        to: ReplicaId,
+        transfer: u64,
         message: RaftMessage,
         snapshot: WrittenSnapshot,
     ) {
-        let life = self.node(from).life;
         let is_lost = self.random.network.chance(self.faults.lost_snapshots_per_mille);
-        let after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
+        let mut after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
+        if self.faults.has(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
+        {
+            after += Duration::from_millis(self.random.transfers.below(SLOW_TRANSFER_MS_MAX));
+        }
         let spreads = self.is_corrupted(from, group);
         if spreads {
             self.keep_corruption(from, group);
         }
         if is_lost || spreads {
             self.coverage.snapshots_lost += 1;
-            return self.snapshot_sent(from, life, group, to, false);
+            return self.end_transfer(transfer, false);
         }
         if self.settings.bug == Some(Bug::SnapshotMessageFirst) {
             self.push(after / 2, Event::Deliver { from, message: Box::new(message.clone()) });
         }
         let (snapshot, message) = (Box::new(snapshot), Box::new(message));
-        self.push(after, Event::SnapshotArrives { from, life, snapshot, message });
+        self.push(after, Event::SnapshotArrives { transfer, snapshot, message });
     }
 
     /// A replica has a new snapshot, which must be the state there.

@@ -61,6 +61,14 @@ bugs! {
     TruncatePastCommit = "truncate-past-commit";
     /// Consensus is not told of a snapshot that was lost.
     IgnoreLostSnapshot = "ignore-lost-snapshot";
+    /// Snapshot transfers are not cancelled, and a late report is taken for that of the current transfer.
+    StaleTransferReport = "stale-transfer-report";
+    /// Watches stay open on a replica that replication no longer reaches.
+    IsolatedWatch = "isolated-watch";
+    /// Watchers are not notified when a snapshot replaces entries.
+    GapUnreported = "gap-unreported";
+    /// Session IDs do not depend on the group.
+    UnscopedSession = "unscoped-session";
     /// A snapshot that a replica does not need is refused, and raft does not hear of it.
     RefuseNeedlessSnapshot = "refuse-needless-snapshot";
     /// The clocks of leaders all but stand still while the network is divided, so that their leases outlive
@@ -167,6 +175,8 @@ impl Bug {
             Self::ForgetBroken => Some(PlantedBug::ForgetBroken),
             Self::CompileAtOnce => Some(PlantedBug::CompileAtOnce),
             Self::ForgetWaiting => Some(PlantedBug::ForgetWaiting),
+            Self::GapUnreported => Some(PlantedBug::GapUnreported),
+            Self::UnscopedSession => Some(PlantedBug::UnscopedSession),
             Self::RepeatIsNew => Some(PlantedBug::RepeatIsNew),
             Self::AnySuccessor => Some(PlantedBug::AnySuccessor),
             Self::FinalizeUnasked => Some(PlantedBug::FinalizeUnasked),

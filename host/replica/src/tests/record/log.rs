@@ -42,7 +42,7 @@ fn activate(time_ms: u64, number: u64, plugin: usize) -> EntryBody {
 
 /// Its first entry has the index 2.
 pub(super) fn fixed() -> Vec<EntryBody> {
-    let open = || Command::OpenSession { timeout_ms: TIMEOUT_MS };
+    let open = || Command::OpenSession { timeout_ms: TIMEOUT_MS, scope: 0 };
     let keep = |session, answered_below| Command::KeepSession { session, answered_below };
     vec![
         commands(10, &["add a 1", "reject", "trap", "add a 2", "time", "emit t 5"]),
@@ -214,7 +214,7 @@ where
 fn session_command(random: &mut Random) -> Command {
     let session = SessionId { term: 1, number: 1 + random.below(4) };
     match random.below(12) {
-        0 | 1 => Command::OpenSession { timeout_ms: 1_000 + random.below(2_000) },
+        0 | 1 => Command::OpenSession { timeout_ms: 1_000 + random.below(2_000), scope: 0 },
         2 => Command::KeepSession { session, answered_below: random.below(6) },
         3 if random.below(4) == 0 => Command::CloseSession { session },
         3..=5 => plain(&command(random)),

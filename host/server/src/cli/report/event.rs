@@ -52,7 +52,7 @@ impl Report for EventReport {
                 let topic = Payload(topic.clone().into());
                 format!("{index}.{ordinal} {topic}: {payload}")
             }
-            Self::Missed { count: 0 } => "missed events, and nobody knows how many".to_owned(),
+            Self::Missed { count: 0 } => "missed an unknown number of events".to_owned(),
             Self::Missed { count } => format!("missed {count} events: this watcher was too slow"),
         }
     }

@@ -137,7 +137,7 @@ fn in_sessions(number: u64) -> Vec<Command> {
     let ticket = Ticket { session: session(number), sequence: 1, answered_below: 0 };
     vec![
         Command::CloseSession { session: session(number - 1) },
-        Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS_MIN },
+        Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS_MIN, scope: 0 },
         Command::Apply { bytes: Bytes::new(), ticket: Some(ticket) },
     ]
 }

@@ -1,0 +1,46 @@
+//! Detects a replica that replication no longer reaches.
+//!
+//! Raft's role does not show this. A learner or a voter of low priority keeps its leader when that falls silent, and a
+//! follower whose replies are lost receives heartbeats but no entries.
+
+use super::{Replica, election_ticks};
+use crate::{Effect, RaftMessageType};
+
+/// Replication has stalled after this many election timeouts without progress. An ordinary failover takes fewer.
+pub const STALL_ELECTION_TIMEOUTS: u32 = 4;
+
+#[derive(Default)]
+pub(super) struct Stall {
+    /// Ticks since the replica led, advanced its commit index, or learned that it lacks no entry.
+    ticks: usize,
+    commit: u64,
+    is_reported: bool,
+}
+
+impl Stall {
+    pub(super) fn tick(&mut self) {
+        self.ticks = self.ticks.saturating_add(1);
+    }
+}
+
+impl Replica {
+    /// Records a message. A heartbeat carries the last index of its sender's log.
+    pub(super) fn note_leader_log(&mut self, kind: RaftMessageType, term: u64, last_index: u64) {
+        let raft = &self.raw.raft;
+        if kind == RaftMessageType::Heartbeat && term == raft.term && last_index <= raft.raft_log.committed {
+            self.stall.ticks = 0;
+        }
+    }
+
+    pub(super) fn report_stall(&mut self, effects: &mut Vec<Effect>) {
+        let commit = self.raw.raft.raft_log.committed;
+        // A leader without a quorum steps down by itself.
+        if std::mem::replace(&mut self.stall.commit, commit) != commit || self.is_leader() {
+            self.stall.ticks = 0;
+        }
+        let is_stalled = self.stall.ticks / election_ticks(&self.config) >= STALL_ELECTION_TIMEOUTS as usize;
+        if std::mem::replace(&mut self.stall.is_reported, is_stalled) != is_stalled {
+            effects.push(Effect::ReplicationStalled { group: self.group, is_stalled });
+        }
+    }
+}

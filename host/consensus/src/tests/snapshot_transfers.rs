@@ -1,0 +1,80 @@
+//! At most one snapshot is in flight to a follower.
+
+use super::{
+    cluster::{GROUP, voters},
+    lone::{Lone, config, message},
+};
+use crate::{
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, Request, RequestId, Role,
+    ShardConfig, SnapshotTransferId,
+};
+use quorate_types::ReplicaId;
+
+/// Replica 1 wins an election and commits an entry with replica 2 alone.
+fn lead(lone: &mut Lone) {
+    lone.campaign();
+    let term = lone.status().term + 1;
+    for kind in [RaftMessageType::RequestPreVoteResponse, RaftMessageType::RequestVoteResponse] {
+        lone.step_and_persist(vec![Input::Message(message(kind, 2, term))]);
+    }
+    assert_eq!(lone.status().role, Role::Leader);
+    commit_and_snapshot(lone);
+}
+
+fn commit_and_snapshot(lone: &mut Lone) {
+    let last = lone.status().last;
+    let acknowledged =
+        RaftMessage { index: last.index, ..message(RaftMessageType::AppendResponse, 2, last.term) };
+    lone.step_and_persist(vec![Input::Message(acknowledged)]);
+    let events = [GroupInput::Applied { index: last.index }, GroupInput::SnapshotTaken(last)];
+    lone.step(events.map(|event| Input::group(GROUP, event)).into());
+}
+
+/// The transfer that starts when replica 3, which lacks the log, answers a heartbeat.
+fn next_transfer(lone: &mut Lone) -> Option<SnapshotTransferId> {
+    let effects = lone.receive(message(RaftMessageType::HeartbeatResponse, 3, lone.status().term));
+    effects.into_iter().find_map(|effect| match effect {
+        Effect::SendSnapshot { id, .. } => Some(id),
+        _ => None,
+    })
+}
+
+fn sending() -> (Lone, SnapshotTransferId) {
+    let mut lone = Lone::closed(ShardConfig { log_margin_entries: 0, ..config() });
+    lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
+    lead(&mut lone);
+    let id = next_transfer(&mut lone).expect("the log is compacted");
+    (lone, id)
+}
+
+fn fail(lone: &mut Lone, id: SnapshotTransferId) {
+    lone.step(vec![Input::group(GROUP, GroupInput::SnapshotSent { id, delivered: false })]);
+}
+
+#[test]
+fn a_transfer_of_an_earlier_term_is_cancelled_and_its_failure_is_ignored() {
+    let (mut lone, first) = sending();
+    let deposed = Input::Message(message(RaftMessageType::Heartbeat, 2, first.term + 1));
+    assert!(lone.step_and_persist(vec![deposed]).contains(&Effect::CancelSnapshot(first)));
+    lead(&mut lone);
+    let second = next_transfer(&mut lone).expect("the follower still needs it");
+    fail(&mut lone, first);
+    assert_eq!(next_transfer(&mut lone), None);
+    fail(&mut lone, second);
+    assert_eq!(next_transfer(&mut lone), Some(second));
+    assert!(lone.step(vec![Input::Close { group: GROUP }]).contains(&Effect::CancelSnapshot(second)));
+}
+
+#[test]
+fn the_log_after_a_snapshot_in_flight_is_kept() {
+    let (mut lone, id) = sending();
+    let truncated_after_command = |lone: &mut Lone, request| {
+        let propose = Request::Propose(Command::new("x"));
+        lone.step_and_persist(vec![Input::request(GROUP, RequestId(request), propose)]);
+        commit_and_snapshot(lone);
+        lone.status().truncated.index
+    };
+    assert_eq!(truncated_after_command(&mut lone, 1), 2);
+    fail(&mut lone, id);
+    assert_eq!(truncated_after_command(&mut lone, 2), 4);
+}

@@ -1,0 +1,37 @@
+//! Replicas that replication no longer reaches.
+
+use super::{
+    cluster::{GROUP, voters},
+    lone::{Lone, config, message},
+};
+use crate::{Effect, Input, RaftMessage, RaftMessageType, RaftState};
+use quorate_types::{MemberRole, ReplicaId};
+
+/// The stall reports of these ticks. With `leader_last`, each brings a heartbeat of a leader whose log ends there.
+fn reports(lone: &mut Lone, ticks: usize, leader_last: Option<u64>) -> Vec<bool> {
+    let heartbeat = leader_last
+        .map(|index| Input::Message(RaftMessage { index, ..message(RaftMessageType::Heartbeat, 2, 2) }));
+    let effects =
+        (0..ticks).flat_map(|_| [lone.step_and_persist(Vec::from_iter(heartbeat.clone())), lone.tick()]);
+    let report = |effect| match effect {
+        Effect::ReplicationStalled { is_stalled, .. } => Some(is_stalled),
+        _ => None,
+    };
+    effects.flatten().filter_map(report).collect()
+}
+
+#[test]
+fn silence_and_heartbeats_without_entries_are_stalls_for_voters_and_learners() {
+    for role in [MemberRole::Voter, MemberRole::Learner] {
+        let mut members = voters(1..=3);
+        members[0].role = role;
+        let mut lone = Lone::closed(config());
+        lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), members));
+        assert!(reports(&mut lone, 100, Some(1)).is_empty(), "an idle group has not stalled");
+        for leader_last in [None, Some(9)] {
+            assert!(reports(&mut lone, 35, leader_last).is_empty());
+            assert_eq!(reports(&mut lone, 10, leader_last), [true], "{role:?}, {leader_last:?}");
+            assert_eq!(reports(&mut lone, 1, Some(1)), [false]);
+        }
+    }
+}

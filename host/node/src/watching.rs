@@ -1,0 +1,170 @@
+//! Resuming a watch: a watcher receives every event after the last one that it saw, or is notified of a gap.
+
+use bytes::Bytes;
+use quorate_replica::ports::Event;
+use quorate_types::Position;
+use std::{collections::VecDeque, fmt, str::FromStr};
+
+/// The most events that a replica keeps for watchers that reconnect.
+const RECENT_EVENTS_MAX: usize = 256;
+const RECENT_BYTES_MAX: usize = 1024 * 1024;
+
+/// An event that a plugin emitted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupEvent {
+    /// The position of the command that emitted it.
+    pub position: Position,
+    pub topic: String,
+    pub payload: Bytes,
+}
+
+impl GroupEvent {
+    /// Copies the event, whose payload may share a large buffer with the rest of its entry.
+    #[must_use]
+    pub fn new(position: Position, event: &Event) -> Self {
+        Self { position, topic: event.topic.to_string(), payload: Bytes::copy_from_slice(&event.payload) }
+    }
+
+    fn bytes(&self) -> usize {
+        self.topic.len() + self.payload.len()
+    }
+}
+
+/// The last event that a watcher received. As text: `INDEX.ORDINAL.COUNT`, optionally followed by `.TIME`.
+///
+/// The default matches no event.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EventId {
+    pub index: u64,
+    pub ordinal: u32,
+    /// How many events of that command the watcher received, of the topics that it watches.
+    pub count: u32,
+    /// The command's time. Indexes repeat in a re-created or recovered group, and the time tells them apart.
+    pub time_ms: Option<u64>,
+}
+
+impl EventId {
+    /// The ID of the event at `position` that follows `previous` in a stream.
+    #[must_use]
+    pub fn next(previous: Option<Self>, position: Position) -> Self {
+        let Position { index, ordinal, time_ms } = position;
+        let before =
+            previous.filter(|previous| previous.is_at(position)).map_or(0, |previous| previous.count);
+        Self { index, ordinal, count: before.saturating_add(1), time_ms: Some(time_ms) }
+    }
+
+    fn is_at(&self, position: Position) -> bool {
+        (self.index, self.ordinal) == (position.index, position.ordinal)
+            && self.time_ms.is_none_or(|time_ms| time_ms == position.time_ms)
+    }
+}
+
+impl fmt::Display for EventId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}.{}.{}", self.index, self.ordinal, self.count)?;
+        self.time_ms.map_or(Ok(()), |time_ms| write!(formatter, ".{time_ms}"))
+    }
+}
+
+/// A text that is not an [`EventId`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected an event ID: INDEX.ORDINAL.COUNT, optionally followed by .TIME")]
+pub struct EventIdError;
+
+impl FromStr for EventId {
+    type Err = EventIdError;
+
+    fn from_str(text: &str) -> Result<Self, EventIdError> {
+        let mut parts = text.splitn(4, '.');
+        let mut parse = || {
+            Some(Self {
+                index: parts.next()?.parse().ok()?,
+                ordinal: parts.next()?.parse().ok()?,
+                count: parts.next()?.parse().ok()?,
+                time_ms: parts.next().map(str::parse).transpose().ok()?,
+            })
+        };
+        parse().ok_or(EventIdError)
+    }
+}
+
+/// The newest events of a replica, without gaps. It holds all events of a command or none.
+#[derive(Debug, Default)]
+pub struct RecentEvents {
+    events: VecDeque<GroupEvent>,
+    bytes: usize,
+}
+
+impl RecentEvents {
+    /// Adds all events of the next command.
+    pub fn push(&mut self, events: &[GroupEvent]) {
+        self.bytes += events.iter().map(GroupEvent::bytes).sum::<usize>();
+        self.events.extend(events.iter().cloned());
+        while self.events.len() > RECENT_EVENTS_MAX || self.bytes > RECENT_BYTES_MAX {
+            // An ID counts from the first event of its command.
+            let oldest = self.events.front().map(|event| event.position);
+            while let Some(event) = self.events.pop_front_if(|event| Some(event.position) == oldest) {
+                self.bytes -= event.bytes();
+            }
+        }
+    }
+
+    /// Forgets all events, because a gap follows them.
+    pub fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// The wanted events after `last`; none if that event is not here, so that some may be missing.
+    pub fn after(&self, last: EventId, is_wanted: impl Fn(&GroupEvent) -> bool) -> Option<Vec<GroupEvent>> {
+        let first = self.events.iter().position(|event| last.is_at(event.position))?;
+        let mut wanted = self.events.range(first..).filter(|event| is_wanted(event));
+        let is_known = (0..last.count).all(|_| wanted.next().is_some_and(|event| last.is_at(event.position)));
+        is_known.then(|| wanted.cloned().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The commands have the indexes 1, 2 and so on, the time 50, and these numbers of events.
+    fn recent(counts: &[usize]) -> RecentEvents {
+        let mut recent = RecentEvents::default();
+        for (index, count) in (1..).zip(counts) {
+            let position = Position { index, ordinal: 0, time_ms: 50 };
+            recent.push(&vec![GroupEvent { position, topic: String::new(), payload: Bytes::new() }; *count]);
+        }
+        recent
+    }
+
+    fn indexes_after(recent: &RecentEvents, id: &str) -> Option<Vec<u64>> {
+        let last: EventId = id.parse().expect("an ID");
+        assert_eq!(last.to_string(), id);
+        Some(recent.after(last, |_| true)?.iter().map(|event| event.position.index).collect())
+    }
+
+    #[test]
+    fn a_watch_resumes_only_after_an_event_that_is_here() {
+        let recent = recent(&[2, 1, 1]);
+        assert_eq!(indexes_after(&recent, "1.0.1"), Some(vec![1, 2, 3]));
+        assert_eq!(indexes_after(&recent, "1.0.2.50"), Some(vec![2, 3]));
+        assert_eq!(indexes_after(&recent, "3.0.1"), Some(vec![]));
+        for unknown in ["0.0.0", "4.0.1", "1.1.1", "1.0.3", "1.0.2.49"] {
+            assert_eq!(indexes_after(&recent, unknown), None, "{unknown}");
+        }
+    }
+
+    #[test]
+    fn a_command_is_evicted_whole() {
+        let recent = recent(&[3, RECENT_EVENTS_MAX - 3, 1]);
+        assert_eq!(indexes_after(&recent, "1.0.1"), None);
+        assert_eq!(indexes_after(&recent, "2.0.253"), Some(vec![3]));
+    }
+
+    #[test]
+    fn malformed_ids_are_refused() {
+        for text in ["", "1.0", "1.0.x", "1.0.1.", "1.0.1.2.3", "1.4294967296.1"] {
+            assert_eq!(text.parse::<EventId>(), Err(EventIdError), "{text}");
+        }
+    }
+}

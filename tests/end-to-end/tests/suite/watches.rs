@@ -1,0 +1,74 @@
+//! Watches on replicas that fall behind.
+
+use quorate_client::{Client, ClientConfig, Watched};
+use quorate_end_to_end::{
+    Cluster, Settings,
+    wait::{self, PATIENCE},
+};
+use quorate_proto::reason;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const GROUP: &str = "test/count";
+
+async fn cluster(configuration: &str) -> Cluster {
+    let cluster =
+        Cluster::start_with(Settings { configuration: configuration.to_owned(), ..Settings::default() })
+            .await;
+    cluster.upload("counter").await;
+    cluster.create("count", "counter").await;
+    cluster.replicas_are_equal("count").await;
+    cluster
+}
+
+/// A client of one node, whose connection survives while that node is paused.
+fn client(cluster: &Cluster, node: u64) -> Client {
+    let config = ClientConfig { keep_alive_timeout: PATIENCE, ..ClientConfig::default() };
+    Client::lazy([cluster.node(node).address()], config).expect("an address")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_is_restored_from_a_snapshot_reports_the_gap() {
+    // More than the leader sends to a follower that does not answer.
+    const COMMANDS: u64 = 150;
+    let cluster =
+        cluster("[snapshots]\nentries = 20\nlog_margin_entries = 5\n[timeouts]\nelection_ms = 3000\n").await;
+    let leader = cluster.leader("count").await;
+    let follower = leader % 3 + 1;
+    let mut watch = client(&cluster, follower).watch(GROUP, ["changed"]).await.expect("begins");
+    let writer = client(&cluster, leader);
+    cluster.node(follower).pause();
+    for _ in 0..COMMANDS {
+        writer.submit(GROUP, "add 1").await.expect("applied");
+    }
+    cluster.node(follower).resume();
+    cluster.replicas_are_equal("count").await;
+    cluster.submit("count", "add 1").await;
+    for expected in 1..=COMMANDS {
+        match timeout(PATIENCE, watch.next()).await.expect("in time").expect("open").expect("no error") {
+            Watched::Event(event) => assert_eq!(event.payload, expected.to_string(), "a silent gap"),
+            Watched::Missed(count) => return assert_eq!(count, 0),
+        }
+    }
+    panic!("the follower needed no snapshot");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_leader() {
+    let cluster = cluster("").await;
+    let client = client(&cluster, 1);
+    let mut watch = client.watch(GROUP, ["changed"]).await.expect("begins");
+    cluster.node(2).pause();
+    cluster.node(3).pause();
+    let ended = timeout(PATIENCE, watch.next()).await.expect("the watch ends").expect("with an error");
+    assert_eq!(ended.expect_err("no event").reason, reason::GROUP_NOT_READY);
+    let again = timeout(Duration::from_millis(200), client.watch(GROUP, ["changed"])).await;
+    assert!(!matches!(again, Ok(Ok(_))), "the isolated node accepted a watch");
+    cluster.node(2).resume();
+    cluster.node(3).resume();
+    let begin = async || client.watch(GROUP, ["changed"]).await.map_err(|error| error.to_string());
+    let mut watch = wait::until("the node accepts watches again", begin).await;
+    cluster.submit("count", "add 7").await;
+    let next = timeout(PATIENCE, watch.next()).await.expect("in time");
+    assert!(matches!(&next, Some(Ok(Watched::Event(event))) if event.payload == "7"), "{next:?}");
+}
