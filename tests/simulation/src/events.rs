@@ -18,6 +18,8 @@ pub(crate) enum Event {
     Deliver { from: NodeId, message: Box<RaftMessage> },
     /// A snapshot arrives, with its message.
     SnapshotArrives { transfer: u64, snapshot: Box<WrittenSnapshot>, message: Box<RaftMessage> },
+    /// An operator moves the leadership to this replica, or to any other.
+    MoveLeader { group: GroupId, to: Option<ReplicaId> },
     /// The shard is told something.
     Tell { node: NodeId, life: u64, input: Box<Input> },
     /// What the log writer was writing is on disk.
@@ -96,6 +98,7 @@ impl Event {
                 Some(NodeId(message.to_node))
             }
             Self::HurtAmidChange { .. }
+            | Self::MoveLeader { .. }
             | Self::Restart { .. }
             | Self::RoomAgain { .. }
             | Self::Crash { .. }

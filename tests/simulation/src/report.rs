@@ -166,6 +166,8 @@ coverage! {
     gaps_reported = "gaps reported to watchers";
     /// Tickets of deleted groups that their successors refused.
     old_tickets_refused = "tickets of deleted groups refused";
+    /// Reads of the audit log by a tenant whose name was used before.
+    recreated_tenants_audited = "audit logs of re-created tenants";
     /// Snapshots loaded in place of a state.
     snapshots_installed = "snapshots installed";
     /// Logs cut.

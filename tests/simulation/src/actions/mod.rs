@@ -36,7 +36,7 @@ use crate::{
 use quorate_catalog::{Change, PluginToPublish};
 use quorate_consensus::{Input, Request};
 use quorate_placement::{NodeFacts, Wanted, place, place_witnesses};
-use quorate_types::{CheckpointMode, ExecutionVersion, GroupId, Level, MachineKind, NodeId};
+use quorate_types::{CheckpointMode, ExecutionVersion, GroupId, Level, MachineKind, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
 
 /// So often a machine is suspended when something goes wrong.
@@ -89,6 +89,7 @@ impl Simulation {
             self.use_watch(group);
         }
         self.use_old_session(group);
+        self.if_has(FaultKind::Groups, Self::change_tenant);
         match what {
             0..550 => {
                 self.submit_somewhere(group);
@@ -322,6 +323,11 @@ impl Simulation {
         let Some(local) = self.local(leader, group) else { return };
         let voters: Vec<_> = local.applied().configuration.voters().collect();
         let to = self.random.upsets.pick(&voters);
+        self.move_leader(group, to);
+    }
+
+    pub(crate) fn move_leader(&mut self, group: GroupId, to: Option<ReplicaId>) {
+        let Some(leader) = self.leader_of(group) else { return };
         self.coverage.transfers += 1;
         let request = self.request(leader);
         self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);

@@ -1,6 +1,7 @@
 //! Groups and tenants that are deleted and re-created under the same name, while their old clients continue.
 
-use crate::{checks::Invariant, cluster::Simulation};
+use crate::{checks::Invariant, cluster::Simulation, planted::Bug};
+use quorate_catalog::{AccessChange, AuditRecord, CatalogCommand, Change, Requester};
 use quorate_consensus::{Command, RequestId, Ticket};
 use quorate_node::applying::Answer;
 use quorate_replica::ports::SessionRefusal;
@@ -9,6 +10,9 @@ use std::collections::BTreeMap;
 
 /// The share of actions in which a client of a deleted group sends a command, if there is such a client.
 const OLD_TICKETS_PER_MILLE: u64 = 200;
+/// The share of actions that create, change or delete [`TENANT`].
+const TENANT_CHANGES_PER_MILLE: u64 = 20;
+const TENANT: &str = "guest";
 
 #[derive(Debug, Default)]
 pub(crate) struct Recreation {
@@ -44,6 +48,42 @@ impl Simulation {
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 0 });
         let request = self.tell_about(leader, group, Command::Apply { bytes: "time".into(), ticket });
         self.recreation.old_tickets.insert(request, session);
+    }
+
+    /// Checks the audit log that the tenant's admin sees. Then creates, changes or deletes the tenant.
+    pub(super) fn change_tenant(&mut self) {
+        if !self.random.recreation.chance(TENANT_CHANGES_PER_MILLE) {
+            return;
+        }
+        let catalog = self.catalog();
+        let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| catalog.level() >= Level::NOTED)
+        else {
+            return;
+        };
+        let (view, tenant) = (catalog.tenant_audit_view(TENANT), catalog.access().tenant(TENANT));
+        let deletion = catalog.audit().rfind(|record| record.actor == "delete").filter(|_| tenant.is_some());
+        if let Some(deletion) = deletion {
+            self.coverage.recreated_tenants_audited += 1;
+            let is_by_name = self.settings.bug == Some(Bug::AuditByName);
+            let is_shown =
+                |record: &&AuditRecord| if is_by_name { record.tenant == TENANT } else { view.shows(record) };
+            if let Some(record) = catalog.audit().take_while(|record| *record != deletion).find(is_shown) {
+                self.checks
+                    .violate(Invariant::NothingInherited, format!("the re-created tenant sees {record:?}"));
+            }
+        }
+        let name = TENANT.parse().expect("a valid name");
+        let (actor, change) = match tenant {
+            None => ("create", AccessChange::CreateTenant { name }),
+            Some(tenant) if tenant.shares_plugins => ("delete", AccessChange::DeleteTenant { name }),
+            Some(_) => (
+                "change",
+                AccessChange::ChangeTenant { name, shares_plugins: Some(true), paused: None, quotas: None },
+            ),
+        };
+        let requester = Some(Requester { token: None, from: String::new() });
+        let command = CatalogCommand { actor: actor.into(), change: Change::Access(change), requester };
+        self.tell_about(leader, GroupId::CATALOG, Command::new(command.encode()));
     }
 
     pub(crate) fn check_old_ticket(&mut self, group: GroupId, request: RequestId, answer: &Answer) {

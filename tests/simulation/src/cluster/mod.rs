@@ -217,6 +217,7 @@ impl Simulation {
                 self.fetched(node, plugin, &from);
             }
             Event::HurtAmidChange { group } if !self.healing => self.hurt_amid_change(group),
+            Event::MoveLeader { group, to } if !self.healing => self.move_leader(group, to),
             Event::Look { node, life } if self.lives(node, life) => self.look(node),
             Event::Host { node, life, group, replica, work } if self.lives(node, life) => {
                 self.hosted(node, &group, replica, work);

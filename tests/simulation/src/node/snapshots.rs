@@ -122,6 +122,11 @@ impl Simulation {
         if self.faults.has(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
         {
             after += Duration::from_millis(self.random.transfers.below(SLOW_TRANSFER_MS_MAX));
+            // The leadership moves away and back meanwhile, so that transfers of several terms overlap.
+            if self.faults.has(FaultKind::Transfer) && self.random.transfers.chance(500) {
+                self.push(after / 8, Event::MoveLeader { group, to: None });
+                self.push(after / 4, Event::MoveLeader { group, to: Some(message.from_replica.into()) });
+            }
         }
         let spreads = self.is_corrupted(from, group);
         if spreads {

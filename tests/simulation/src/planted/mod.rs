@@ -67,6 +67,8 @@ bugs! {
     IsolatedWatch = "isolated-watch";
     /// Watchers are not notified when a snapshot replaces entries.
     GapUnreported = "gap-unreported";
+    /// A tenant sees all audit records that have its name.
+    AuditByName = "audit-by-name";
     /// Session IDs do not depend on the group.
     UnscopedSession = "unscoped-session";
     /// A snapshot that a replica does not need is refused, and raft does not hear of it.
