@@ -27,7 +27,7 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 }
 
 fn text(bytes: &[u8]) -> io::Result<&str> {
-    if MARKS_OF_UTF_16.iter().any(|mark| bytes.starts_with(mark)) {
+    if MARKS_OF_UTF_16.iter().any(|mark| bytes.starts_with(mark)) || bytes.contains(&0) {
         return Err(invalid("it is text in UTF-16, and has to be in UTF-8".to_owned()));
     }
     let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
@@ -57,6 +57,7 @@ mod tests {
         for wide in [of(u16::to_le_bytes), of(u16::to_be_bytes)] {
             let error = text(&wide).expect_err("not in UTF-8");
             assert!(error.to_string().contains("UTF-16"), "{error}");
+            assert_eq!(text(&wide[2..]).expect_err("no byte-order mark").to_string(), error.to_string());
         }
         assert!(text(b"caf\xe9").is_err());
     }

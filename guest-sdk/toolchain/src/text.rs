@@ -7,7 +7,10 @@ use std::path::Path;
 
 /// The text of a file. Some editors save it in another encoding, of which the standard library names no cure.
 pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
-    fs::read_to_string(path).map_err(|error| {
+    // UTF-16 without a byte-order mark can be valid UTF-8.
+    let without_nul =
+        |text: String| if text.contains('\0') { Err(io::ErrorKind::InvalidData.into()) } else { Ok(text) };
+    fs::read_to_string(path).and_then(without_nul).map_err(|error| {
         let source = match error.kind() {
             io::ErrorKind::InvalidData => io::Error::new(error.kind(), "it is not in UTF-8; save it as that"),
             _ => error,
@@ -25,6 +28,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("quorate.toml");
         let wide: Vec<u8> = "\u{feff}[plugin]\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(&path, &wide[2..]).unwrap();
+        assert!(read(&path).unwrap_err().to_string().contains("not in UTF-8"));
         fs::write(&path, wide).unwrap();
         let error = read(&path).unwrap_err().to_string();
         assert!(error.ends_with("quorate.toml: it is not in UTF-8; save it as that"), "{error}");

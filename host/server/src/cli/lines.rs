@@ -1,6 +1,6 @@
 //! `submit --lines`: one command a line.
 
-use super::failure::Failure;
+use super::{exit::Exit, failure::Failure};
 use bytes::Bytes;
 use quorate_proto::reason;
 use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
@@ -10,7 +10,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 use tokio::sync::mpsc;
@@ -19,6 +19,8 @@ use tokio::sync::mpsc;
 pub(crate) const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Lines that are read ahead of being sent.
 const WAITING_LINES_MAX: usize = 256;
+/// The prefix of a file that is examined for its encoding.
+const SAMPLE_BYTES: usize = 4_096;
 
 /// A line that holds a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,30 +33,37 @@ pub(crate) struct Line {
 
 const MARK: &[u8] = BYTE_ORDER_MARK.as_bytes();
 
-/// The lines of a file that hold commands. Empty ones are passed over; a carriage return at the end of a
-/// line, and a mark of UTF-8 before the first, are no part of a command.
+/// The lines of a file that hold commands. Blank lines are skipped. A trailing carriage return and a leading
+/// byte-order mark, which concatenated files have on later lines too, are not part of a command.
 struct Lines<R> {
     reader: R,
     number: u64,
     bytes_max: usize,
+    has_warned: bool,
 }
 
 impl<R: BufRead> Lines<R> {
     fn new(reader: R, bytes_max: usize) -> Self {
-        Self { reader, number: 0, bytes_max }
+        Self { reader, number: 0, bytes_max, has_warned: false }
     }
 
     fn next(&mut self) -> io::Result<Option<Line>> {
+        if self.number == 0 && is_utf_16(self.reader.fill_buf()?) {
+            return Err(invalid("it is text in UTF-16; save it as UTF-8"));
+        }
         loop {
             let mut line = Vec::new();
-            let ends = 2 + if self.number == 0 { MARK.len() } else { 0 };
+            let ends = 2 + MARK.len();
             let limit = u64::try_from(self.bytes_max.saturating_add(ends)).unwrap_or(u64::MAX);
             if self.reader.by_ref().take(limit).read_until(b'\n', &mut line)? == 0 {
                 return Ok(None);
             }
             self.number += 1;
-            if self.number == 1 {
-                unmark(&mut line)?;
+            if self.number == 1 && has_only_carriage_returns(&line) {
+                return Err(invalid("its lines end with CR only; save it with LF or CRLF line endings"));
+            }
+            if line.starts_with(MARK) {
+                line.drain(..MARK.len());
             }
             if line.last() == Some(&b'\n') {
                 line.pop();
@@ -64,7 +73,10 @@ impl<R: BufRead> Lines<R> {
             if line.last() == Some(&b'\r') {
                 line.pop();
             }
-            if line.is_empty() {
+            if line.len() <= self.bytes_max && line.iter().all(|byte| b" \t".contains(byte)) {
+                if !line.is_empty() && !std::mem::replace(&mut self.has_warned, true) {
+                    tracing::warn!("line {} has only spaces or tabs; such lines are skipped", self.number);
+                }
                 continue;
             }
             let command = (line.len() <= self.bytes_max).then(|| Bytes::from(line));
@@ -88,16 +100,29 @@ impl<R: BufRead> Lines<R> {
     }
 }
 
-/// Takes the mark off the first line.
-fn unmark(line: &mut Vec<u8>) -> io::Result<()> {
-    if line.starts_with(MARK) {
-        line.drain(..MARK.len());
+fn invalid(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Whether a file starts like UTF-16 text. Commands may be binary, so NUL bytes alone prove nothing.
+fn is_utf_16(start: &[u8]) -> bool {
+    let sample = &start[..start.len().min(SAMPLE_BYTES)];
+    if is_marked_as_utf_16(sample) {
+        return sample.contains(&0);
     }
-    // Commands may be any bytes: only with a mark and the zeros of its letters is it this.
-    if is_marked_as_utf_16(line) && line.contains(&0) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is text in UTF-16; save it as UTF-8"));
-    }
-    Ok(())
+    [u16::from_le_bytes, u16::from_be_bytes].into_iter().any(|decode| {
+        let units: Vec<u16> = sample.as_chunks().0.iter().map(|pair| decode(*pair)).collect();
+        let latin: Vec<u8> = units.iter().filter_map(|unit| u8::try_from(*unit).ok()).collect();
+        let is_text = latin.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace());
+        let has_wide_newlines = latin.contains(&b'\n') || !sample.contains(&b'\n');
+        let is_latin = latin.len() * 2 > units.len() || units.iter().take(3).all(|unit| *unit < 0x80);
+        latin.len() >= 2 && is_text && has_wide_newlines && is_latin && sample.len().is_multiple_of(2)
+    })
+}
+
+/// Whether the first line is really a whole text file with CR line endings.
+fn has_only_carriage_returns(line: &[u8]) -> bool {
+    !line.ends_with(b"\n") && str::from_utf8(line).is_ok_and(|text| text.trim_end().contains('\r'))
 }
 
 /// Lines as a thread of their own reads them, so that nobody waits for a slow file or a person who types.
@@ -133,7 +158,7 @@ pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
         move |error: &io::Error| unreadable(&path, error)
     };
     let (reader, bytes_total): (Box<dyn Read + Send>, Option<u64>) = if is_stdin(path) {
-        (Box::new(io::stdin()), None)
+        (Box::new(claim_stdin()?), None)
     } else {
         let file = File::open(path).map_err(|error| failed(&error))?;
         let metadata = file.metadata().map_err(|error| failed(&error))?;
@@ -170,6 +195,17 @@ pub(crate) fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
 }
 
+/// Standard input, for one argument only: a second reader would mistake it for an empty file.
+fn claim_stdin() -> Result<io::Stdin, Failure> {
+    static CLAIMED: AtomicBool = AtomicBool::new(false);
+    if CLAIMED.swap(true, Ordering::Relaxed) {
+        return Err(Failure::new(reason::INVALID_ARGUMENT, "two arguments read standard input")
+            .cure("give `-` for one of them, and a file for the other")
+            .exit(Exit::Usage));
+    }
+    Ok(io::stdin())
+}
+
 /// What a file is called in messages.
 fn name(path: &Path) -> String {
     if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
@@ -184,7 +220,7 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
     let mut bytes = Vec::new();
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
     let read = if is_stdin(path) {
-        io::stdin().lock().take(limit).read_to_end(&mut bytes)
+        claim_stdin()?.lock().take(limit).read_to_end(&mut bytes)
     } else {
         File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
     };
@@ -205,12 +241,13 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
 pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     let bytes = read_whole(path, bytes_max)?;
     let bytes = bytes.strip_prefix(MARK).unwrap_or(&bytes);
-    str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
-        let why =
-            if is_marked_as_utf_16(bytes) { "it is text in UTF-16".to_owned() } else { error.to_string() };
-        Failure::new(reason::INVALID_ARGUMENT, format!("{} cannot be read: {why}", name(path)))
-            .cure("save it as UTF-8")
-    })
+    let why = match str::from_utf8(bytes) {
+        _ if is_utf_16(bytes) => "it is text in UTF-16".to_owned(),
+        Ok(text) => return Ok(text.to_owned()),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::new(reason::INVALID_ARGUMENT, format!("{} cannot be read: {why}", name(path)))
+        .cure("save it as UTF-8"))
 }
 
 /// The commands of a file, or of standard input for `-`: one a line.
@@ -266,7 +303,8 @@ mod tests {
     #[test]
     fn empty_lines_are_passed_over_and_still_counted() {
         assert_eq!(lines(b"\na\n\r\n\nb\r\n", 100), [some(2, "a"), some(5, "b")]);
-        assert_eq!(lines(b" \na\rb\n", 100), [some(1, " "), some(2, "a\rb")]);
+        assert_eq!(lines(b" \na\rb\n", 100), [some(2, "a\rb")]);
+        assert_eq!(lines(b" a \n \t\r\n", 100), [some(1, " a ")]);
     }
 
     #[test]
@@ -283,6 +321,24 @@ mod tests {
         let mut bytes = Lines::new(&b"\xff\xfe1\n"[..], 100);
         let line = bytes.next().expect("no text, and no error").expect("a line");
         assert_eq!(line.command.as_deref(), Some(&b"\xff\xfe1"[..]));
+    }
+
+    #[test]
+    fn misencoded_files_are_refused_before_the_first_command() {
+        let first = |bytes: &[u8]| Lines::new(bytes, 100).next().map_err(|error| error.to_string());
+        for text in ["put a 1\r\nput b 2", "\nput a 1", "a\n", "put 订单订单订单订单订单\n", "订单 add 1\n"]
+        {
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                let wide: Vec<u8> = text.encode_utf16().flat_map(order).collect();
+                assert!(first(&wide).expect_err(text).contains("UTF-16"));
+            }
+        }
+        assert!(first(b"put a 1\rput b 2\r").expect_err("two lines").contains("CR only"));
+        for binary in [&b"put\0key\0value"[..], b"a\0b\0c\0", b"\x01\0\x02\0\x03\0", b"a\0\0\0"] {
+            let line = first(&[binary, b"\n"].concat()).expect("not text").expect("a line");
+            assert_eq!(line.command.as_deref(), Some(binary));
+        }
+        assert_eq!(lines("\u{feff}a\n\u{feff}b\n".as_bytes(), 100), [some(1, "a"), some(2, "b")]);
     }
 
     #[test]

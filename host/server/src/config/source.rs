@@ -60,10 +60,14 @@ fn read(path: &Path) -> Result<String, ConfigError> {
     if size > CONFIG_BYTES_MAX {
         return Err(unreadable(format!("it has {size} bytes, and may have {CONFIG_BYTES_MAX}")));
     }
-    fs::read_to_string(path).map_err(|error| match error.kind() {
+    let text = fs::read_to_string(path).map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => unreadable("it is not in UTF-8; save it as that".to_owned()),
         _ => unreadable(error.to_string()),
-    })
+    })?;
+    if text.contains('\0') {
+        return Err(unreadable("it contains NUL bytes, as UTF-16 text does; save it as UTF-8".to_owned()));
+    }
+    Ok(text)
 }
 
 impl Source<'_> {
