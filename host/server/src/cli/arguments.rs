@@ -18,7 +18,7 @@ use super::{
     watch::WatchArguments,
 };
 use clap::{
-    Args, Parser, Subcommand, ValueEnum,
+    Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum,
     error::{ContextKind, ContextValue},
 };
 use std::{ffi::OsString, path::PathBuf, time::Duration};
@@ -43,6 +43,9 @@ pub(crate) struct Arguments {
     /// How to log.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: LogFormat,
+    /// Options that have no effect on this command line.
+    #[arg(skip)]
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Arguments {
@@ -52,7 +55,7 @@ impl Arguments {
     /// # Errors
     /// If it is not right, or asks for help or the version.
     pub(crate) fn of(line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        Self::try_parse_from(line).map_err(|mut error| {
+        let matches = Self::command().try_get_matches_from(line).map_err(|mut error| {
             let told = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
             let (option, usage) = (told(ContextKind::InvalidArg), told(ContextKind::Usage));
             let of_server = ServerArguments::augment_args(clap::Command::new("quorate"));
@@ -66,7 +69,8 @@ impl Arguments {
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
-        })
+        })?;
+        Ok(Self { warnings: super::ineffective::check(&matches)?, ..Self::from_arg_matches(&matches)? })
     }
 }
 

@@ -13,6 +13,7 @@ mod exit;
 mod failure;
 mod group;
 mod help;
+mod ineffective;
 mod limits;
 mod lines;
 mod local_plugin;
@@ -84,8 +85,12 @@ pub fn main() -> ExitCode {
     // arguments.
     let arguments = Arguments::of(env::args_os()).unwrap_or_else(|error| error.exit());
     let output = Output::new(arguments.output);
+    for warning in &arguments.warnings {
+        output::note(&format!("warning: {warning}"));
+    }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
         malloc::bound();
+        anew::restore_process_name();
         let ended = run(arguments, output, LogOf::Node);
         logging::end(ended.as_ref().err().map(|failure| output.failure(failure)).as_deref());
         return ended.map_or_else(|failure| failure.exit.into(), ExitCode::from);

@@ -80,6 +80,9 @@ pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     let mut config = source.load()?;
     config.node.compiled_folder =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));
+    if config.node.traces_begun_per_million > 0 && config.node.traces_collector.is_none() {
+        tracing::warn!("traces.begun_per_million has no effect without traces.collector");
+    }
     let stop = stop_on_signals()?;
     if arguments.stop_with_input {
         stop_with(io::stdin(), stop.clone())?;

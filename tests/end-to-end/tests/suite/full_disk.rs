@@ -1,6 +1,6 @@
 //! A disk without room.
 
-use quorate_end_to_end::{Cluster, Settings, ask, plain_http, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, ask, binary, plain_http, say_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
     fs::{self, File},
@@ -76,6 +76,10 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     let Some(_disk) = SmallDisk::mount(&data) else {
         return say_skipped("a disk without room", "no file system can be mounted here");
     };
+    let installed = cluster.folder().join("quorate-installed");
+    // Copied by another process: a file that this one has open for writing during a fork cannot be executed.
+    assert!(Command::new("cp").arg(binary()).arg(&installed).status().expect("cp runs").success());
+    cluster.node_mut(VICTIM).set_binary(&installed);
     for node in [1, 2, 3] {
         cluster.node_mut(node).start();
     }
@@ -138,6 +142,10 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     fill(&ballast);
     cluster.node_mut(VICTIM).start();
     cluster.has_logged(VICTIM, "make room on that disk; the node tries again").await;
+
+    // The node restarts with its running binary, even if that file was replaced.
+    fs::remove_file(&installed).expect("it exists");
+    fs::write(&installed, "another release").expect("a file");
 
     // Nobody starts it again.
     fs::remove_file(&ballast).expect("a file of the test's own");
