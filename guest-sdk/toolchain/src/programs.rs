@@ -21,6 +21,8 @@ pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
 /// Runs a program to its end with this on its standard input. When it fails: all that it said, and how it
 /// ended.
 pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
+    // The program's temporary files go next to ours, so that the caller can remove both after an interrupt.
+    command.env("TMPDIR", tempfile::env::temp_dir());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command
         .spawn()

@@ -6,6 +6,7 @@ use super::{
     output::{Output, note},
     plugin_lines::PluginLines,
     report::{BuiltReport, CheckReport, TrialSummary},
+    stop::stop_on_signals,
 };
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -20,6 +21,8 @@ use std::{
     path::PathBuf,
     time::Duration,
 };
+use tempfile::TempDir;
+use tokio::{task::spawn_blocking, time::timeout};
 
 /// `quorate plugin build`
 #[derive(Args, Debug)]
@@ -52,6 +55,8 @@ pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 const TRIAL_INSTANCES: u32 = 16;
 /// How much compiled code the user's cache keeps. A plugin in Python has 60 MiB.
 const COMPILED_BYTES_MAX: u64 = 512 << 20;
+/// How long an interrupted compiler may take to exit before its files are removed.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 
 /// Shown while somebody waits; nothing when standard error is no terminal.
 pub(super) fn spinner() -> ProgressBar {
@@ -62,17 +67,34 @@ pub(super) fn spinner() -> ProgressBar {
 }
 
 /// `quorate plugin build`
-pub(super) fn build(arguments: &PluginBuildArguments, output: Output) -> Result<(), Failure> {
+pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> Result<(), Failure> {
     let out = match &arguments.out {
         Some(out) => out.clone(),
         None => default_out(arguments)?,
     };
+    let interrupted = stop_on_signals()?;
+    // This function owns all temporary files, because an interrupted build may never return. A build that needs
+    // such files reports an unusable temporary directory itself.
+    let scratch = TempDir::with_prefix("quorate-build-");
+    if let Ok(scratch) = &scratch {
+        let _ = tempfile::env::override_temp_dir(scratch.path());
+    }
     let spinner = spinner();
-    let built = build_plugin(&arguments.folder, &out, &mut |step: Progress<'_>| {
-        spinner.set_message(step.to_string());
+    let (folder, progress) = (arguments.folder.clone(), spinner.clone());
+    let mut building = spawn_blocking(move || {
+        build_plugin(&folder, &out, &mut |step: Progress<'_>| progress.set_message(step.to_string()))
     });
+    let ended = match interrupted.run_until_cancelled(&mut building).await {
+        None => timeout(INTERRUPT_GRACE, building).await.ok(),
+        ended => ended,
+    };
     spinner.finish_and_clear();
-    let built = built?;
+    let built = match ended {
+        Some(Ok(Ok(built))) => built,
+        Some(Ok(Err(error))) if !interrupted.is_cancelled() => return Err(error.into()),
+        Some(Err(panic)) => return Err(Failure::new(reason::INTERNAL, panic.to_string())),
+        _ => return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").cure("run it again")),
+    };
     output.print(&BuiltReport {
         package: built.package,
         file: built.component,
@@ -105,6 +127,9 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
         Some(file) => lines::read_commands(file)?,
         None => Vec::new(),
     };
+    if arguments.commands.is_some() && commands.is_empty() {
+        tracing::warn!("the --commands file has no commands; using derived ones");
+    }
     let spinner = spinner();
     spinner.set_message("checking, compiling and trying");
     let engine = trial_engine()?;

@@ -94,7 +94,7 @@ pub(super) async fn run(command: PluginCommand, output: Output) -> Result<(), Fa
     match command {
         PluginCommand::New(arguments) => new_plugin::run(&arguments, output),
         PluginCommand::Example(arguments) => example_plugin::run(arguments, output),
-        PluginCommand::Build(arguments) => local_plugin::build(&arguments, output),
+        PluginCommand::Build(arguments) => local_plugin::build(&arguments, output).await,
         PluginCommand::Test(arguments) => plugin_test::run(&arguments, output),
         PluginCommand::Check(arguments) => local_plugin::check(arguments, output),
         PluginCommand::Upload(arguments) => upload(arguments, output).await,

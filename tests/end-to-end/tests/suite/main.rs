@@ -23,6 +23,7 @@ mod founding;
 mod full_disk;
 mod giving_way;
 mod http;
+mod interrupted_build;
 mod kills;
 mod kubernetes;
 mod large_states;
