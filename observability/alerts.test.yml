@@ -67,6 +67,22 @@ tests:
             exp_annotations:
               summary: "A follower of a group led by one lacks 20000 entries"
               runbook: docs/operate/alerts.md#quoratefollowerlags
+  # A certificate that lasts 100 minutes alerts only in its last 20.
+  - interval: 1m
+    input_series:
+      - series: 'quorate_certificate_expiration_timestamp_seconds{instance="one",certificate="public"}'
+        values: "6000x100"
+      - series: 'quorate_certificate_renewal_timestamp_seconds{instance="one",certificate="public"}'
+        values: "4800x100"
+    alert_rule_test:
+      - { alertname: QuorateCertificateEnds, eval_time: 79m, exp_alerts: [] }
+      - alertname: QuorateCertificateEnds
+        eval_time: 85m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one, certificate: public }
+            exp_annotations:
+              summary: "A certificate (public) of one ends in 15m 0s"
+              runbook: docs/operate/alerts.md#quoratecertificateends
   # A certificate comes to its last two weeks after an hour.
   - interval: 1m
     input_series:

@@ -131,8 +131,9 @@ groups:
           summary: "{{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its quota {{ $labels.quota }}"
           runbook: docs/operate/alerts.md#quoratequotarunsout
       - alert: QuorateCertificateEnds
-        expr: quorate_certificate_expiration_timestamp_seconds - time() < 14 * 86400
-        for: 10m
+        # Nodes of earlier releases export no renewal time, and get the fixed two weeks.
+        expr: quorate_certificate_expiration_timestamp_seconds - time() < 14 * 86400 unless quorate_certificate_renewal_timestamp_seconds > time()
+        for: 2m
         labels:
           severity: warning
         annotations:

@@ -21,8 +21,7 @@ asks! {
 const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 fn certificate_ends_ms(node: &NodeHandle) -> u64 {
-    let end =
-        node.certificates.as_ref().and_then(|own| own.ends().certificate.duration_since(UNIX_EPOCH).ok());
+    let end = node.certificates.as_ref().and_then(|own| own.expiry().duration_since(UNIX_EPOCH).ok());
     end.map_or(0, |end| u64::try_from(end.as_millis()).unwrap_or(u64::MAX))
 }
 

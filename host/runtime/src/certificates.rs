@@ -1,7 +1,7 @@
 //! What this node shows over TLS, and whom it believes: taken over anew whenever its files change.
 
 use crate::{NodeConfig, StartError};
-use quorate_tls::{Certificates, Ends};
+use quorate_tls::{Certificates, Lifetime, Role};
 use std::{
     sync::Arc,
     time::{Duration, SystemTime},
@@ -11,9 +11,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How often the files are read.
 const READ_INTERVAL: Duration = Duration::from_secs(10);
-const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// So many days before a certificate ends an operator is told.
-const TOLD_DAYS: u64 = 14;
 
 /// The certificates of a node that is told to speak TLS.
 pub(crate) fn load(config: &NodeConfig) -> Result<Option<Arc<Certificates>>, StartError> {
@@ -33,12 +30,12 @@ pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: Cancel
                 Ok(Ok(is_other)) => {
                     told = None;
                     if is_other {
-                        tracing::info!("this node has taken over other certificates");
+                        tracing::info!("reloaded the TLS certificates");
                     }
                 }
                 Ok(Err(error)) => {
                     if told.as_ref() != Some(&error) {
-                        tracing::error!(%error, "this node goes on with the certificates that it had");
+                        tracing::error!(%error, "cannot reload the TLS certificates; the previous ones stay in use");
                         told = Some(error);
                     }
                 }
@@ -49,17 +46,31 @@ pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: Cancel
     stopping.run_until_cancelled(read).await;
 }
 
-/// What an operator should look at before certificates end.
-pub(crate) fn alarms(ends: Ends, now: SystemTime) -> impl Iterator<Item = String> {
-    let ends = [("its certificate", ends.certificate), ("an authority that it believes", ends.authority)]
-        .into_iter();
-    ends.filter_map(move |(what, end)| match end.duration_since(now) {
-        Ok(left) => {
-            let days = left.as_secs() / DAY.as_secs();
-            (days < TOLD_DAYS).then(|| format!("{what} ends in {days} days: put another in its place"))
-        }
-        Err(_) => Some(format!("{what} has ended: put another in its place")),
-    })
+/// Alarms for a rejected reload and for overdue renewals, at most one per file.
+pub(crate) fn alarms(certificates: &Certificates, now: SystemTime) -> impl Iterator<Item = String> {
+    let rejected = certificates
+        .reload_error()
+        .map(|error| format!("the TLS files cannot be reloaded; correct them before a restart: {error}"));
+    [
+        (Role::Node, "tls.certificate"),
+        (Role::Public, "tls.public_certificate"),
+        (Role::Authority, "tls.authorities"),
+    ]
+    .into_iter()
+    .filter_map(move |(role, key)| expiry_alarm(key, &certificates.lifetimes(role), now))
+    .chain(rejected)
+}
+
+fn expiry_alarm(key: &str, lifetimes: &[Lifetime], now: SystemTime) -> Option<String> {
+    let overdue = lifetimes.iter().filter(|lifetime| lifetime.renew_by() < now);
+    let Lifetime { subject, not_after, .. } = overdue.min_by_key(|lifetime| lifetime.not_after)?;
+    let state = match not_after.duration_since(now).map(|left| left.as_secs() / 60) {
+        Ok(minutes) if minutes >= 48 * 60 => format!("expires in {} days", minutes / (24 * 60)),
+        Ok(minutes) if minutes >= 2 * 60 => format!("expires in {} hours", minutes / 60),
+        Ok(minutes) => format!("expires in {minutes} min"),
+        Err(_) => "has expired".to_owned(),
+    };
+    Some(format!("certificate {subject:?} in {key} {state}; renew it"))
 }
 
 #[cfg(test)]
@@ -67,16 +78,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operator_is_told_two_weeks_before_a_certificate_ends() {
+    fn the_warning_period_depends_on_the_lifetime() {
+        const HOUR: Duration = Duration::from_secs(3_600);
         let now = SystemTime::now();
-        let told = |certificate| {
-            let ends = Ends { certificate, authority: now + 3_650 * DAY };
-            alarms(ends, now).collect::<Vec<_>>().join(", ")
+        let lifetime = |hours: u32, left: u32| {
+            let not_after = now + left * HOUR;
+            Lifetime { subject: "CN=a".to_owned(), not_before: not_after - hours * HOUR, not_after }
         };
-        assert_eq!(told(now + 14 * DAY), "");
-        assert!(told(now + 13 * DAY).starts_with("its certificate ends in 13 days"));
-        assert!(told(now - DAY).starts_with("its certificate has ended"));
-        let authority = alarms(Ends { certificate: now + 365 * DAY, authority: now + DAY }, now);
-        assert_eq!(authority.count(), 1);
+        let expected = |state| Some(format!("certificate \"CN=a\" in file {state}; renew it"));
+        assert_eq!(expiry_alarm("file", &[lifetime(24, 8), lifetime(365 * 24, 14 * 24)], now), None);
+        assert_eq!(expiry_alarm("file", &[lifetime(24, 4)], now), expected("expires in 4 hours"));
+        assert_eq!(expiry_alarm("file", &[lifetime(24, 4)], now + 5 * HOUR), expected("has expired"));
+        // A fresh short-lived certificate must not hide its expiring intermediate.
+        let chain = [lifetime(24, 23), lifetime(365 * 24, 13 * 24)];
+        assert_eq!(expiry_alarm("file", &chain, now), expected("expires in 13 days"));
     }
 }

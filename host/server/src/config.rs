@@ -21,7 +21,7 @@ pub use source::ConfigSource;
 use environment::Environment;
 use file::{ConfigFile, HttpSection, NodeEntry, TlsSection, TracesSection};
 use quorate_runtime::NodeConfig;
-use quorate_tls::{Plain, TlsSettings};
+use quorate_tls::{Plain, PublicCertificate, TlsSettings};
 use quorate_types::{GroupName, NodeId};
 use std::{
     collections::BTreeMap,
@@ -184,12 +184,26 @@ impl Source<'_> {
                 .parse::<Plain>()
                 .map_err(|error| self.refuse(plain, format!("plain is {:?}, and {error}", plain.get_ref())))
         });
+        let files = [&section.public_certificate, &section.public_certificate_key]
+            .map(|file| file.as_ref().filter(|file| !file.get_ref().as_os_str().is_empty()));
+        let public = match files {
+            [Some(certificate), Some(key)] => {
+                Some(PublicCertificate { certificate: self.beside(certificate), key: self.beside(key) })
+            }
+            [Some(only), None] | [None, Some(only)] => {
+                return Err(
+                    self.refuse(only, "public_certificate and public_certificate_key must be set together")
+                );
+            }
+            [None, None] => None,
+        };
         Ok(TlsSettings {
             cluster: cluster.to_owned(),
             certificate: self.beside(&section.certificate),
             key: self.beside(&section.key),
             authorities: self.beside(&section.authorities),
             plain: plain.transpose()?.unwrap_or_default(),
+            public,
         })
     }
 

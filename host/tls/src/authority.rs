@@ -1,6 +1,6 @@
 //! An authority for those who have none.
 
-use crate::{TlsError, files};
+use crate::{TlsError, files, identity::KEY_TYPES};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
@@ -8,12 +8,13 @@ use rcgen::{
 };
 use std::time::Duration;
 use time::OffsetDateTime;
-use tokio_rustls::rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject};
 
 /// How long an authority lasts: ten years.
 const AUTHORITY_VALID: Duration = Duration::from_secs(3_650 * 24 * 3_600);
-/// Certificates begin to hold so long before they are made, for machines whose clocks are late.
-const EARLIER: Duration = Duration::from_secs(24 * 3_600);
+/// Certificates are backdated by a tenth of their validity, within these bounds, to allow for clock skew. A fixed
+/// period would make a short-lived certificate overdue for renewal from the start.
+const BACKDATING_MIN: Duration = Duration::from_secs(60);
+const BACKDATING_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The letters of a line in PEM.
 const LINE_LETTERS: usize = 64;
@@ -50,7 +51,8 @@ fn certified(certificate: &Certificate, key: &KeyPair) -> Certified {
 
 fn lasting(params: &mut CertificateParams, valid: Duration) {
     let now = OffsetDateTime::now_utc();
-    (params.not_before, params.not_after) = (now - EARLIER, now + valid);
+    let backdating = (valid / 10).clamp(BACKDATING_MIN, BACKDATING_MAX);
+    (params.not_before, params.not_after) = (now - backdating, now + valid);
 }
 
 /// What the authority of a cluster says of itself. It follows from the cluster's name, so that its key is all
@@ -79,10 +81,11 @@ impl Authority {
     /// # Errors
     /// When the text is no key.
     pub fn with_key(cluster: &str, key: &str) -> Result<(Self, Certified), TlsError> {
-        let unread = |error: &dyn std::fmt::Display| TlsError::new("the key of the authority", error);
-        let key = files::text(key.as_bytes()).map_err(|why| unread(&why))?;
-        let key = PrivatePkcs8KeyDer::from_pem_slice(key.as_bytes()).map_err(|error| unread(&error))?;
-        Self::of(cluster, KeyPair::try_from(&key).map_err(|error| unread(&error))?)
+        let unusable = |why: String| TlsError::new("the CA key", why);
+        let key = files::private_key(key.as_bytes()).map_err(unusable)?;
+        let key = KeyPair::try_from(&key)
+            .map_err(|_| unusable(format!("expected a PKCS#8 key of type {KEY_TYPES}")))?;
+        Self::of(cluster, key)
     }
 
     fn of(cluster: &str, key: KeyPair) -> Result<(Self, Certified), TlsError> {

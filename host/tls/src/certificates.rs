@@ -1,16 +1,23 @@
-use crate::{ConnectionInfo, Ends, TlsError, TlsSettings, files::Files, loaded::Loaded, node_name};
+use crate::{
+    ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, files::Files, loaded::Loaded, node_name, verify,
+};
 use quorate_types::NodeId;
 use std::{
-    fmt, io,
+    fmt, io, slice,
     sync::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicU64, Ordering},
     },
+    time::SystemTime,
 };
 use tokio::net::TcpStream;
 use tokio_rustls::{
     LazyConfigAcceptor,
-    rustls::{CertificateError, Error, pki_types::UnixTime, server::Acceptor},
+    rustls::{
+        CertificateError, Error,
+        pki_types::{ServerName, UnixTime},
+        server::Acceptor,
+    },
     server::TlsStream,
 };
 
@@ -24,6 +31,7 @@ pub struct Certificates {
     name: String,
     current: RwLock<Arc<Loaded>>,
     version: AtomicU64,
+    reload_error: RwLock<Option<TlsError>>,
 }
 
 impl fmt::Debug for Certificates {
@@ -40,7 +48,13 @@ impl Certificates {
     pub fn load(settings: TlsSettings, node: NodeId) -> Result<Self, TlsError> {
         let name = node_name(&settings.cluster, node);
         let loaded = Loaded::new(Files::read(&settings)?, &settings, &name)?;
-        Ok(Self { settings, name, current: RwLock::new(Arc::new(loaded)), version: AtomicU64::new(0) })
+        Ok(Self {
+            settings,
+            name,
+            current: RwLock::new(Arc::new(loaded)),
+            version: AtomicU64::new(0),
+            reload_error: RwLock::default(),
+        })
     }
 
     /// Takes over what the files say now, and tells whether that is something else. What cannot be used leaves
@@ -49,9 +63,28 @@ impl Certificates {
     /// # Errors
     /// As [`load`](Self::load).
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let files = Files::read(&self.settings)?;
-        if files == self.current().files {
+        let result = self.replace();
+        *self.reload_error.write().unwrap_or_else(PoisonError::into_inner) = result.clone().err();
+        result
+    }
+
+    /// The error of the last reload, if it failed.
+    #[must_use]
+    pub fn reload_error(&self) -> Option<TlsError> {
+        self.reload_error.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn replace(&self) -> Result<bool, TlsError> {
+        let (files, current) = (Files::read(&self.settings)?, self.current());
+        if files == current.files {
             return Ok(false);
+        }
+        // Only a replacement is checked: an expired public certificate must not keep a node out of the quorum.
+        if files.public != current.files.public
+            && let Some(public) = &files.public
+            && let Some(why) = verify::out_of_date(slice::from_ref(public.leaf()), SystemTime::now())
+        {
+            return Err(TlsError::at(&public.chain_file, why));
         }
         let loaded = Loaded::new(files, &self.settings, &self.name)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
@@ -75,10 +108,22 @@ impl Certificates {
         &self.settings
     }
 
-    /// Until when the node can go on with what it has.
+    /// The earliest expiry among the node's chain, the CA that issued it, and the public chain.
     #[must_use]
-    pub fn ends(&self) -> Ends {
-        self.current().ends
+    pub fn expiry(&self) -> SystemTime {
+        self.current().expiry
+    }
+
+    /// The validity periods of the loaded certificates with this role.
+    #[must_use]
+    pub fn lifetimes(&self, role: Role) -> Vec<Lifetime> {
+        let current = self.current();
+        current
+            .lifetimes
+            .iter()
+            .filter(|(own, _)| *own == role)
+            .map(|(_, lifetime)| lifetime.clone())
+            .collect()
     }
 
     /// Whether a node that has connected would be let in now. One whose certificate has ended meanwhile stays.
@@ -104,10 +149,17 @@ impl Certificates {
         stream: TcpStream,
         info: ConnectionInfo,
     ) -> io::Result<ServerStream> {
+        let local_address = stream.local_addr()?.ip().to_canonical();
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let current = self.current();
-        let is_node = start.client_hello().server_name() == Some(self.name.as_str());
-        let config = if is_node { &current.nodes } else { &current.clients };
+        let config = match start.client_hello().server_name() {
+            Some(name) if name == self.name => &current.nodes,
+            name => {
+                // A client that connects to an IP address sends no server name.
+                let name = name.and_then(|name| ServerName::try_from(name).ok());
+                current.for_client(&name.unwrap_or_else(|| local_address.into()))
+            }
+        };
         let stream = start.into_stream(config.clone()).await?;
         let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
         info.secure(shown.to_vec());

@@ -1,4 +1,4 @@
-use crate::node_name;
+use crate::{names::covers, node_name};
 use quorate_types::NodeId;
 use std::{
     any::Any,
@@ -9,11 +9,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-use tokio_rustls::rustls::{
-    client::verify_server_name,
-    pki_types::{CertificateDer, ServerName},
-    server::ParsedCertificate,
-};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 
 /// What is known of a connection that a node has taken. It comes along with each request.
 #[derive(Clone, Debug)]
@@ -69,7 +65,7 @@ impl ConnectionInfo {
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
         let Some((shown, _)) = self.shown() else { return false };
         let Ok(name) = ServerName::try_from(node_name(cluster, node)) else { return false };
-        ParsedCertificate::try_from(shown).is_ok_and(|shown| verify_server_name(&shown, &name).is_ok())
+        covers(shown, &name)
     }
 
     /// Whether the other end has shown the certificate of a node, which no client has.

@@ -118,7 +118,7 @@ impl Connector {
                     Ok(stream) => return Ok(Box::new(stream)),
                     Err(error) => error,
                 };
-                if let Some(other) = OtherNode::refused(&error, &settings.cluster) {
+                if let Some(other) = OtherNode::refused(&error) {
                     return Err(io::Error::new(error.kind(), other));
                 }
                 if settings.plain != Plain::Everybody {

@@ -1,9 +1,12 @@
-use crate::{TlsError, TlsSettings};
+use crate::{TlsError, TlsSettings, identity::Identity};
 use quorate_types::{BYTE_ORDER_MARK, is_marked_as_utf_16};
 use std::{fs::File, io::Read, path::Path};
 use tokio_rustls::rustls::{
     RootCertStore,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    pki_types::{
+        CertificateDer, PrivateKeyDer,
+        pem::{self, PemObject},
+    },
 };
 
 /// No file with certificates or a key is larger.
@@ -12,19 +15,29 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// What the files of a node say.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Files {
-    pub(crate) chain: Vec<CertificateDer<'static>>,
-    pub(crate) key: PrivateKeyDer<'static>,
+    pub(crate) node: Identity,
+    pub(crate) public: Option<Identity>,
     pub(crate) authorities: Vec<CertificateDer<'static>>,
 }
 
 /// A text in PEM as people save it, with each certificate on lines of its own. The library passes over one that
 /// begins behind a mark, or behind the last line of a file without a newline to which another was joined.
-pub(crate) fn text(pem: &[u8]) -> Result<String, String> {
+fn text(pem: &[u8]) -> Result<String, String> {
     if is_marked_as_utf_16(pem) {
         return Err("it is text in UTF-16; save it as UTF-8".to_owned());
     }
     // Remarks between certificates may be in any encoding.
     let text = String::from_utf8_lossy(pem).replace(BYTE_ORDER_MARK, "\n");
+    if !text.contains("-----BEGIN ") {
+        if text.replace('\0', "").contains("-----BEGIN ") {
+            return Err("it is text in UTF-16; save it as UTF-8".to_owned());
+        }
+        if str::from_utf8(pem).is_err() {
+            return Err("it is a binary file, such as DER or PKCS#12; convert it to PEM".to_owned());
+        }
+    }
+    // PEM that was copied from YAML is indented.
+    let text = text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     Ok(text.replace("----------BEGIN ", "-----\n-----BEGIN "))
 }
 
@@ -32,9 +45,37 @@ pub(crate) fn text(pem: &[u8]) -> Result<String, String> {
 pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text(pem)?.as_bytes()).collect();
     match read {
-        Ok(certificates) if certificates.is_empty() => Err("there is no certificate in it".to_owned()),
-        read => read.map_err(|error| error.to_string()),
+        Ok(certificates) if certificates.is_empty() => {
+            Err("there is no certificate in it; expected a line -----BEGIN CERTIFICATE-----".to_owned())
+        }
+        read => read.map_err(|error| malformed(&error)),
     }
+}
+
+/// The first private key of a PEM file.
+pub(crate) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    let text = text(pem)?;
+    let is_encrypted =
+        text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
+        _ if is_encrypted => {
+            "the key is encrypted with a passphrase; decrypt it with `openssl pkey -in FILE -out NEW_FILE`"
+                .to_owned()
+        }
+        pem::Error::NoItemsFound => {
+            "there is no private key in it; expected PKCS#8, PKCS#1 or SEC1 in PEM format".to_owned()
+        }
+        error => malformed(&error),
+    })
+}
+
+/// The library's own messages list the file's bytes, which may be those of a key.
+fn malformed(error: &pem::Error) -> String {
+    match error {
+        pem::Error::MissingSectionEnd { .. } => "the file is truncated: an -----END line is missing",
+        _ => "the PEM text is damaged; check that it is complete and has kept its line breaks",
+    }
+    .to_owned()
 }
 
 /// What believes these authorities.
@@ -46,26 +87,24 @@ pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertS
     Ok(roots)
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+/// Reads and parses a file. Errors name it.
+pub(crate) fn parse<T>(path: &Path, parser: fn(&[u8]) -> Result<T, String>) -> Result<T, TlsError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     read.map_err(|error| TlsError::at(path, error))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(TlsError::at(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
     }
-    Ok(bytes)
+    parser(&bytes).map_err(|why| TlsError::at(path, why))
 }
 
 impl Files {
     pub(crate) fn read(settings: &TlsSettings) -> Result<Self, TlsError> {
-        let TlsSettings { certificate, key, authorities, .. } = settings;
-        let all = |path: &Path| certificates(&read(path)?).map_err(|why| TlsError::at(path, why));
-        let secret = text(&read(key)?).map_err(|why| TlsError::at(key, why))?;
+        let public = settings.public.as_ref();
         Ok(Self {
-            chain: all(certificate)?,
-            key: PrivateKeyDer::from_pem_slice(secret.as_bytes())
-                .map_err(|error| TlsError::at(key, error))?,
-            authorities: all(authorities)?,
+            node: Identity::read(&settings.certificate, &settings.key)?,
+            public: public.map(|public| Identity::read(&public.certificate, &public.key)).transpose()?,
+            authorities: parse(&settings.authorities, certificates)?,
         })
     }
 }

@@ -8,26 +8,27 @@ mod authority;
 mod certificates;
 mod connection;
 mod connector;
-mod ends;
 mod error;
 mod files;
+mod identity;
+mod lifetime;
 mod loaded;
-#[cfg(feature = "create")]
 mod names;
 mod other_node;
 mod settings;
+mod verify;
 
 #[cfg(feature = "create")]
 pub use authority::{Authority, Certified};
 pub use certificates::{Certificates, ServerStream};
 pub use connection::ConnectionInfo;
 pub use connector::{Authorities, Connector, Duplex};
-pub use ends::Ends;
 pub use error::TlsError;
-#[cfg(feature = "create")]
-pub use names::certified_names;
+pub use lifetime::{Lifetime, Role};
+pub use names::{certified_names, is_valid_name};
 pub use other_node::{OtherNode, is_certificate_refused};
-pub use settings::{Plain, PlainError, TlsSettings, node_name};
+pub use settings::{Plain, PlainError, PublicCertificate, TlsSettings, node_name};
+pub use verify::verify_node_certificate;
 
 use std::sync::Arc;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};

@@ -1,14 +1,18 @@
 use crate::{
-    Ends, HTTP1, HTTP2, TlsError, TlsSettings,
-    files::{Files, roots},
+    HTTP1, HTTP2, Lifetime, Role, TlsError, TlsSettings,
+    files::Files,
+    identity::Identity,
+    names::covers,
+    other_node::PeerVerifier,
     provider,
+    verify::{self, Verifiers},
 };
-use std::{fmt::Display, sync::Arc};
+use std::{sync::Arc, time::SystemTime};
 use tokio_rustls::rustls::{
-    ClientConfig, ConfigBuilder, Error, InconsistentKeys, ServerConfig, WantsVerifier,
-    client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
-    pki_types::{ServerName, UnixTime},
-    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+    ClientConfig, ConfigBuilder, Error, ServerConfig, WantsVerifier,
+    client::Resumption,
+    pki_types::ServerName,
+    server::{NoServerSessionStorage, danger::ClientCertVerifier},
 };
 
 /// What a node has made of its files.
@@ -17,12 +21,15 @@ pub(crate) struct Loaded {
     /// How it answers other nodes, which show certificates of their own.
     pub(crate) nodes: Arc<ServerConfig>,
     /// How it answers all others.
-    pub(crate) clients: Arc<ServerConfig>,
+    clients: Arc<ServerConfig>,
+    /// The same with the public certificate.
+    public: Option<Arc<ServerConfig>>,
     /// How it speaks to other nodes.
     pub(crate) calls: Arc<ClientConfig>,
     /// Believes nodes that connect.
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,
-    pub(crate) ends: Ends,
+    pub(crate) lifetimes: Vec<(Role, Lifetime)>,
+    pub(crate) expiry: SystemTime,
 }
 
 fn builder() -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, Error> {
@@ -46,50 +53,61 @@ pub(crate) fn calling(mut config: ClientConfig) -> Arc<ClientConfig> {
 impl Loaded {
     /// Refuses a key of another certificate, and a certificate by which other nodes would not know this one.
     pub(crate) fn new(files: Files, settings: &TlsSettings, name: &str) -> Result<Self, TlsError> {
-        let at = |error: &dyn Display| TlsError::at(&settings.certificate, error);
-        let at_authorities = |error: &dyn Display| TlsError::at(&settings.authorities, error);
-        let Files { chain, key, authorities } = &files;
-        let believed = Arc::new(roots(authorities).map_err(|why| at_authorities(&why))?);
-        let proves = WebPkiServerVerifier::builder_with_provider(believed.clone(), provider()).build();
-        let proves = proves.map_err(|error| at_authorities(&error))?;
-        let (shown, between) = chain.split_first().ok_or_else(|| at(&"there is no certificate in it"))?;
-        let expected = ServerName::try_from(name).map_err(|error| at(&error))?;
-        proves.verify_server_cert(shown, between, &expected, &[], UnixTime::now()).map_err(|error| {
-            let authorities = settings.authorities.display();
-            at(&format!("it does not prove to those who know {authorities} that this is {name}: {error}"))
-        })?;
-        let ends = Ends::of(&proves, chain, authorities, &expected);
-        let verifier = WebPkiClientVerifier::builder_with_provider(believed.clone(), provider()).build();
-        let verifier = verifier.map_err(|error| at_authorities(&error))?;
-        let nodes = builder().and_then(|builder| {
-            let builder = builder.with_client_cert_verifier(verifier.clone());
-            builder.with_single_cert(chain.clone(), key.clone_key())
-        });
-        let clients = builder().and_then(|builder| {
-            builder.with_no_client_auth().with_single_cert(chain.clone(), key.clone_key())
-        });
+        let Files { node, public, authorities } = &files;
+        let Verifiers { server, client: verifier } =
+            Verifiers::new(authorities).map_err(|why| TlsError::at(&settings.authorities, why))?;
+        let own = node.resolver()?;
+        let node_expiry = verify::node_chain(&node.chain, authorities, name, SystemTime::now())
+            .map_err(|why| TlsError::at(&node.chain_file, why))?;
+        if let Some(public) = public {
+            verify::public_leaf(public.leaf()).map_err(|why| TlsError::at(&public.chain_file, why))?;
+        }
+
+        let unusable = |error: Error| TlsError::new("the TLS configuration", error);
+        let for_clients = |identity: &Identity| -> Result<_, TlsError> {
+            let config =
+                builder().map_err(unusable)?.with_no_client_auth().with_cert_resolver(identity.resolver()?);
+            Ok(finished(config, &[HTTP2, HTTP1]))
+        };
+        let nodes = builder()
+            .map_err(unusable)?
+            .with_client_cert_verifier(verifier.clone())
+            .with_cert_resolver(own.clone());
         let calls = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
-            .and_then(|builder| {
-                let builder = builder.with_root_certificates(believed);
-                builder.with_client_auth_cert(chain.clone(), key.clone_key())
-            });
-        let unusable = |error: Error| match error {
-            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-                let key = settings.key.display();
-                at(&format!(
-                    "the key in {key} is that of another certificate; name the key that was made with this one"
-                ))
-            }
-            error => at(&error),
-        };
+            .map_err(unusable)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(PeerVerifier {
+                inner: server,
+                cluster: settings.cluster.clone(),
+            }))
+            .with_client_cert_resolver(own);
+
+        let public_chain = public.as_ref().map(|public| public.chain.as_slice()).unwrap_or_default();
+        let lifetimes =
+            [(Role::Public, public_chain), (Role::Node, &node.chain), (Role::Authority, authorities)]
+                .into_iter()
+                .flat_map(|(role, chain)| Lifetime::of_each(chain).map(move |lifetime| (role, lifetime)))
+                .collect();
+        let expiry =
+            Lifetime::of_each(public_chain).map(|lifetime| lifetime.not_after).fold(node_expiry, Ord::min);
         Ok(Self {
-            nodes: finished(nodes.map_err(unusable)?, &[HTTP2]),
-            clients: finished(clients.map_err(unusable)?, &[HTTP2, HTTP1]),
-            calls: calling(calls.map_err(unusable)?),
+            nodes: finished(nodes, &[HTTP2]),
+            clients: for_clients(node)?,
+            public: public.as_ref().map(for_clients).transpose()?,
+            calls: calling(calls),
             verifier,
-            ends,
+            lifetimes,
+            expiry,
             files,
         })
+    }
+
+    /// The configuration for a client that connects to this name.
+    pub(crate) fn for_client(&self, name: &ServerName<'_>) -> &Arc<ServerConfig> {
+        match (&self.public, &self.files.public) {
+            (Some(config), Some(public)) if covers(public.leaf(), name) => config,
+            _ => &self.clients,
+        }
     }
 }

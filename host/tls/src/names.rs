@@ -1,47 +1,42 @@
-use crate::{
-    ends::end,
-    files::{certificates, roots},
-    provider,
-};
-use std::{net::IpAddr, sync::Arc, time::Duration};
+//! The subject alternative names of certificates.
+
+use crate::files::certificates;
+use std::net::IpAddr;
 use tokio_rustls::rustls::{
-    CertificateError, Error,
-    client::{WebPkiServerVerifier, danger::ServerCertVerifier},
-    pki_types::{ServerName, UnixTime},
+    client::verify_server_name,
+    pki_types::{CertificateDer, ServerName},
+    server::ParsedCertificate,
 };
+use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
-/// What no certificate is for.
-const NOBODY: &str = "nobody.invalid";
-
-/// The names and addresses in a certificate of one of these authorities, both in PEM; also when it has ended. None when
-/// it is of another one, or no certificate.
+/// The DNS names and IP addresses of the first certificate in a PEM file, which is not verified. Empty if there is
+/// no certificate.
 #[must_use]
-pub fn certified_names(certificate: &[u8], authorities: &[u8]) -> Vec<String> {
-    presented(certificate, authorities).unwrap_or_default().iter().filter_map(|name| bare(name)).collect()
+pub fn certified_names(pem: &[u8]) -> Vec<String> {
+    certificates(pem).unwrap_or_default().first().map(names).unwrap_or_default()
 }
 
-/// The library tells the names only as the reason why a certificate is not believed to be somebody else's.
-fn presented(certificate: &[u8], authorities: &[u8]) -> Option<Vec<String>> {
-    let (chain, authorities) = (certificates(certificate).ok()?, certificates(authorities).ok()?);
-    let roots = Arc::new(roots(&authorities).ok()?);
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build().ok()?;
-    let nobody = ServerName::try_from(NOBODY).ok()?;
-    let (shown, between) = chain.split_first()?;
-    let held =
-        UnixTime::since_unix_epoch(end(&verifier, shown, &nobody)?.saturating_sub(Duration::from_secs(1)));
-    match verifier.verify_server_cert(shown, between, &nobody, &[], held) {
-        Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
-            Some(presented)
+/// Whether this is a DNS name, a wildcard name or an IP address.
+#[must_use]
+pub fn is_valid_name(name: &str) -> bool {
+    ServerName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok()
+}
+
+pub(crate) fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let Ok((_, parsed)) = parse_x509_certificate(certificate) else { return Vec::new() };
+    let Ok(Some(extension)) = parsed.subject_alternative_name() else { return Vec::new() };
+    let text = |name: &GeneralName<'_>| match *name {
+        GeneralName::DNSName(name) => Some(name.to_owned()),
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            Some(v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?.to_string())
         }
         _ => None,
-    }
+    };
+    extension.value.general_names.iter().filter_map(text).collect()
 }
 
-/// The name in `DnsName("one.example")` or `IpAddress(10.0.0.1)`.
-fn bare(presented: &str) -> Option<String> {
-    if let Some(address) = presented.strip_prefix("IpAddress(") {
-        let address: IpAddr = address.strip_suffix(')')?.parse().ok()?;
-        return Some(address.to_string());
-    }
-    presented.strip_prefix("DnsName(\"")?.strip_suffix("\")").map(str::to_owned)
+/// Whether one of the certificate's names matches, wildcards included.
+pub(crate) fn covers(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+    ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok())
 }

@@ -1,6 +1,14 @@
+use crate::{names::names, settings::node_id};
 use quorate_types::NodeId;
-use std::{error::Error, io};
-use tokio_rustls::rustls::{self, CertificateError};
+use std::{error::Error, io, sync::Arc};
+use tokio_rustls::rustls::{
+    self, CertificateError, DigitallySignedStruct, OtherError, SignatureScheme,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    },
+    pki_types::{CertificateDer, ServerName, UnixTime},
+};
 
 /// Whether nobody was connected to because the certificate that was shown is not believed.
 #[must_use]
@@ -33,18 +41,67 @@ impl OtherNode {
         inside(error).copied()
     }
 
-    /// The node of this cluster whose certificate was refused, since it names that one. The library gives the
-    /// names in a certificate as texts such as `DnsName("node-3.blue.quorate")`.
-    pub(crate) fn refused(error: &io::Error, cluster: &str) -> Option<Self> {
-        let refused = error.get_ref()?.downcast_ref::<rustls::Error>()?;
-        let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) =
-            refused
-        else {
-            return None;
-        };
-        let behind = format!(".{cluster}.quorate\")");
-        let number =
-            |name: &String| name.strip_prefix("DnsName(\"node-")?.strip_suffix(behind.as_str())?.parse().ok();
-        presented.iter().find_map(number).map(|number| Self(NodeId(number)))
+    /// The node that [`PeerVerifier`] identified in a failed handshake.
+    pub(crate) fn refused(error: &io::Error) -> Option<Self> {
+        match inside(error)? {
+            rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
+                other.0.downcast_ref().copied()
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Accepts the same certificates as `inner`. A valid certificate of the wrong node fails with [`OtherNode`].
+#[derive(Debug)]
+pub(crate) struct PeerVerifier {
+    pub(crate) inner: Arc<WebPkiServerVerifier>,
+    pub(crate) cluster: String,
+}
+
+impl ServerCertVerifier for PeerVerifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let verify =
+            |name: &ServerName<'_>| self.inner.verify_server_cert(leaf, intermediates, name, ocsp, now);
+        verify(name).map_err(|error| {
+            let other = names(leaf)
+                .into_iter()
+                .find_map(|name| Some((node_id(&self.cluster, &name)?, ServerName::try_from(name).ok()?)));
+            match other {
+                Some((node, name)) if verify(&name).is_ok() => {
+                    CertificateError::Other(OtherError(Arc::new(OtherNode(node)))).into()
+                }
+                _ => error,
+            }
+        })
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.inner.supported_verify_schemes()
     }
 }

@@ -44,6 +44,18 @@ pub struct TlsSettings {
     pub authorities: PathBuf,
     /// Who may still speak without TLS.
     pub plain: Plain,
+    /// A second server certificate, for clients only.
+    pub public: Option<PublicCertificate>,
+}
+
+/// A server certificate for clients that connect to one of its names. It may come from any CA, and never
+/// identifies a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublicCertificate {
+    /// The certificate, followed by its intermediates.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
 }
 
 impl TlsSettings {
@@ -58,4 +70,9 @@ impl TlsSettings {
 #[must_use]
 pub fn node_name(cluster: &str, node: NodeId) -> String {
     format!("node-{node}.{cluster}.quorate")
+}
+
+/// The inverse of [`node_name`].
+pub(crate) fn node_id(cluster: &str, name: &str) -> Option<NodeId> {
+    name.strip_prefix("node-")?.strip_suffix(&format!(".{cluster}.quorate"))?.parse().ok().map(NodeId)
 }

@@ -1,8 +1,8 @@
 //! Nodes and clients that speak over real connections.
 
 use quorate_tls::{
-    Authorities, Authority, Certificates, Certified, ConnectionInfo, Connector, OtherNode, Plain, TlsError,
-    TlsSettings, node_name,
+    Authorities, Authority, Certificates, Certified, ConnectionInfo, Connector, OtherNode, Plain, Role,
+    TlsError, TlsSettings, node_name,
 };
 use quorate_types::NodeId;
 use std::{
@@ -42,6 +42,7 @@ impl Made {
             key: file("key"),
             authorities: self.folder.path().join("authorities.pem"),
             plain,
+            public: None,
         }
     }
 
@@ -161,12 +162,15 @@ async fn whoever_does_not_speak_tls_is_named_as_such() {
 #[test]
 fn it_is_known_when_certificates_end() {
     let made = Made::new();
-    let ends = load(&made.node(1, Plain::Nobody), 1).expect("good files").ends();
+    let certificates = load(&made.node(1, Plain::Nobody), 1).expect("good files");
     let days = |end: SystemTime| {
         let left = end.duration_since(SystemTime::now()).expect("later");
         left.as_secs().div_ceil(DAY.as_secs())
     };
-    assert_eq!((days(ends.certificate), days(ends.authority)), (1, 3650));
+    assert_eq!(
+        (days(certificates.expiry()), days(certificates.lifetimes(Role::Authority)[0].not_after)),
+        (1, 3650)
+    );
 }
 
 #[test]
@@ -182,7 +186,7 @@ fn files_that_do_not_fit_are_refused_by_name() {
     refused(&one, 2, &one.certificate);
     let key = made.node(3, Plain::Everybody).key;
     let why = refused(&TlsSettings { key, ..one.clone() }, 1, &one.certificate);
-    assert!(why.contains("3.key is that of another certificate; name the key"), "{why}");
+    assert!(why.contains("3.key belongs to another certificate"), "{why}");
     let other = Made::new().settings("none", Plain::Everybody);
     refused(&TlsSettings { authorities: other.key.clone(), ..one.clone() }, 1, &other.key);
     fs::write(&one.key, "no key").expect("room");

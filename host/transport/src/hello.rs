@@ -352,7 +352,14 @@ mod tests {
         let proven = |plain| {
             let file = std::path::PathBuf::new;
             let (certificate, key, authorities) = (file(), file(), file());
-            let tls = TlsSettings { cluster: "blue".to_owned(), certificate, key, authorities, plain };
+            let tls = TlsSettings {
+                cluster: "blue".to_owned(),
+                certificate,
+                key,
+                authorities,
+                plain,
+                public: None,
+            };
             let proven = two.proven(&greeting, Some(&tls), Some(&ConnectionInfo::new(None)));
             proven.map_err(|status| refusal_in(&status))
         };

@@ -36,6 +36,7 @@ pub(crate) fn certified(plain: Plain) -> Certified {
         key: file("node.key"),
         authorities: file("authorities.pem"),
         plain,
+        public: None,
     };
     fs::write(&settings.certificate, &node.certificate).expect("room");
     fs::write(&settings.key, &node.key).expect("room");
@@ -72,6 +73,7 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
     for series in [
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"node\"} ",
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"authority\"} ",
+        "quorate_certificate_renewal_timestamp_seconds{certificate=\"node\"} ",
         // The channel above, and this question.
         "quorate_plain_connections{by=\"clients\"} 2",
         "quorate_plain_connections{by=\"nodes\"} 0",

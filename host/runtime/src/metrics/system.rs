@@ -1,6 +1,7 @@
 //! The metrics of the process, its disk, its clock and its connections to other nodes.
 
 use super::{Family, Labels, NodeMetrics, family::label};
+use quorate_tls::{Lifetime, Role};
 use quorate_types::Level;
 use rustix::{
     fs::statvfs,
@@ -84,7 +85,7 @@ impl NodeMetrics {
             ),
         ];
         families.extend(self.node());
-        families.push(self.certificates());
+        families.extend(self.certificates());
         families.extend(self.peers());
         families
     }
@@ -127,15 +128,29 @@ impl NodeMetrics {
         ]
     }
 
-    fn certificates(&self) -> Family {
-        let ends = self.certificates.as_ref().map(|certificates| certificates.ends());
-        let ends = ends.map(|ends| [("node", ends.certificate), ("authority", ends.authority)]);
-        let since_epoch = |end: SystemTime| end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Family::gauges(
-            "quorate_certificate_expiration_timestamp_seconds",
-            "End of the node's certificate, and of the first authority that it believes, since the Unix epoch.",
-            ends.into_iter().flatten().map(|(whose, end)| (label("certificate", whose), since_epoch(end))),
-        )
+    fn certificates(&self) -> [Family; 2] {
+        let earliest = |time: fn(&Lifetime) -> SystemTime| {
+            let roles = [("node", Role::Node), ("public", Role::Public), ("authority", Role::Authority)];
+            roles.into_iter().filter_map(move |(name, role)| {
+                let time = self.certificates.as_ref()?.lifetimes(role).iter().map(time).min()?;
+                Some((
+                    label("certificate", name),
+                    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+                ))
+            })
+        };
+        [
+            Family::gauges(
+                "quorate_certificate_expiration_timestamp_seconds",
+                "Earliest expiry in the node's chain, the public chain or the trusted CAs, in Unix time.",
+                earliest(|lifetime| lifetime.not_after),
+            ),
+            Family::gauges(
+                "quorate_certificate_renewal_timestamp_seconds",
+                "When renewal becomes overdue, in Unix time: a fifth of the lifetime before expiry, at most 14 days.",
+                earliest(Lifetime::renew_by),
+            ),
+        ]
     }
 
     fn peers(&self) -> Vec<Family> {

@@ -178,7 +178,7 @@ impl Nodes {
     fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let mut alarms = self.cluster.alarms_of(node);
         if let Some(own) = self.certificates.as_ref().filter(|_| node == self.cluster.node()) {
-            alarms.extend(certificates::alarms(own.ends(), SystemTime::now()));
+            alarms.extend(certificates::alarms(own, SystemTime::now()));
         }
         alarms
     }

@@ -3,27 +3,35 @@
 
 use super::{
     failure::Failure,
+    lines,
     output::{Output, Report},
 };
 use crate::config::Config;
+use bytes::Bytes;
 use clap::{Args, Subcommand};
 use quorate_proto::reason;
 use quorate_runtime::NodeConfig;
-use quorate_tls::{Authority, Certified, TlsError, certified_names, node_name};
+use quorate_tls::{
+    Authority, Certified, TlsError, certified_names, is_valid_name, node_name, verify_node_certificate,
+};
 use quorate_types::NodeId;
 use serde::Serialize;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, OpenOptions},
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 /// The files of the authority.
 const AUTHORITIES: &str = "authorities.pem";
 const AUTHORITY_KEY: &str = "authority.key";
+const FILE_BYTES_MAX: usize = 1024 * 1024;
+const EXTEND_CA: &str = "to extend the CA, remove authorities.pem and run this command with --renew";
+/// Keeps dates representable. The CA's expiry is the practical limit.
+const VALIDITY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 
 /// `quorate certificates`
 #[derive(Debug, Subcommand)]
@@ -48,15 +56,26 @@ pub(crate) struct CertificatesCreateArguments {
     pub(crate) folder: PathBuf,
     /// Another name or IP address by which clients call the nodes, such as that of a load balancer; may be given
     /// several times.
-    #[arg(long = "name", value_name = "NAME")]
+    #[arg(long = "name", value_name = "NAME", value_parser = parse_name)]
     pub(crate) names: Vec<String>,
     /// For how long the certificates of the nodes hold, such as 90d.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "365d")]
+    #[arg(long, value_name = "TIME", value_parser = parse_validity, default_value = "365d")]
     pub(crate) valid: Duration,
     /// Make the certificates of the nodes anew, with the names that they had. Nodes that run take them over by
     /// themselves.
     #[arg(long)]
     pub(crate) renew: bool,
+}
+
+fn parse_name(name: &str) -> Result<String, &'static str> {
+    is_valid_name(name)
+        .then(|| name.to_owned())
+        .ok_or("expected one DNS name or IP address, without scheme or port")
+}
+
+fn parse_validity(text: &str) -> Result<Duration, String> {
+    let valid = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if valid.as_secs() == 0 { Err("the minimum is 1s".to_owned()) } else { Ok(valid.min(VALIDITY_MAX)) }
 }
 
 pub(super) fn run(command: CertificatesCommand, output: Output) -> Result<(), Failure> {
@@ -70,29 +89,80 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesMade, F
     fs::create_dir_all(folder).map_err(|error| unwritten(folder, &error))?;
     let mut made = Vec::new();
     let authority = authority(folder, &cluster, &mut made)?;
+    let now = SystemTime::now();
+    let trusted = read(&folder.join(AUTHORITIES))?;
+    let left = remaining_validity(&authority, &trusted, &node_name(&cluster, node), now)?;
+    let (mut warnings, mut expiries, mut issued) = (Vec::new(), Vec::new(), Vec::new());
     let nodes: BTreeMap<NodeId, String> = founders.into_iter().chain([(node, address)]).collect();
     for (node, address) in nodes {
         let [certificate, key] = ["pem", "key"].map(|kind| folder.join(format!("node-{node}.{kind}")));
-        if certificate.exists() && !arguments.renew {
+        let name = node_name(&cluster, node);
+        let verify = |pem: &[u8]| verify_node_certificate(pem, &trusted, &name, now);
+        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+        let mut names = vec![name.clone(), host.trim_matches(['[', ']']).to_owned()];
+        names.extend(arguments.names.iter().cloned());
+        let existing = certificate.exists().then(|| read(&certificate)).transpose()?;
+        let previous_names = existing.as_deref().map(certified_names).unwrap_or_default();
+        if let Some(existing) = existing.filter(|_| !arguments.renew) {
+            let file = certificate.display();
+            match verify(&existing) {
+                Ok(expiry) => expiries.push(expiry),
+                Err(error) => {
+                    warnings.push(format!("{file} is unusable ({}); --renew replaces it", error.why));
+                }
+            }
+            names.retain(|name| !previous_names.contains(name));
+            if !names.is_empty() {
+                warnings.push(format!("{file} was kept and lacks {}; --renew adds names", names.join(", ")));
+            }
             continue;
         }
-        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-        let mut names = vec![node_name(&cluster, node), host.trim_matches(['[', ']']).to_owned()];
-        for name in arguments.names.iter().cloned().chain(names_before(&certificate, folder)) {
-            if !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        write(&authority.certify(names, arguments.valid).map_err(unmade)?, &certificate, &key)?;
+        // Clients may use any previous name. A misplaced file must not pass on another node's identity.
+        let is_node_name =
+            |name: &str| name.starts_with("node-") && name.ends_with(&format!(".{cluster}.quorate"));
+        names.extend(previous_names.into_iter().filter(|name| !is_node_name(name)));
+        let mut seen = BTreeSet::new();
+        names.retain(|name| seen.insert(name.clone()));
+        let valid = arguments.valid.min(left.saturating_sub(now.elapsed().unwrap_or_default()));
+        let certified = authority.certify(names, valid).map_err(unmade)?;
+        expiries.push(verify(certified.certificate.as_bytes()).map_err(unmade)?);
+        issued.push((certified, certificate, key));
+    }
+    if !issued.is_empty() && left < arguments.valid {
+        warnings.push(format!("the certificates expire with their CA, earlier than requested; {EXTEND_CA}"));
+    }
+    for (certified, certificate, key) in issued {
+        write(&certified, &certificate, &key)?;
         made.extend([certificate, key]);
     }
-    Ok(CertificatesMade { files: made })
+    let expiry = expiries.into_iter().min().and_then(|expiry| expiry.duration_since(UNIX_EPOCH).ok());
+    Ok(CertificatesMade { files: made, expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000), warnings })
 }
 
-/// The names in a certificate that is to be made anew: clients call the node by them.
-fn names_before(certificate: &Path, folder: &Path) -> Vec<String> {
-    let read = |path: &Path| fs::read(path).unwrap_or_default();
-    certified_names(&read(certificate), &read(&folder.join(AUTHORITIES)))
+/// The time until the CA expires. A trial certificate shows which of the trusted CAs is the issuer, if any.
+fn remaining_validity(
+    authority: &Authority,
+    trusted: &[u8],
+    name: &str,
+    now: SystemTime,
+) -> Result<Duration, Failure> {
+    let trial = authority.certify(vec![name.to_owned()], VALIDITY_MAX).map_err(unmade)?;
+    let expiry = verify_node_certificate(trial.certificate.as_bytes(), trusted, name, now).map_err(|error| {
+        let message = format!("certificates signed with {AUTHORITY_KEY} would not chain to {AUTHORITIES}");
+        Failure::new(reason::INVALID_ARGUMENT, message).cause(error.to_string()).cure(
+            "this command signs only with a CA that it created for this cluster; issue the certificates with your \
+             own CA's tools, or give an empty --folder",
+        )
+    })?;
+    expiry.duration_since(now).map_err(|_| {
+        let message =
+            format!("the CA in {AUTHORITIES} expired at {}", humantime::format_rfc3339_seconds(expiry));
+        Failure::new(reason::INVALID_ARGUMENT, message).cure(EXTEND_CA)
+    })
+}
+
+fn read(path: &Path) -> Result<Bytes, Failure> {
+    lines::read_whole(path, FILE_BYTES_MAX)
 }
 
 /// The authority in a folder, which is made if there is none.
@@ -160,15 +230,24 @@ fn unmade(error: TlsError) -> Failure {
 struct CertificatesMade {
     /// What was written.
     files: Vec<PathBuf>,
+    /// The earliest expiry of the usable node certificates and their CA, in milliseconds since the Unix epoch.
+    expires_ms: Option<u64>,
+    /// Differences between the request and the files.
+    warnings: Vec<String>,
 }
 
 impl Report for CertificatesMade {
     fn human(&self) -> String {
-        if self.files.is_empty() {
-            return "all certificates are there; --renew makes them anew".to_owned();
+        let heading =
+            if self.files.is_empty() { "all certificates exist; --renew reissues them" } else { "written:" };
+        let mut lines = vec![heading.to_owned()];
+        lines.extend(self.files.iter().map(|file| file.display().to_string()));
+        if let Some(expires_ms) = self.expires_ms {
+            let expiry = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(expires_ms));
+            lines.push(format!("earliest expiry: {expiry}"));
         }
-        let files: Vec<String> = self.files.iter().map(|file| file.display().to_string()).collect();
-        format!("written:\n{}", files.join("\n"))
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.join("\n")
     }
 }
 
@@ -201,6 +280,7 @@ mod tests {
                 key: made.join(format!("node-{node}.key")),
                 authorities: made.join(AUTHORITIES),
                 plain: Plain::default(),
+                public: None,
             };
             Certificates::load(settings, NodeId(node)).expect("it is believed")
         };
@@ -211,7 +291,7 @@ mod tests {
         arguments.names.clear();
         assert_eq!(create(&arguments).expect("anew").files.len(), 4);
         for (node, address) in [(1, "127.0.0.1"), (2, "::1")] {
-            let names = names_before(&made.join(format!("node-{node}.pem")), &made);
+            let names = certified_names(&read(&made.join(format!("node-{node}.pem"))).expect("it exists"));
             let [own, at, other] = &names[..] else { panic!("{names:?}") };
             assert_eq!((own, other.as_str()), (&node_name("blue", NodeId(node)), "quorate.example"));
             assert_eq!(at.parse::<IpAddr>().ok(), address.parse().ok());

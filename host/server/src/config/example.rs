@@ -36,6 +36,10 @@ origins = []
 certificate = "node-1.pem"
 key = "node-1.key"
 authorities = "authorities.pem"
+# An optional second certificate and its private key, for example from a public CA. Clients that
+# connect to one of its names get it instead of the node's certificate.
+public_certificate = ""
+public_certificate_key = ""
 # Who may still speak without TLS: everybody, clients (but no other nodes) or nobody.
 plain = "everybody"
 

@@ -69,6 +69,10 @@ pub(super) struct TlsSection {
     pub(super) key: Spanned<PathBuf>,
     /// The authorities of all nodes.
     pub(super) authorities: Spanned<PathBuf>,
+    /// A second server certificate, for clients. Empty or missing: none.
+    pub(super) public_certificate: Option<Spanned<PathBuf>>,
+    /// Its private key.
+    pub(super) public_certificate_key: Option<Spanned<PathBuf>>,
     /// Who may speak without TLS.
     pub(super) plain: Option<Spanned<String>>,
 }

@@ -46,7 +46,7 @@ const fn reloadable(key: Key) -> Key {
 }
 
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
-const STRUCTURED: [Row; 15] = [
+const STRUCTURED: [Row; 17] = [
     (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
     (key("", "node", Syntax::Scalar), |config| {
         if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
@@ -70,6 +70,12 @@ const STRUCTURED: [Row; 15] = [
     (key("tls", "certificate", Syntax::Text), |config| tls_file(config, |tls| &tls.certificate)),
     (key("tls", "key", Syntax::Text), |config| tls_file(config, |tls| &tls.key)),
     (key("tls", "authorities", Syntax::Text), |config| tls_file(config, |tls| &tls.authorities)),
+    (key("tls", "public_certificate", Syntax::Text), |config| {
+        tls_file(config, |tls| tls.public.as_ref().map_or(Path::new(""), |public| &public.certificate))
+    }),
+    (key("tls", "public_certificate_key", Syntax::Text), |config| {
+        tls_file(config, |tls| tls.public.as_ref().map_or(Path::new(""), |public| &public.key))
+    }),
     (key("tls", "plain", Syntax::Text), |config| {
         let plain = config.node.tls.as_ref().map(|tls| tls.plain).unwrap_or_default();
         quoted(&format!("{plain:?}").to_lowercase())

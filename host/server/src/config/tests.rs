@@ -173,6 +173,14 @@ fn the_files_for_tls_are_meant_from_where_the_configuration_is() {
     assert_eq!((tls.cluster.as_str(), tls.plain), ("production", Plain::Everybody));
     assert_eq!(tls.certificate, Path::new("/etc/quorate/own.pem"));
     assert_eq!(tls.key, Path::new("/keys/own.key"));
+    let half = format!("{GOOD}{section}public_certificate = \"web.pem\"\n");
+    assert!(parse(&half).expect_err("no key").to_string().contains("must be set together"));
+    let both = parse(&format!("{half}public_certificate_key = \"web.key\"\n")).expect("valid");
+    let public = both.node.tls.and_then(|tls| tls.public).expect("a public certificate");
+    assert_eq!(
+        [public.certificate, public.key],
+        ["/etc/quorate/web.pem", "/etc/quorate/web.key"].map(Path::new)
+    );
     let refused = parse(&format!("{GOOD}{section}plain = \"all\"\n")).expect_err("nobody is called so");
     assert!(refused.to_string().contains("everybody, clients or nobody"), "{refused}");
 }

@@ -219,7 +219,7 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
         changes += 1;
         for node in cluster.nodes() {
             wait::until("it has taken over other certificates", || async {
-                let count = node.log().matches("has taken over other certificates").count();
+                let count = node.log().matches("reloaded the TLS certificates").count();
                 if count >= changes { Ok(()) } else { Err(format!("{count} of {changes}")) }
             })
             .await;

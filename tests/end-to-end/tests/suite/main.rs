@@ -5,6 +5,7 @@
 mod background_checkpoints;
 mod batches;
 mod catalog_members;
+mod certificates;
 mod clocks;
 mod command_line;
 mod configuration;
