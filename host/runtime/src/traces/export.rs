@@ -1,14 +1,13 @@
 //! Spans on their way to a collector. Nobody waits for it: what it does not take in time is lost, and
 //! counted.
 
-use super::span::known;
+use super::{retry::Backoff, span::known};
 use crate::NodeConfig;
 use quorate_proto::traces::{
     ExportTraceServiceRequest, Resource, ResourceSpans, ScopeSpans, Span,
     trace_service_client::TraceServiceClient,
 };
 use std::{
-    mem,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -30,12 +29,13 @@ const WAITING_MAX: usize = 8_192;
 /// Spans that travel together, and how long they may gather.
 const TOGETHER_MAX: usize = 512;
 const GATHER: Duration = Duration::from_millis(500);
-/// How long the collector may take, and how long to leave it alone once it has failed.
+/// How long the collector may take.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
-const FAILED_PAUSE: Duration = Duration::from_secs(1);
 /// How long the last spans may hold up the end of the node.
 const LAST_TIMEOUT: Duration = Duration::from_millis(500);
-/// How often it is logged that the collector takes nothing.
+/// Longer messages from the collector are truncated in the log.
+const MESSAGE_BYTES_MAX: usize = 1_024;
+/// The minimum interval between warnings.
 const TELL_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -73,7 +73,7 @@ pub(crate) struct Exporter {
     /// What travels next.
     together: Vec<Span>,
     told: Arc<Told>,
-    /// When it was last logged that the collector takes nothing.
+    /// When the last warning was logged.
     complained: Option<Instant>,
 }
 
@@ -108,15 +108,7 @@ impl Exporter {
     /// Works until the node stops. What waits then gets a last chance.
     pub(crate) async fn run(mut self, stopping: CancellationToken) {
         while stopping.run_until_cancelled(self.gather()).await == Some(true) {
-            let count = self.together.len();
-            let failed = match stopping.run_until_cancelled(self.export()).await {
-                Some(Ok(())) => continue,
-                Some(Err(status)) => status,
-                None => break,
-            };
-            self.told.lost.fetch_add(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
-            self.complain(failed.message());
-            stopping.run_until_cancelled(sleep(FAILED_PAUSE)).await;
+            stopping.run_until_cancelled(self.deliver()).await;
         }
         let rest = async {
             self.take_more();
@@ -149,25 +141,52 @@ impl Exporter {
         }
     }
 
+    /// Exports the batch, with retries, or counts it as lost. Cancellation keeps an undelivered batch.
+    async fn deliver(&mut self) {
+        let mut attempt = 1;
+        while let Err(status) = self.export().await {
+            let backoff = Backoff::after(&status, attempt, getrandom::u32().unwrap_or(0));
+            if !backoff.retries {
+                self.told.lost.fetch_add(self.together.len() as u64, Ordering::Relaxed);
+                self.together.clear();
+            }
+            self.complain(&format!("trace export failed with {:?}", status.code()), status.message());
+            sleep(backoff.delay).await;
+            if !backoff.retries {
+                return;
+            }
+            attempt += 1;
+        }
+    }
+
     async fn export(&mut self) -> Result<(), Status> {
-        let spans = mem::take(&mut self.together);
+        let spans = self.together.clone();
         let count = u64::try_from(spans.len()).unwrap_or(u64::MAX);
         let scope_spans = vec![ScopeSpans { spans }];
         let resource_spans = vec![ResourceSpans { resource: Some(self.process.clone()), scope_spans }];
         let request = ExportTraceServiceRequest { resource_spans };
         let answer = self.collector.export(request).await?.into_inner();
-        let refused = answer.partial_success.map_or(0, |partial| partial.rejected_spans);
-        let refused = u64::try_from(refused).unwrap_or(0).min(count);
+        // OTLP forbids retrying a partial success.
+        self.together.clear();
+        let partial = answer.partial_success.unwrap_or_default();
+        let refused = u64::try_from(partial.rejected_spans).unwrap_or(0).min(count);
         self.told.taken.fetch_add(count - refused, Ordering::Relaxed);
         self.told.lost.fetch_add(refused, Ordering::Relaxed);
+        if refused > 0 || !partial.error_message.is_empty() {
+            self.complain(
+                &format!("the trace collector rejected {refused} of {count} spans"),
+                &partial.error_message,
+            );
+        }
         Ok(())
     }
 
-    fn complain(&mut self, why: &str) {
+    fn complain(&mut self, event: &str, why: &str) {
         if self.complained.is_none_or(|last| last.elapsed() >= TELL_INTERVAL) {
             self.complained = Some(Instant::now());
             let lost = self.told.lost.load(Ordering::Relaxed);
-            tracing::warn!(collector = self.address, lost, "the collector of traces takes nothing: {why}");
+            let why = &why[..why.floor_char_boundary(MESSAGE_BYTES_MAX)];
+            tracing::warn!(collector = self.address, lost, why, "{event}");
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod export;
 mod followed;
+mod retry;
 mod share;
 mod span;
 

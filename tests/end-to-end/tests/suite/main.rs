@@ -60,6 +60,7 @@ mod systemd;
 mod templates;
 mod tenants;
 mod timers;
+mod trace_retries;
 mod traces;
 mod transfer;
 mod upgrades;

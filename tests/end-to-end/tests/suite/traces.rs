@@ -180,7 +180,7 @@ async fn a_collector_that_never_answers_costs_a_node_nothing_but_the_traces() {
     let begun = Instant::now();
     let status = cluster.node_mut(1).terminate();
     assert!(status.success() && begun.elapsed() < END_MAX, "{status:?} after {:?}", begun.elapsed());
-    let complaints = cluster.node(1).log().matches("the collector of traces takes nothing").count();
+    let complaints = cluster.node(1).log().matches("trace export failed").count();
     let minutes = usize::try_from(started.elapsed().as_secs() / 60).expect("a few");
     assert!(complaints <= 1 + minutes, "{complaints} lines in {minutes} minutes");
 }

@@ -1,0 +1,71 @@
+//! The retry rules of OTLP over gRPC.
+
+use std::{error::Error, time::Duration};
+use tonic::{Code, Status};
+use tonic_types::StatusExt;
+
+/// Attempts per batch, including the first.
+const ATTEMPTS_MAX: u32 = 6;
+const BACKOFF_INITIAL: Duration = Duration::from_secs(1);
+/// Bounds the delay that a collector can ask for.
+const THROTTLE_MAX: Duration = Duration::from_secs(300);
+
+/// The reaction to a failed export.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Backoff {
+    /// Whether to send the same batch again.
+    pub(super) retries: bool,
+    /// The pause before the next export, whichever batch it carries.
+    pub(super) delay: Duration,
+}
+
+impl Backoff {
+    /// `attempt` counts from 1. `random` adds up to 25% of jitter, so that nodes do not retry together.
+    pub(super) fn after(status: &Status, attempt: u32, random: u32) -> Self {
+        let throttle = status.get_details_retry_info();
+        let is_retryable = match status.code() {
+            Code::Cancelled
+            | Code::DeadlineExceeded
+            | Code::Aborted
+            | Code::OutOfRange
+            | Code::Unavailable
+            | Code::DataLoss => true,
+            Code::ResourceExhausted => throttle.is_some(),
+            // tonic reports a broken connection under various codes. The collector's own answers have no source.
+            _ => status.source().is_some(),
+        };
+        let retries = is_retryable && attempt < ATTEMPTS_MAX;
+        let backoff = if retries { BACKOFF_INITIAL * (1 << (attempt - 1)) } else { BACKOFF_INITIAL };
+        let requested = throttle.and_then(|info| info.retry_delay).unwrap_or_default();
+        let delay = backoff.max(requested.min(THROTTLE_MAX));
+        Self { retries, delay: delay + delay * (random % 250) / 1_000 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic_types::ErrorDetails;
+
+    #[test]
+    fn retries_follow_the_status_and_the_requested_delay() {
+        let throttled = |seconds| {
+            let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
+            Status::with_error_details(Code::ResourceExhausted, "", details)
+        };
+        for (status, attempt, retries, seconds) in [
+            (Status::unavailable(""), 1, true, 1),
+            (Status::unavailable(""), 5, true, 16),
+            (Status::unavailable(""), 6, false, 1),
+            (Status::invalid_argument(""), 1, false, 1),
+            (Status::resource_exhausted(""), 1, false, 1),
+            (throttled(0), 2, true, 2),
+            (throttled(30), 1, true, 30),
+            (throttled(30), 6, false, 30),
+            (throttled(86_400), 1, true, 300),
+        ] {
+            let expected = Backoff { retries, delay: Duration::from_secs(seconds) };
+            assert_eq!(Backoff::after(&status, attempt, 0), expected, "{status:?}, attempt {attempt}");
+        }
+    }
+}
