@@ -43,6 +43,11 @@ fn is_plain(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "-_.:".contains(letter)
 }
 
+/// Nacos clients accept letters and digits of every script.
+fn is_identifier(letter: char) -> bool {
+    is_plain(letter) || letter.is_alphanumeric()
+}
+
 fn is_visible(letter: char) -> bool {
     !letter.is_control() && !letter.is_whitespace()
 }
@@ -62,11 +67,11 @@ fn check(what: &str, text: &str, characters_max: usize, may: fn(char) -> bool) -
 }
 
 pub(crate) fn check_namespace(text: &str) -> Result<(), String> {
-    check("namespace", text, NAMESPACE_CHARACTERS_MAX, is_plain)
+    check("namespace", text, NAMESPACE_CHARACTERS_MAX, is_identifier)
 }
 
 pub(crate) fn check_group(text: &str) -> Result<(), String> {
-    check("group", text, GROUP_CHARACTERS_MAX, is_plain)
+    check("group", text, GROUP_CHARACTERS_MAX, is_identifier)
 }
 
 pub(crate) fn check_service(text: &str) -> Result<(), String> {
@@ -82,7 +87,7 @@ pub(crate) fn check_cluster(text: &str) -> Result<(), String> {
 }
 
 pub(crate) fn check_data_id(text: &str) -> Result<(), String> {
-    check("dataId", text, DATA_ID_CHARACTERS_MAX, is_plain)
+    check("dataId", text, DATA_ID_CHARACTERS_MAX, is_identifier)
 }
 
 pub(crate) fn check_ip(text: &str) -> Result<(), String> {

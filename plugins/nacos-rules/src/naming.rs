@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The keys and values of an instance's metadata may have so many characters together.
-pub const METADATA_CHARACTERS_MAX: usize = 1024;
+pub const METADATA_CHARACTERS_MAX: usize = 16 * 1024;
+/// The maximum number of keys in the metadata of an instance or a service.
+pub const METADATA_KEYS_MAX: usize = 1024;
 /// So many instances may be published as one entry.
 pub const INSTANCES_MAX: usize = 1000;
 /// The largest weight.
@@ -141,6 +143,9 @@ pub fn check_weight(weight: f64) -> Result<(), String> {
 /// # Errors
 /// Why not.
 pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), String> {
+    if metadata.len() > METADATA_KEYS_MAX {
+        return Err(format!("the metadata has {} keys; the limit is {METADATA_KEYS_MAX}", metadata.len()));
+    }
     let characters: usize =
         metadata.iter().map(|(key, value)| key.chars().count() + value.chars().count()).sum();
     if characters <= METADATA_CHARACTERS_MAX {
@@ -377,6 +382,8 @@ pub enum Query {
         /// How many to name.
         limit: usize,
     },
+    /// The namespaces that contain a service, as a sorted list of IDs.
+    Namespaces,
     /// Services whose instances are persistent, some at a time: [`Services`].
     Persistent {
         /// Those behind this one.

@@ -12,8 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const NUMBERS_PER_ROW: u64 = 1000;
 const BYTES: usize = 16;
-/// So many instances change in one call, and the rest right behind it.
-const CHANGES_PER_CALL_MAX: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Beat {
@@ -120,34 +118,24 @@ impl Registry<'_> {
         let gateways: BTreeMap<u32, u32> = gateways.collect();
         let now_s = seconds(self.clock.served_ms);
         let mut unknown = heard.clone();
-        let mut left = CHANGES_PER_CALL_MAX;
         for pair in self.store.prefix(keys::BEATS).collect::<Vec<_>>() {
             let row = keys::read_number(&pair.key);
-            let mut changes = Vec::new();
             let mut beats = read_row(row, &pair.value);
-            for beat in &mut beats {
+            beats.retain_mut(|beat| {
                 if unknown.remove(&beat.number) {
                     beat.by = by;
                     beat.heard_s = now_s;
                 }
                 let health = beat.health(&gateways);
-                if health == if beat.is_unhealthy { Health::Unhealthy } else { Health::Healthy } {
-                    continue;
-                }
-                if changes.len() == left {
-                    self.unfinished = true;
-                    continue;
+                let before = if beat.is_unhealthy { Health::Unhealthy } else { Health::Healthy };
+                if health == before || self.defers_cleanup() {
+                    return true;
                 }
                 beat.is_unhealthy = health == Health::Unhealthy;
-                changes.push((beat.number, health));
-            }
-            left -= changes.len();
-            let is_gone = |beat: &Beat| changes.contains(&(beat.number, Health::Gone));
-            beats.retain(|beat| !is_gone(beat));
+                self.change_health(beat.number, health);
+                health != Health::Gone
+            });
             self.change_row(row, &pair.value, &beats);
-            for (number, health) in changes {
-                self.change_health(number, health);
-            }
         }
         unknown
     }

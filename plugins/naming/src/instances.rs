@@ -6,7 +6,6 @@ use crate::registry::Registry;
 use nacos_rules::naming::{
     Address, Answer, INSTANCES_MAX, Instance, Refusal, Refused, ServiceName, check_metadata, check_weight,
 };
-use quorate_guest::StoreView;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a gateway that was silent for so long says of an instance no longer counts once another one was told.
@@ -19,15 +18,16 @@ pub(crate) struct Patience {
     pub(crate) gone_after_s: u16,
 }
 
-/// What counts of all that owners say of an address.
-fn newest(store: &StoreView, service: &ServiceName, address: &Address) -> Option<Published> {
-    let all = store.prefix(keys::published_at(service, address));
-    all.filter_map(|pair| parse::<Published>(&pair.value)).max_by_key(|published| published.order)
-}
-
 impl Registry<'_> {
-    pub(crate) fn newest(&self, service: &ServiceName, address: &Address) -> Option<Published> {
-        newest(self.store, service, address)
+    /// The most recent registration of an address, among all of its owners.
+    pub(crate) fn newest(&mut self, service: &ServiceName, address: &Address) -> Option<Published> {
+        self.budget.charge_lookup();
+        let all = self.store.prefix(keys::published_at(service, address)).filter_map(|pair| {
+            let published: Published = parse(&pair.value)?;
+            self.budget.charge_record(pair.key.len() + pair.value.len(), published.instance.metadata.len());
+            Some(published)
+        });
+        all.max_by_key(|published| published.order)
     }
 
     /// Changes what owners say of an address, and notes whether others see that.
@@ -118,12 +118,12 @@ impl Registry<'_> {
         Ok(())
     }
 
-    /// The owner of these has ended.
-    pub(crate) fn remove_owned(&mut self, owned: &Owned) {
+    /// Removes the instances of a closed connection. Addresses that exceed the budget remain in `owned`.
+    pub(crate) fn remove_owned(&mut self, owned: &mut Owned) {
         let owner = Owner::Connection { gateway: &owned.gateway, connection: owned.connection };
-        for address in &owned.addresses {
-            self.change_at(&owned.service, address, |registry| {
-                registry.store.delete(keys::published(&owned.service, address, owner));
+        while !self.defers_cleanup() && let Some(address) = owned.addresses.pop() {
+            self.change_at(&owned.service, &address, |registry| {
+                registry.store.delete(keys::published(&owned.service, &address, owner));
             });
         }
     }
@@ -206,11 +206,12 @@ impl Registry<'_> {
         let Some(published) = read::<Published>(self.store, &keys::published(service, address, owner)) else {
             return;
         };
-        if published.instance.healthy != healthy {
-            self.change_at(service, address, |registry| {
+        // Also when the health is unchanged, so that the record is charged to the budget.
+        self.change_at(service, address, |registry| {
+            if published.instance.healthy != healthy {
                 registry.put(service, owner, Instance { healthy, ..published.instance });
-            });
-        }
+            }
+        });
     }
 
     /// What operators want of an instance goes before what it publishes, also before it is there.
@@ -232,6 +233,7 @@ impl Registry<'_> {
         let before: Override = read(self.store, &key).unwrap_or_default();
         let kept = if whole { Override::default() } else { before.clone() };
         let metadata: BTreeMap<_, _> = kept.metadata.into_iter().chain(wanted.metadata).collect();
+        check_metadata(&metadata).map_err(|why| Refusal::Invalid.because(why))?;
         let is_there = self.newest(service, address).is_some();
         let next = Override {
             weight: wanted.weight.or(kept.weight),

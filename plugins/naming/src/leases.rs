@@ -16,8 +16,8 @@ const LEASE_MS: u64 = 60_000;
 /// Gateways say every 5 seconds that they are there. A longer silence of all was no time in which they could hear
 /// anybody.
 const REPORTS_APART_MS_MAX: u64 = 10_000;
-/// So many addresses are removed in one call, and the rest right behind it.
-const ADDRESSES_PER_CALL_MAX: usize = 500;
+/// The number of an ended owner's entries that are read at a time.
+const ENTRIES_PER_SCAN: usize = 64;
 /// So many instances may be heard of at once.
 const HEARD_MAX: u64 = 100_000;
 
@@ -82,6 +82,7 @@ impl Registry<'_> {
             }
             None => BTreeSet::new(),
         };
+        self.restart_lost_timer();
         self.end_gateways();
         self.end_owners();
         let gateways = self.leases().into_iter().map(|(name, _)| name).collect();
@@ -106,27 +107,25 @@ impl Registry<'_> {
     }
 
     fn end_owners(&mut self) {
-        let mut left = ADDRESSES_PER_CALL_MAX;
-        for ended in self.store.prefix(keys::ENDED_OWNERS).collect::<Vec<_>>() {
+        while !self.defers_cleanup() {
+            let Some(ended) = self.store.prefix(keys::ENDED_OWNERS).page(1).next() else { return };
+            self.budget.charge_lookup();
             let below = &ended.key[keys::ENDED_OWNERS.len()..];
-            let entries: Vec<Pair> = self.store.prefix(below).take(left).collect();
-            let is_all = entries.len() < left;
+            let entries: Vec<Pair> = self.store.prefix(below).take(ENTRIES_PER_SCAN).collect();
+            let is_all = entries.len() < ENTRIES_PER_SCAN;
             for entry in entries {
-                if left == 0 {
-                    self.unfinished = true;
-                    return;
-                }
-                if let Some(owned) = parse::<Owned>(&entry.value) {
-                    left = left.saturating_sub(owned.addresses.len().max(1));
-                    self.remove_owned(&owned);
+                if let Some(mut owned) = parse::<Owned>(&entry.value) {
+                    self.remove_owned(&mut owned);
+                    if !owned.addresses.is_empty() {
+                        self.store.put(entry.key, line(&owned));
+                        return;
+                    }
                 }
                 self.store.delete(entry.key);
             }
-            if !is_all {
-                self.unfinished = true;
-                return;
+            if is_all {
+                self.store.delete(ended.key);
             }
-            self.store.delete(ended.key);
         }
     }
 

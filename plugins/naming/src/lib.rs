@@ -3,6 +3,7 @@
 //! Commands are lines of JSON, one operation a line; the README lists them.
 
 mod beats;
+mod budget;
 mod instances;
 mod keys;
 mod leases;

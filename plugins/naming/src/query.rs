@@ -21,6 +21,7 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> String {
         Query::List { namespace, group, skip, limit } => {
             line(&list(store, &namespace, group.as_deref(), skip, limit))
         }
+        Query::Namespaces => line(&namespaces(store)),
         Query::Persistent { after } => line(&persistent(store, after.as_ref())),
         Query::Changes { since } => line(&clock(store).revisions.since::<ServiceName>(store, since)),
     }
@@ -103,6 +104,17 @@ fn list(store: &StoreView, namespace: &str, group: Option<&str>, skip: usize, li
         count += 1;
     }
     Listed { count, services }
+}
+
+fn namespaces(store: &StoreView) -> Vec<String> {
+    let (mut start, end) = (keys::SERVICES.to_vec(), [keys::SERVICES[0] + 1]);
+    let mut namespaces = Vec::new();
+    while let Some(first) = store.range(start, Some(&end)).page(1).find_map(|pair| name(&pair.key)) {
+        // A zero byte ends the namespace in a key, so this skips its remaining services.
+        start = [keys::SERVICES, first.namespace.as_bytes(), &[1]].concat();
+        namespaces.push(first.namespace);
+    }
+    namespaces
 }
 
 fn persistent(store: &StoreView, after: Option<&ServiceName>) -> Services {

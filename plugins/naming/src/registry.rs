@@ -1,5 +1,6 @@
 //! A command's view of everything, and what is written behind it.
 
+use crate::budget::Budget;
 use crate::keys;
 use crate::record::{Clock, Service, line, read};
 use change_index::Entry;
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const TIMER: u64 = 0;
 /// What is too much for one call goes on so much later.
 const PAUSE_MS: u64 = 10;
+/// A timer that is this late has trapped, and must be set again.
+const TIMER_OVERDUE_MS: u64 = 60_000;
 
 /// All services at the time of a command.
 pub(crate) struct Registry<'call> {
@@ -23,6 +26,7 @@ pub(crate) struct Registry<'call> {
     pub(crate) changed: BTreeSet<ServiceName>,
     /// More is due than one call does.
     pub(crate) unfinished: bool,
+    pub(crate) budget: Budget,
 }
 
 /// A service, read once and written once.
@@ -42,6 +46,7 @@ impl<'call> Registry<'call> {
             services: BTreeMap::new(),
             changed: BTreeSet::new(),
             unfinished: false,
+budget: Budget::default(),
         }
     }
 
@@ -53,6 +58,10 @@ impl<'call> Registry<'call> {
     pub(crate) fn service(&mut self, name: &ServiceName) -> &mut Option<Service> {
         let load = || {
             let before: Option<Service> = read(self.store, &keys::service(name));
+if let Some(settings) = before.as_ref().and_then(|service| service.settings.as_ref()) {
+let bytes = settings.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
+self.budget.charge_record(bytes, settings.metadata.len());
+}
             Loaded { now: before.clone(), before }
         };
         &mut self.services.entry(name.clone()).or_insert_with(load).now
@@ -69,6 +78,20 @@ impl<'call> Registry<'call> {
     /// The timer fired, and is set no more.
     pub(crate) fn woke(&mut self) {
         self.clock.timer_ms = None;
+    }
+
+    /// Returns whether the remaining cleanup must wait for the next timer, and schedules it if so.
+    pub(crate) fn defers_cleanup(&mut self) -> bool {
+        self.unfinished |= self.budget.is_spent();
+        self.budget.is_spent()
+    }
+
+    /// A trap rolls back `timer_ms` but consumes the timer, after which `wake_at` would never set it again.
+    pub(crate) fn restart_lost_timer(&mut self) {
+        if self.clock.timer_ms.is_some_and(|due_ms| due_ms + TIMER_OVERDUE_MS < self.now_ms()) {
+            self.clock.timer_ms = None;
+            self.unfinished = true;
+        }
     }
 
     /// Writes what was changed, and tells it.

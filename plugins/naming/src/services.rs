@@ -1,7 +1,7 @@
 //! Services: of which kind they are, when they go, and what was set for them.
 
 use crate::keys;
-use crate::record::{Ending, Override, Service, line, parse, read};
+use crate::record::{Ending, Override, Service, line, parse};
 use crate::registry::Registry;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
 use quorate_guest::{Pair, Range};
@@ -90,11 +90,18 @@ impl Registry<'_> {
         }
     }
 
+    fn read_override(&mut self, key: &[u8]) -> Option<Override> {
+        let value = self.store.get(key)?;
+        let found: Override = parse(&value)?;
+        self.budget.charge_record(value.len(), found.metadata.len());
+        Some(found)
+    }
+
     /// The last instance at an address is gone.
     pub(crate) fn has_lost(&mut self, name: &ServiceName, address: &Address) {
         let now_ms = self.now_ms();
         let key = keys::overridden(name, address);
-        if let Some(unused) = read::<Override>(self.store, &key) {
+        if let Some(unused) = self.read_override(&key) {
             self.store.put(&key, line(&Override { unused_since_ms: Some(now_ms), ..unused }));
             self.end_override_later(name, address);
         }
@@ -130,6 +137,7 @@ impl Registry<'_> {
         let due: Vec<_> = self.endings().take_while(is_due).take(ENDINGS_PER_CALL_MAX).collect();
         self.unfinished |= due.len() == ENDINGS_PER_CALL_MAX;
         for pair in due {
+if self.defers_cleanup() { break; }
             self.store.delete(&pair.key);
             self.clock.ended_ms = keys::read_number(&pair.key);
             let is_over =
@@ -138,7 +146,7 @@ impl Registry<'_> {
                 Some(Ending { service, address: Some(address) }) => {
                     let key = keys::overridden(&service, &address);
                     if self.newest(&service, &address).is_none()
-                        && read::<Override>(self.store, &key)
+                        && self.read_override(&key)
                             .is_some_and(|unused| is_over(unused.unused_since_ms))
                     {
                         self.store.delete(&key);

@@ -128,3 +128,16 @@ fn silence_counts_only_while_the_gateway_that_heard_last_reports() {
     assert_eq!(service(&mut naming, "a")["exists"], json!(false));
     assert_eq!(naming.pairs().len(), 2, "a clock and a gateway are left: {:?}", naming.pairs());
 }
+
+#[test]
+fn a_keep_alive_sets_an_overdue_timer_again() {
+    let mut naming = naming();
+    publish(&mut naming, 1, "a", &[80]);
+    publish(&mut naming, 1, "a", &[]);
+    naming.advance_ms(121_000);
+    apply(&mut naming, &json!({ "alive": { "gateway": "g" } }));
+    assert!(naming.fire_timers().is_empty(), "the overdue timer was replaced");
+    naming.advance_ms(10);
+    assert_eq!(naming.fire_timers().len(), 1);
+    assert_eq!(super::query(&mut naming, &json!("namespaces")), json!([]));
+}

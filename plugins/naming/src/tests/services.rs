@@ -130,10 +130,10 @@ fn the_same_address_in_another_cluster_is_the_same_instance() {
 fn what_cannot_be_is_refused_and_the_rest_of_a_command_counts() {
     let mut naming = naming();
     let large = json!({ "register": { "service": { "name": "a" },
-        "instance": { "ip": "10.0.0.1", "port": 80, "metadata": { "k": "v".repeat(1024) } } } });
+        "instance": { "ip": "10.0.0.1", "port": 80, "metadata": { "k": "v".repeat(16_384) } } } });
     let answers = naming.apply(format!("{large}\n{}\n", register("a", 81))).reply_text();
     let (refused, done) = answers.split_once('\n').unwrap();
-    assert!(refused.contains("the metadata has 1025 characters; the most is 1024"), "{refused}");
+    assert!(refused.contains("the metadata has 16385 characters; the most is 16384"), "{refused}");
     assert_eq!(done, r#"{"registered":{}}"#);
     assert_eq!(ports(&mut naming, "a"), "81");
     for wrong in ["", "\n", "{}", "register", r#"{"register":{"service":{"name":"a"}}}"#] {

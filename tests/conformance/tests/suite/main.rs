@@ -11,6 +11,7 @@ mod components;
 mod determinism;
 mod gateways;
 mod histories;
+mod naming_expiry;
 mod random;
 mod scripts;
 
