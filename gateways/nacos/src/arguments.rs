@@ -5,9 +5,10 @@ use crate::division::{Division, GROUPS_MAX};
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::text_file;
-use clap::{Parser, Subcommand, value_parser};
+use clap::{Args, Parser, Subcommand, value_parser};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{env, fs, io};
 
 const SERVER_VARIABLE: &str = "QUORATE_SERVER";
@@ -18,6 +19,9 @@ const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
 /// Connections of each protocol, unless more or fewer are asked for.
 const DEFAULT_CONNECTIONS: u32 = 10_000;
 const CONNECTIONS_MAX: u32 = 1_000_000;
+/// Longer than the 60 seconds for which load balancers commonly keep an idle connection.
+const DEFAULT_IDLE_TIMEOUT_S: u64 = 120;
+const DURATION_S_MAX: u64 = 86_400;
 /// What may stand around a token that was copied out of a script or a letter.
 const QUOTES: [char; 7] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
@@ -58,12 +62,39 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_CONNECTIONS)]
     #[arg(value_parser = value_parser!(u32).range(1..=i64::from(CONNECTIONS_MAX)))]
     connections_max: u32,
+    #[command(flatten)]
+    pub(crate) http: HttpOptions,
+    /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers can react.
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = value_parser!(u64).range(..=DURATION_S_MAX))]
+    pub(crate) shutdown_delay: u64,
     /// Stop when standard input ends, as it does when whoever holds its other end is gone.
     #[arg(long)]
     pub(crate) stop_with_input: bool,
     /// What is logged: a level, or levels by module.
     #[arg(long, global = true, value_name = "FILTER", default_value = "info")]
     pub(crate) log: String,
+}
+
+/// Options of the HTTP server.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct HttpOptions {
+    /// Close an HTTP connection that sends no request for this long. Set it above the load balancer's idle timeout.
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_IDLE_TIMEOUT_S)]
+    #[arg(value_parser = value_parser!(u64).range(1..=DURATION_S_MAX))]
+    idle_timeout: u64,
+    /// Web origins whose pages may call the gateway, separated by commas, such as `https://admin.example.com`.
+    #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
+    pub(crate) allow_origin: Vec<String>,
+    /// Accept only these DNS names in the Host header, separated by commas. IP addresses and localhost are always
+    /// accepted. [default: any name]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) allow_host: Vec<String>,
+}
+
+impl HttpOptions {
+    pub(crate) fn idle_timeout(&self) -> Duration {
+        Duration::from_secs(self.idle_timeout)
+    }
 }
 
 /// Why the command line is refused.
@@ -163,6 +194,8 @@ fn read_token(text: &str, place: &str) -> Result<Secret, ArgumentError> {
 /// What else a gateway does.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Upgrades the tenant's naming and config groups to the plugins built into this gateway.
+    Upgrade,
     /// Brings the configurations and persistent services of a running Nacos server over, by its HTTP API. What
     /// is here under the same name is replaced, so it may be repeated.
     Import {

@@ -1,10 +1,17 @@
 //! What clients write in JSON: any field may be missing, null, or of a related type.
 
+use crate::masking::contains_token;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{Instance, ServiceName};
 use nacos_rules::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::Value;
 use std::collections::BTreeMap;
+
+/// The largest page size or offset. Plugins count in 32 bits.
+pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;
+/// The metadata key that stores a client's own instance ID. Released plugins and gateways would reject a new field.
+pub(crate) const INSTANCE_ID_KEY: &str = "preserved.instance.id";
+pub(crate) const DEFAULT_BEAT_INTERVAL_MS: u64 = 5_000;
 
 /// The fields of an object.
 #[derive(Clone, Copy, Debug)]
@@ -21,12 +28,76 @@ impl<'value> Fields<'value> {
         self.given(name).unwrap_or_default()
     }
 
-    pub(crate) fn flag(self, name: &str, default: bool) -> bool {
-        match &self.0[name] {
-            Value::Bool(value) => *value,
-            Value::String(text) => text.eq_ignore_ascii_case("true"),
-            _ => default,
+    /// The first non-empty text among the aliases of a parameter.
+    pub(crate) fn any(self, names: [&str; 2]) -> &'value str {
+        names.into_iter().map(|name| self.text(name)).find(|text| !text.is_empty()).unwrap_or_default()
+    }
+
+    /// Refuses malformed fields, for which the accessors would otherwise return a default.
+    pub(crate) fn check(self) -> Result<(), Refusal> {
+        for (name, value) in self.0.as_object().into_iter().flatten() {
+            let (is_valid, expected) = match name.as_str() {
+                _ if value.is_null() || value == "" => continue,
+                "beta"
+                | "checkNamespaceIdExist"
+                | "clone"
+                | "enable"
+                | "enabled"
+                | "ephemeral"
+                | "export"
+                | "exportV2"
+                | "hasIpCount"
+                | "healthOnly"
+                | "healthy"
+                | "healthyOnly"
+                | "heartBeat"
+                | "ignoreEmptyService"
+                | "import"
+                | "listen"
+                | "subscribe"
+                | "valid"
+                | "withInstances" => (self.optional_flag(name).is_some(), "true or false"),
+                "port" | "protectThreshold" | "weight" => {
+                    (self.number(name).is_some_and(f64::is_finite), "a number")
+                }
+                "pageNo" | "pageSize" => (self.count(name).is_some(), "a non-negative integer"),
+                "configListenContexts" | "instances" => (value.is_array(), "a list"),
+                "additionMap" => (value.is_object(), "an object"),
+                "casMd5" | "cluster" | "clusterName" | "clusters" | "customNamespaceId" | "dataId"
+                | "group" | "groupName" | "ip" | "namespace" | "namespaceId" | "serviceName" | "tenant" => (
+                    value.as_str().is_some_and(|text| !contains_token(text)),
+                    "a string that contains no token",
+                ),
+                _ => continue,
+            };
+            if !is_valid {
+                return Err(Kind::Invalid.because(format!("Param '{name}' must be {expected}.")));
+            }
         }
+        Ok(())
+    }
+
+    /// A boolean in any spelling that Nacos accepts.
+    pub(crate) fn optional_flag(self, name: &str) -> Option<bool> {
+        match &self.0[name] {
+            Value::String(text) => match text.trim().to_ascii_lowercase().as_str() {
+                "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),
+                "false" | "f" | "no" | "n" | "off" | "0" => Some(false),
+                _ => None,
+            },
+            other => other.as_bool(),
+        }
+    }
+
+    pub(crate) fn flag(self, name: &str, default: bool) -> bool {
+        self.optional_flag(name).unwrap_or(default)
+    }
+
+    /// The offset and size of the requested page.
+    pub(crate) fn page(self, default_size: usize, size_max: usize) -> (usize, usize) {
+        let size = self.count("pageSize").unwrap_or(default_size).clamp(1, size_max);
+        let skip = self.count("pageNo").unwrap_or(1).saturating_sub(1).saturating_mul(size);
+        (skip.min(COUNT_MAX), size)
     }
 
     pub(crate) fn number(self, name: &str) -> Option<f64> {
@@ -53,9 +124,23 @@ impl<'value> Fields<'value> {
         Fields(&self.0[name])
     }
 
-    /// Texts by name. Numbers and the like become text, and nulls are left out.
-    pub(crate) fn map(self, name: &str) -> BTreeMap<String, String> {
-        texts(&self.0[name])
+    /// The `metadata` field: an object, or text that contains JSON or `a=1,b=2`.
+    pub(crate) fn metadata(self) -> Result<BTreeMap<String, String>, Refusal> {
+        let of_json = |value: &Value| (value.is_object() || value.is_null()).then(|| texts(value));
+        let pair = |pair: &str| {
+            pair.split_once('=').map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))
+        };
+        let metadata = match self.given("metadata").map(str::trim) {
+            None => of_json(&self.0["metadata"]),
+            Some(text) => match serde_json::from_str(text) {
+                Ok(value) => of_json(&value),
+                Err(_) if text.starts_with('{') => None,
+                Err(_) => text.split_terminator(',').map(pair).collect(),
+            },
+        };
+        metadata.ok_or_else(|| {
+            Kind::Invalid.because("Param 'metadata' must be a JSON object or key=value pairs.")
+        })
     }
 }
 
@@ -96,20 +181,34 @@ pub(crate) fn port(number: Option<f64>) -> Result<u16, Refusal> {
 
 /// An instance as clients write it.
 pub(crate) fn instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
-    let cluster = fields.given("clusterName").or(fields.given("cluster")).unwrap_or_default();
-    let instance = Instance {
+    fields.check()?;
+    let cluster = fields.any(["clusterName", "cluster"]);
+    let mut instance = Instance {
         ip: fields.text("ip").to_owned(),
         port: port(fields.number("port"))?,
         cluster: or_default(cluster, DEFAULT_CLUSTER),
         weight: fields.number("weight").unwrap_or(1.0),
         healthy: fields.flag("healthy", true),
         enabled: fields.flag("enabled", true),
-        metadata: fields.map("metadata"),
+        metadata: fields.metadata()?,
         number: None,
     };
+    // A generated ID comes back when a client registers an instance that it has read.
+    let id = fields.text("instanceId");
+    let is_generated = id.starts_with(&format!("{}#{}#{}#", instance.ip, instance.port, instance.cluster))
+        && id.contains("@@");
+    if !id.is_empty() && !is_generated {
+        instance.metadata.insert(INSTANCE_ID_KEY.to_owned(), id.to_owned());
+    }
     instance.check().map_err(|why| Kind::Invalid.because(why))?;
     patience(&instance.metadata)?;
     Ok(instance)
+}
+
+/// The heartbeat interval that an instance asks for.
+pub(crate) fn beat_interval_ms(metadata: &BTreeMap<String, String>) -> u64 {
+    let interval = metadata.get("preserved.heart.beat.interval");
+    interval.and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_BEAT_INTERVAL_MS)
 }
 
 /// After how many seconds of silence an instance counts as unhealthy, and after how many it goes.
@@ -117,7 +216,7 @@ pub(crate) fn patience(metadata: &BTreeMap<String, String>) -> Result<(u16, u16)
     let time = |name: &str, default: u64| {
         metadata.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(default)
     };
-    let interval_ms = time("preserved.heart.beat.interval", 5_000);
+    let interval_ms = beat_interval_ms(metadata);
     let unhealthy_ms = time("preserved.heart.beat.timeout", 15_000);
     let gone_ms = time("preserved.ip.delete.timeout", 30_000);
     if unhealthy_ms < interval_ms || gone_ms < interval_ms {

@@ -22,6 +22,8 @@ pub(crate) struct Gateway {
     pub(crate) http_places: Places,
     /// The last number of a client or a long poll.
     last_number: AtomicU64,
+    /// Shutdown has begun: the gateway reports that it is not ready, but still serves.
+    pub(crate) draining: CancellationToken,
     /// The gateway stops, and its clients move on.
     pub(crate) stopping: CancellationToken,
 }
@@ -33,7 +35,7 @@ impl Gateway {
         tenant: &str,
         division: Division,
         connections_max: usize,
-        stopping: CancellationToken,
+        draining: CancellationToken,
     ) -> Arc<Self> {
         let itself = callers.itself();
         Arc::new(Self {
@@ -44,7 +46,8 @@ impl Gateway {
             grpc_places: Places::new("gRPC", connections_max),
             http_places: Places::new("HTTP", connections_max),
             last_number: AtomicU64::new(0),
-            stopping,
+            draining,
+            stopping: CancellationToken::new(),
         })
     }
 

@@ -18,6 +18,7 @@ mod health_checks;
 mod http;
 mod import;
 mod log_interval;
+mod masking;
 mod naming;
 mod network;
 mod nodes;
@@ -30,6 +31,8 @@ mod service_info;
 mod setup;
 mod systemd;
 mod text_file;
+mod unsupported;
+mod upgrade;
 mod upstream;
 
 pub use program::{command, main};

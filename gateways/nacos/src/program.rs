@@ -2,9 +2,12 @@
 
 use crate::arguments::{Arguments, Command, read_password};
 use crate::import::{Imported, import};
+use crate::masking::{contains_token, mask_tokens};
 use crate::serve::serve;
+use crate::upgrade::upgrade;
 use clap::{CommandFactory, FromArgMatches};
 use std::{
+    env,
     io::{self, IsTerminal},
     process::ExitCode,
     thread,
@@ -22,6 +25,12 @@ pub fn command(release: &'static str) -> clap::Command {
 /// Parses the command line, does what it says and returns how it went. `--version` prints `release`.
 #[must_use]
 pub fn main(release: &'static str) -> ExitCode {
+    // Checked before parsing, because usage errors and logs quote arguments.
+    if env::args_os().any(|argument| contains_token(&argument.to_string_lossy())) {
+        return failed(
+            "an argument contains a token; put it in QUORATE_TOKEN, or in a file named by --token-file",
+        );
+    }
     let arguments =
         Arguments::from_arg_matches(&command(release).get_matches()).unwrap_or_else(|error| error.exit());
     let filter = match EnvFilter::try_new(&arguments.log) {
@@ -59,6 +68,11 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     }
     match arguments.command.clone() {
         None => serve(arguments, stop).await?,
+        Some(Command::Upgrade) => {
+            stop.run_until_cancelled(upgrade(arguments))
+                .await
+                .ok_or("interrupted; run it again to continue")??;
+        }
         Some(Command::Import { from, user, password_file }) => {
             let password = password_file.as_deref().map(read_password).transpose()?.unwrap_or_default();
             let login = user.as_deref().map(|user| (user, password.as_str()));
@@ -83,6 +97,6 @@ fn tell(imported: &Imported) {
 
 #[expect(clippy::print_stderr, reason = "the last words of a program")]
 fn failed(why: &str) -> ExitCode {
-    eprintln!("error: {why}");
+    eprintln!("error: {}", mask_tokens(why));
     ExitCode::FAILURE
 }

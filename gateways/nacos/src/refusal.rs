@@ -1,5 +1,7 @@
 //! Why something is not done, in the words of each protocol.
 
+use crate::masking::mask_tokens;
+use crate::upgrade;
 use nacos_rules::{config, naming};
 use quorate_client::{ClientError, reason};
 use tonic::Code;
@@ -21,6 +23,10 @@ pub(crate) enum Kind {
     Invalid,
     /// A content or a body is above its limit.
     TooLarge,
+    /// The format or charset of a body is not supported.
+    MediaType,
+    /// A body did not arrive in time.
+    Timeout,
     NoSuchConfig,
     NoSuchService,
     NoSuchInstance,
@@ -58,6 +64,8 @@ impl Kind {
             Self::Missing => (400, 400, 10000),
             Self::Invalid => (400, 400, 20002),
             Self::TooLarge => (400, 413, 20002),
+            Self::MediaType => (400, 415, 20002),
+            Self::Timeout => (400, 408, 20002),
             Self::NoSuchConfig => (300, 404, 20004),
             Self::NoSuchService => (400, 400, 21008),
             Self::NoSuchInstance => (404, 404, 21003),
@@ -75,7 +83,7 @@ impl Kind {
     }
 
     pub(crate) fn because(self, message: impl Into<String>) -> Refusal {
-        Refusal { kind: self, message: message.into() }
+        Refusal { kind: self, message: mask_tokens(&message.into()).into_owned() }
     }
 }
 
@@ -109,7 +117,7 @@ impl From<naming::Refused> for Refusal {
             | naming::Refusal::ServiceExists
             | naming::Refusal::ServiceInUse => Kind::Invalid,
         };
-        kind.because(refused.why)
+        kind.because(upgrade::add_remedy(refused.why))
     }
 }
 
@@ -123,6 +131,6 @@ impl From<config::Refused> for Refusal {
                 Kind::Invalid
             }
         };
-        kind.because(refused.why)
+        kind.because(upgrade::add_remedy(refused.why))
     }
 }

@@ -104,11 +104,19 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let (knowing, letting_go) = (of(), of());
     tasks.spawn(async move { knowing.callers.keep_current(&knowing.connections).await });
     tasks.spawn(async move { letting_go.let_go(let_go).await });
-    tasks.spawn(http::serve(of(), http_listener));
+    let (stopping, delay) = (gateway.stopping.clone(), Duration::from_secs(arguments.shutdown_delay));
+    tasks.spawn(async move {
+        stop.cancelled().await;
+        sleep(delay).await;
+        stopping.cancel();
+    });
+    let http = tokio::spawn(http::serve(of(), arguments.http.clone(), http_listener));
     let (accepted, sockets) = mpsc::channel(1);
     tasks.spawn(accept(of(), grpc_listener, accepted, gone));
     tracing::info!(http = %arguments.listen, grpc = grpc_port, tenant = arguments.tenant, "the gateway serves");
-    serve_grpc(&gateway, sockets).await
+    serve_grpc(&gateway, sockets).await?;
+    timeout(STOP_PATIENCE, http).await.ok();
+    Ok(())
 }
 
 /// Takes connections for gRPC, for ever.
@@ -158,8 +166,11 @@ async fn serve_grpc(
         () = gateway.stopping.cancelled() => {}
     }
     tracing::info!("the gateway stops, and sends its clients to others");
+    // Concurrently, so that a client that does not read delays neither the others nor the shutdown.
+    let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
-        connection.tell(request("ConnectResetRequest", "reset", json!({}))).await;
+        resets
+            .spawn(async move { connection.tell(request("ConnectResetRequest", "reset", json!({}))).await });
     }
     sleep(MOVE_PATIENCE).await;
     ended.cancel();

@@ -1,8 +1,10 @@
 //! A service as clients read it.
 
+use crate::fields::INSTANCE_ID_KEY;
 use nacos_rules::naming::{Instance, ServiceName, View};
 use nacos_rules::{Selected, select};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// How long clients that are pushed to may use an answer, and how long those that only ask.
 pub(crate) const PUSHED_CACHE_MS: u64 = 10_000;
@@ -19,7 +21,13 @@ pub(crate) fn grouped(service: &ServiceName) -> String {
 
 pub(crate) fn instance_id(service: &ServiceName, instance: &Instance) -> String {
     let Instance { ip, port, cluster, .. } = instance;
-    format!("{ip}#{port}#{cluster}#{}", grouped(service))
+    let own = instance.metadata.get(INSTANCE_ID_KEY).cloned();
+    own.unwrap_or_else(|| format!("{ip}#{port}#{cluster}#{}", grouped(service)))
+}
+
+/// The metadata that the client registered.
+pub(crate) fn metadata(instance: &Instance) -> BTreeMap<&String, &String> {
+    instance.metadata.iter().filter(|(key, _)| *key != INSTANCE_ID_KEY).collect()
 }
 
 pub(crate) fn host(view: &View, instance: &Instance) -> Value {
@@ -29,11 +37,13 @@ pub(crate) fn host(view: &View, instance: &Instance) -> Value {
         "port": instance.port,
         "weight": instance.weight,
         "healthy": instance.healthy,
+        // The name of `healthy` in early clients.
+        "valid": instance.healthy,
         "enabled": instance.enabled,
         "ephemeral": !view.persistent,
         "clusterName": instance.cluster,
         "serviceName": grouped(&view.service),
-        "metadata": instance.metadata,
+        "metadata": metadata(instance),
     })
 }
 

@@ -1,14 +1,15 @@
 //! The groups that hold everything, which the first gateway creates.
 
 use crate::division::{Data, Division};
+use crate::upgrade;
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits};
 use std::time::Duration;
 use tokio::time::sleep;
 use tonic::Code;
 
-/// The version under which the plugins are published.
-const VERSION: &str = "1";
+/// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
+const VERSION: u32 = 2;
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Data {
@@ -18,6 +19,18 @@ impl Data {
             Self::Naming => include_bytes!("../components/naming.wasm"),
             Self::Config => include_bytes!("../components/config.wasm"),
         }
+    }
+
+    /// Uploads the built-in plugin, and returns its reference.
+    pub(crate) async fn upload(self, client: &Client, tenant: &str) -> Result<String, ClientError> {
+        let plugin = format!("{tenant}/{}@{VERSION}", self.name());
+        client.upload_plugin(&plugin, self.component(), |_| {}).await?;
+        Ok(plugin)
+    }
+
+    /// Whether a group runs an earlier version of the built-in plugin.
+    pub(crate) fn is_outdated(self, tenant: &str, group: &Group) -> bool {
+        (1..VERSION).any(|version| group.plugin == format!("{tenant}/{}@{version}", self.name()))
     }
 
     fn command_bytes_max(self) -> usize {
@@ -46,6 +59,9 @@ pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Division) -> R
 async fn create_missing(client: &Client, tenant: &str, wanted: Division) -> Result<Division, ClientError> {
     let (division, groups) = decide(client, tenant, wanted).await?;
     for data in Data::ALL {
+        for group in groups.iter().filter(|group| data.is_outdated(tenant, group)) {
+            tracing::warn!(group = group.name, "{}", upgrade::REMEDY);
+        }
         let names = division.parts().map(|part| part.group(tenant, data));
         let missing = names.filter(|name| !groups.iter().any(|known| known.name == *name));
         create(client, tenant, data, missing.collect()).await?;
@@ -95,8 +111,7 @@ async fn create(
     if names.is_empty() {
         return Ok(created);
     }
-    let plugin = format!("{tenant}/{}@{VERSION}", data.name());
-    client.upload_plugin(&plugin, data.component(), |_| {}).await?;
+    let plugin = data.upload(client, tenant).await?;
     let limits =
         GroupLimits { command_bytes_max: Some(data.command_bytes_max() as u64), ..GroupLimits::default() };
     for name in names {

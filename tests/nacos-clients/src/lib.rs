@@ -6,4 +6,4 @@ mod running;
 mod users;
 
 pub use client::{Client, greet, ports};
-pub use running::{Running, ask};
+pub use running::{Running, ask, exchange};

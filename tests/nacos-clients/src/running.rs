@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::{env, process};
 
@@ -69,8 +69,20 @@ impl Running {
     /// # Panics
     /// When they do not come to serve.
     pub async fn start_nodes() -> Self {
-        let mut cluster = Cluster::prepare("nacos", &binary(), &Settings::default())
-            .unwrap_or_else(|error| panic!("{error}"));
+        Self::start_cluster(&Settings::default()).await
+    }
+
+    /// One node without a gateway.
+    ///
+    /// # Panics
+    /// If it does not become ready.
+    pub async fn start_node() -> Self {
+        Self::start_cluster(&Settings { nodes: 1, ..Settings::default() }).await
+    }
+
+    async fn start_cluster(settings: &Settings) -> Self {
+        let mut cluster =
+            Cluster::prepare("nacos", &binary(), settings).unwrap_or_else(|error| panic!("{error}"));
         cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await.unwrap_or_else(|error| panic!("{error}"));
         Self { gateways: Vec::new(), cluster }
@@ -145,12 +157,32 @@ impl Running {
     /// When it fails.
     #[must_use]
     pub fn import(&self, tenant: &str, from: &str) -> String {
-        let output = Command::new(program())
-            .args(["--server", &self.cluster.addresses().join(","), "--tenant", tenant, "import", from])
-            .output()
-            .expect("the gateway starts");
+        let output = self.run(&["--tenant", tenant, "import", from]);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Runs a `quorate-nacos` command against this cluster.
+    ///
+    /// # Panics
+    /// If it cannot be started.
+    #[must_use]
+    pub fn run(&self, arguments: &[&str]) -> Output {
+        let servers = self.cluster.addresses().join(",");
+        Command::new(program())
+            .args(["--server", &servers])
+            .args(arguments)
+            .output()
+            .expect("the gateway starts")
+    }
+
+    /// Sends a signal, such as `STOP`, to a gateway.
+    ///
+    /// # Panics
+    /// If it cannot be sent.
+    pub fn signal_gateway(&self, gateway: usize, signal: &str) {
+        let kill = format!("kill -{signal} {}", self.gateways[gateway].process.id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().expect("a shell").success());
     }
 
     /// Tells a gateway to stop, and waits until it has.
@@ -189,19 +221,23 @@ impl Drop for Gateway {
 /// # Errors
 /// When there is none.
 pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String> {
-    let ask = || {
-        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        write!(
-            stream,
-            "{method} {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
-        )?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok::<_, std::io::Error>(answer)
-    };
-    let answer = ask().map_err(|error| error.to_string())?;
+    let answer = exchange(port, &format!("{method} {path}"), "Content-Length: 0", b"")
+        .map_err(|error| error.to_string())?;
     let (head, body) = answer.split_once("\r\n\r\n").ok_or("the answer has no end")?;
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     Ok((status.ok_or("the answer has no status")?, body.to_owned()))
+}
+
+/// Sends `call`, a method and a path, with at least one header line. Returns the whole response.
+///
+/// # Errors
+/// If the connection fails.
+pub fn exchange(port: u16, call: &str, headers: &str, body: &[u8]) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    write!(stream, "{call} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{headers}\r\n\r\n")?;
+    stream.write_all(body)?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }

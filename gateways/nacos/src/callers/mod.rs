@@ -9,6 +9,7 @@ pub(crate) use secret::{Secret, SecretDigest};
 
 use crate::connections::Connections;
 use crate::guarded::Guarded;
+use crate::masking::mask_tokens;
 use crate::nodes::Nodes;
 use crate::refusal::{Kind, Refusal, is_of_rights};
 use nacos_rules::config::By;
@@ -37,7 +38,7 @@ pub(crate) struct Caller {
 impl From<Caller> for By {
     /// A token's name is certain, and what a client says of itself is not.
     fn from(Caller { identity, user, ip }: Caller) -> Self {
-        Self { user: identity.name().map_or(user, str::to_owned), ip }
+        Self { user: identity.name().unwrap_or(&mask_tokens(&user)).to_owned(), ip }
     }
 }
 

@@ -18,12 +18,18 @@ pub(crate) struct Held {
     pub(crate) md5: String,
 }
 
+/// An invalid name counts as absent, so it differs only if the client has content for it.
+fn differing_invalid(held: &[Held]) -> Vec<Held> {
+    held.iter().filter(|held| !held.md5.is_empty() && held.config.check().is_err()).cloned().collect()
+}
+
 impl Divided<Configs> {
     /// Each group that has some of these, with those.
     fn having(&self, held: &[Held]) -> Vec<(&Configs, Vec<Held>)> {
         let mut all = Vec::new();
         for (part, configs) in self.all() {
-            let own = held.iter().filter(|held| part.holds(&held.config.namespace));
+            let own =
+                held.iter().filter(|held| part.holds(&held.config.namespace) && held.config.check().is_ok());
             let own: Vec<Held> = own.cloned().collect();
             if !own.is_empty() {
                 all.push((&**configs, own));
@@ -34,7 +40,7 @@ impl Divided<Configs> {
 
     /// Those of which a client has something else than there is.
     pub(crate) async fn differing(&self, identity: &Identity, held: &[Held]) -> Result<Vec<Held>, Refusal> {
-        let mut differing = Vec::new();
+        let mut differing = differing_invalid(held);
         for (configs, held) in self.having(held) {
             differing.extend(configs.differing(identity, &held).await?);
         }
@@ -48,7 +54,7 @@ impl Divided<Configs> {
         connection: &Arc<Connection>,
         held: &[Held],
     ) -> Result<Vec<Held>, Refusal> {
-        let mut differing = Vec::new();
+        let mut differing = differing_invalid(held);
         for (configs, held) in self.having(held) {
             differing.extend(configs.listen(identity, connection, &held).await?);
         }

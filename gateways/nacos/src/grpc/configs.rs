@@ -3,26 +3,41 @@ use super::payload::{answered, refused};
 use crate::configs::Held;
 use crate::fields::{Fields, or_default};
 use crate::refusal::{Kind, Refusal};
+use crate::unsupported::check_config;
 use crate::wire::Payload;
 use nacos_rules::config::{About, ConfigName, Head};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::{Value, json};
+
+/// Applies the default namespace and group. The result may be a name that no configuration can have.
+pub(crate) fn unchecked_name(namespace: &str, group: &str, data_id: &str) -> ConfigName {
+    ConfigName {
+        namespace: or_default(namespace, DEFAULT_NAMESPACE),
+        group: or_default(group, DEFAULT_GROUP),
+        data_id: data_id.to_owned(),
+    }
+}
 
 /// The configuration that is meant.
 pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     if data_id.is_empty() {
         return Err(Kind::Missing.because("Param 'dataId' is required."));
     }
-    let config = ConfigName {
-        namespace: or_default(namespace, DEFAULT_NAMESPACE),
-        group: or_default(group, DEFAULT_GROUP),
-        data_id: data_id.to_owned(),
-    };
+    let config = unchecked_name(namespace, group, data_id);
     config.check().map_err(|why| Kind::Invalid.because(why))?;
     Ok(config)
 }
 
+/// The configuration to read. An invalid name counts as absent, as it does for listeners.
+pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
+    config_name(namespace, group, data_id).map_err(|refusal| match refusal.kind {
+        Kind::Invalid => Kind::NoSuchConfig.because(format!("config data not exist: {refusal}")),
+        _ => refusal,
+    })
+}
+
 fn named(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
+    check_config(fields)?;
     config_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))
 }
 
@@ -32,7 +47,7 @@ pub(crate) fn about(fields: Fields<'_>) -> About {
     About {
         kind: text("type"),
         app: fields.given("appName").map(str::to_owned),
-        tags: fields.given("config_tags").map(str::to_owned),
+        tags: fields.given("config_tags").or(fields.given("configTags")).map(str::to_owned),
         description: text("desc"),
         purpose: text("use"),
         effect: text("effect"),
@@ -41,17 +56,11 @@ pub(crate) fn about(fields: Fields<'_>) -> About {
     }
 }
 
-/// Contents for some clients only would take the place of the one for all.
-pub(crate) fn check_for_all(beta_ips: &str, tag: &str) -> Result<(), Refusal> {
-    if beta_ips.is_empty() && tag.is_empty() {
-        return Ok(());
-    }
-    Err(Kind::NotServed.because("beta and tag versions of a config are not served"))
-}
-
 impl Asked<'_> {
     async fn try_query(self) -> Result<(Head, String), Refusal> {
-        let config = named(self.fields)?;
+        let fields = self.fields;
+        check_config(fields)?;
+        let config = lookup_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))?;
         let found = self.gateway.configs.of(&config.namespace).get(&*self.identity().await?, &config).await?;
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
     }
@@ -79,7 +88,7 @@ impl Asked<'_> {
     async fn try_publish_config(self) -> Result<(), Refusal> {
         let config = named(self.fields)?;
         let more = self.fields.inner("additionMap");
-        check_for_all(more.text("betaIps"), more.text("tag"))?;
+        check_config(more)?;
         let about = About {
             encrypted_data_key: more
                 .given("encryptedDataKey")
@@ -110,9 +119,10 @@ impl Asked<'_> {
     async fn try_listen(self) -> Result<Vec<Value>, Refusal> {
         let held = self.fields.list("configListenContexts").map(|fields| {
             let namespace = fields.given("tenant").map(str::to_owned);
-            Ok(Held { config: named(fields)?, namespace, md5: fields.text("md5").to_owned() })
+            let config = unchecked_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"));
+            Held { config, namespace, md5: fields.text("md5").to_owned() }
         });
-        let held = held.collect::<Result<Vec<_>, Refusal>>()?;
+        let held: Vec<Held> = held.collect();
         if !self.fields.flag("listen", true) {
             held.iter().for_each(|held| self.gateway.configs.ignore(self.connection, &held.config));
             return Ok(Vec::new());

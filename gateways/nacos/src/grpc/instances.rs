@@ -1,8 +1,9 @@
 use super::Asked;
 use super::payload::{answered, refused};
-use crate::fields::{instance, or_default, patience, service_name};
+use crate::fields::{COUNT_MAX, instance, or_default, patience, service_name};
 use crate::refusal::{Kind, Refusal};
 use crate::service_info::{PUSHED_CACHE_MS, service_info};
+use crate::unsupported::check_selector;
 use crate::wire::Payload;
 use nacos_rules::naming::{Instance, Listed, ServiceName, View};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
@@ -63,7 +64,9 @@ impl Asked<'_> {
                 let patience = patience(&instance.metadata)?;
                 naming.register(&identity, &service, instance, true, patience).await
             }
-            "deregisterInstance" => naming.deregister(&identity, &service, &instance.ip, instance.port).await,
+            "deregisterInstance" => {
+                naming.deregister(&identity, &service, &instance.ip, instance.port, Some(false)).await
+            }
             other => Err(Kind::Invalid.because(format!("Unsupported request type {other}"))),
         }
     }
@@ -74,6 +77,10 @@ impl Asked<'_> {
 
     async fn try_change_instances(self) -> Result<(), Refusal> {
         let service = self.service()?;
+        let kind = self.fields.text("type");
+        if !["", "batchRegisterInstance", "registerInstance"].contains(&kind) {
+            return Err(Kind::Invalid.because(format!("Unsupported request type {kind}")));
+        }
         let instances = self.fields.list("instances").map(instance).collect::<Result<Vec<Instance>, _>>()?;
         self.publish(&service, instances).await
     }
@@ -134,8 +141,8 @@ impl Asked<'_> {
 
     async fn try_list(self) -> Result<Listed, Refusal> {
         let fields = self.fields;
-        let page_size = fields.count("pageSize").unwrap_or(PAGE_SIZE);
-        let skip = fields.count("pageNo").unwrap_or(1).saturating_sub(1).saturating_mul(page_size);
+        check_selector(fields)?;
+        let (skip, page_size) = fields.page(PAGE_SIZE, COUNT_MAX);
         let namespace = or_default(fields.text("namespace"), DEFAULT_NAMESPACE);
         let group = or_default(fields.text("groupName"), DEFAULT_GROUP);
         let (naming, identity) = (self.gateway.naming.of(&namespace), self.identity().await?);

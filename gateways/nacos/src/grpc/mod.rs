@@ -4,7 +4,7 @@ mod configs;
 mod instances;
 pub(crate) mod payload;
 
-pub(crate) use configs::{about, check_for_all, config_name};
+pub(crate) use configs::{about, config_name, lookup_name, unchecked_name};
 
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Stream, push};
@@ -107,6 +107,9 @@ async fn answer(asked: Asked<'_>, name: &str) -> Payload {
     }
     if !connection.is_set_up().await {
         return failed(301, "Connection is unregistered.");
+    }
+    if let Err(refusal) = asked.fields.check() {
+        return failed(refusal.kind.codes().grpc, &refusal.message);
     }
     match name {
         "ConfigQueryRequest" => asked.query_config().await,

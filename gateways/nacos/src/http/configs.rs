@@ -1,13 +1,15 @@
 use super::reply::{Reply, response};
 use super::request::Asked;
-use crate::grpc::{about, check_for_all, config_name};
+use crate::grpc::{about, config_name, lookup_name};
 use crate::refusal::{Kind, Refusal};
+use crate::unsupported::{self, GRAY_RELEASES};
 use nacos_rules::config::{Change, ConfigName, Head, Past};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
-const PAGE_SIZE: usize = 100;
-const PAGE_SIZE_MAX: usize = 500;
+pub(super) const PAGE_SIZE: usize = 100;
+/// Nacos applies the same limit.
+const HISTORY_PAGE_SIZE_MAX: usize = 500;
 
 /// The content type of a kind of configuration.
 fn content_type(kind: &str) -> &'static str {
@@ -29,7 +31,7 @@ pub(crate) fn page(count: usize, (skip, size): (usize, usize), items: &[Value]) 
     })
 }
 
-fn described(head: &Head, content: &str) -> Value {
+pub(super) fn described(head: &Head, content: &str) -> Value {
     let about = &head.about;
     json!({
         "id": head.id.to_string(),
@@ -45,6 +47,9 @@ fn described(head: &Head, content: &str) -> Value {
         "appName": about.app.as_deref().unwrap_or_default(),
         "configTags": about.tags.as_deref().unwrap_or_default(),
         "desc": about.description,
+        "use": about.purpose,
+        "effect": about.effect,
+        "schema": about.schema,
         "encryptedDataKey": about.encrypted_data_key,
         "createTime": head.created_ms,
         "modifyTime": head.modified_ms,
@@ -81,8 +86,7 @@ impl Asked<'_> {
     }
 
     async fn found(&self) -> Result<(Head, String), Refusal> {
-        check_for_all("", self.fields().text("tag"))?;
-        let config = self.config()?;
+        let config = lookup_name(self.namespace(), self.group(), self.fields().text("dataId"))?;
         let configs = self.gateway.configs.of(&config.namespace);
         let found = configs.get(&*self.identity().await?, &config).await?;
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
@@ -117,9 +121,11 @@ impl Asked<'_> {
 
     pub(crate) async fn publish_config(&self) -> Result<Reply, Refusal> {
         let fields = self.fields();
-        let beta = self.header("betaIps").unwrap_or_default();
-        check_for_all(beta, fields.text("tag"))?;
-        let cas_md5 = self.header("casMd5").or(fields.given("casMd5")).filter(|md5| !md5.is_empty());
+        if self.headers.get("betaIps").is_some_and(|ips| !ips.is_empty()) {
+            return Err(unsupported::refusal("betaIps", GRAY_RELEASES));
+        }
+        let cas_md5 =
+            self.header("casMd5").into_iter().chain(fields.given("casMd5")).find(|md5| !md5.is_empty());
         let (config, content) = (self.config()?, fields.text("content"));
         let cas_md5 = cas_md5.map(str::to_owned);
         let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
@@ -139,24 +145,6 @@ impl Asked<'_> {
         Ok(json!(true).into())
     }
 
-    /// With `search=blur` a name is found by any part of it that stands between stars.
-    pub(crate) async fn search_configs(&self) -> Result<Reply, Refusal> {
-        let pattern = |text: &str| if text.is_empty() { "*".to_owned() } else { text.to_owned() };
-        let namespace = crate::fields::or_default(self.namespace(), nacos_rules::DEFAULT_NAMESPACE);
-        let (data_id, group) = (pattern(self.fields().text("dataId")), pattern(self.group()));
-        let (configs, identity) = (self.gateway.configs.of(&namespace), self.identity().await?);
-        let found = configs.search(&identity, &namespace, &data_id, &group).await?;
-        let (skip, size) = self.page(PAGE_SIZE, PAGE_SIZE_MAX);
-        let mut items = Vec::new();
-        for head in found.iter().skip(skip).take(size) {
-            // One that went in the meantime is left out.
-            if let Some((head, content)) = configs.get(&identity, &head.config).await? {
-                items.push(described(&head, &content));
-            }
-        }
-        Ok(page(found.len(), (skip, size), &items).into())
-    }
-
     async fn remembered(&self, past: &Past) -> Result<Value, Refusal> {
         let config = &past.head.config;
         let configs = self.gateway.configs.of(&config.namespace);
@@ -165,7 +153,7 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn history(&self) -> Result<Reply, Refusal> {
-        let (skip, size) = self.page(PAGE_SIZE, PAGE_SIZE_MAX);
+        let (skip, size) = self.fields().page(PAGE_SIZE, HISTORY_PAGE_SIZE_MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
         let history = self.gateway.configs.of(&config.namespace).past(&identity, &config, skip, size).await?;
         let mut items = Vec::new();
@@ -184,7 +172,8 @@ impl Asked<'_> {
         Ok(remembered(&past, &content).into())
     }
 
-    /// The entry before the one with this id.
+    /// The latest entry of the configuration with this ID, or the entry before the one with this ID. Both kinds of
+    /// ID come from one counter.
     pub(crate) async fn get_previous(&self) -> Result<Reply, Refusal> {
         let id = self.fields().count("id").ok_or_else(|| Kind::Missing.because("Param 'id' is required."))?;
         let id = u64::try_from(id).unwrap_or(u64::MAX);
@@ -193,7 +182,7 @@ impl Asked<'_> {
         let mut skip = 0;
         loop {
             let history = configs.past(&identity, &config, skip, PAGE_SIZE).await?;
-            if let Some(past) = history.entries.iter().find(|past| past.id < id) {
+            if let Some(past) = history.entries.iter().find(|past| past.head.id == id || past.id < id) {
                 return Ok(self.remembered(past).await?.into());
             }
             skip += PAGE_SIZE;

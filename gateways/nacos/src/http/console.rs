@@ -27,7 +27,7 @@ impl Asked<'_> {
             "accessToken": password,
             "tokenTtl": identity.ends_ms().map_or(TOKEN_SECONDS, |ends_ms| left(ends_ms).min(TOKEN_SECONDS)),
             "globalAdmin": identity.is_admin(),
-            "username": user,
+            "username": crate::masking::mask_tokens(user),
         })
         .into())
     }
@@ -70,6 +70,11 @@ impl Asked<'_> {
         let all = self.all_namespaces().await?;
         let shown: Vec<Value> = all.iter().map(|namespace| self.shown(namespace)).collect();
         Ok(if self.is_first_version() { json!({ "code": 200, "data": shown }) } else { json!(shown) }.into())
+    }
+
+    pub(crate) async fn namespace_exists(&self) -> Result<Reply, Refusal> {
+        let (id, all) = (self.fields().text("customNamespaceId"), self.all_namespaces().await?);
+        Ok(json!(all.iter().any(|namespace| namespace.id == id)).into())
     }
 
     /// A single namespace.

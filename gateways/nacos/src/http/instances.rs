@@ -1,15 +1,15 @@
 use super::reply::Reply;
 use super::request::Asked;
-use crate::fields::{Fields, instance, or_default, patience, port, service_name};
+use crate::fields::{
+    DEFAULT_BEAT_INTERVAL_MS, Fields, beat_interval_ms, instance, or_default, patience, port, service_name,
+};
 use crate::refusal::{Kind, Refusal};
-use crate::service_info::{ASKED_CACHE_MS, clusters, grouped, host, instance_id, service_info};
+use crate::service_info::{ASKED_CACHE_MS, clusters, grouped, host, instance_id, metadata, service_info};
 use nacos_rules::naming::{Address, Instance, Operation, ServiceName, View};
 use nacos_rules::{DEFAULT_CLUSTER, select};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// How often clients are to say that they are there.
-const BEAT_INTERVAL_MS: u64 = 5_000;
 /// The codes of beats.
 const HEARD: u16 = 10_200;
 const UNKNOWN: u16 = 20_404;
@@ -34,7 +34,9 @@ impl Asked<'_> {
         let fields = self.fields();
         let ip = fields.given("ip").ok_or_else(|| Kind::Missing.because("Param 'ip' is required."))?;
         let cluster = or_default(self.any(["clusterName", "cluster"]), DEFAULT_CLUSTER);
-        Ok(Address { ip: ip.to_owned(), port: port(fields.number("port"))?, cluster })
+        let address = Address { ip: ip.to_owned(), port: port(fields.number("port"))?, cluster };
+        address.check().map_err(|why| Kind::Invalid.because(why))?;
+        Ok(address)
     }
 
     pub(crate) async fn register(&self) -> Result<Reply, Refusal> {
@@ -52,15 +54,19 @@ impl Asked<'_> {
     pub(crate) async fn deregister(&self) -> Result<Reply, Refusal> {
         let Address { ip, port, .. } = self.address()?;
         let (service, identity) = (self.service()?, self.identity().await?);
-        self.gateway.naming.of(&service.namespace).deregister(&identity, &service, &ip, port).await?;
+        let ephemeral = self.fields().optional_flag("ephemeral");
+        self.gateway
+            .naming
+            .of(&service.namespace)
+            .deregister(&identity, &service, &ip, port, ephemeral)
+            .await?;
         Ok(json!("ok").into())
     }
 
     pub(crate) async fn override_instance(&self, whole: bool) -> Result<Reply, Refusal> {
         let fields = self.fields();
-        let flag = |name: &str| fields.given(name).map(|_| fields.flag(name, true));
-        let enabled = flag("enabled").or_else(|| flag("enable"));
-        let metadata = Some(fields.map("metadata")).filter(|metadata| !metadata.is_empty());
+        let enabled = fields.optional_flag("enabled").or_else(|| fields.optional_flag("enable"));
+        let metadata = Some(fields.metadata()?).filter(|metadata| !metadata.is_empty());
         let (service, address, weight) = (self.service()?, self.address()?, fields.number("weight"));
         let namespace = service.namespace.clone();
         self.operate(&namespace, &Operation::Override { service, address, weight, enabled, metadata, whole })
@@ -70,18 +76,32 @@ impl Asked<'_> {
     /// Whoever asks knows whether a persistent instance works. It counts until a check of the gateway finds otherwise.
     pub(crate) async fn set_health(&self) -> Result<Reply, Refusal> {
         let missing = || Kind::Missing.because("Param 'healthy' is required.");
-        let healthy = self.fields().given("healthy").ok_or_else(missing)?.eq_ignore_ascii_case("true");
+        let fields = self.fields();
+        let healthy =
+            fields.optional_flag("healthy").or_else(|| fields.optional_flag("valid")).ok_or_else(missing)?;
         let (service, address) = (self.service()?, self.address()?);
         let namespace = service.namespace.clone();
-        self.operate(&namespace, &Operation::Checked { service, address, healthy }).await
+        let reply = self.operate(&namespace, &Operation::Checked { service, address, healthy }).await?;
+        // The plugin silently skips unknown and ephemeral instances.
+        let view = self.view().await?;
+        self.find_instance(&view)?;
+        if !view.persistent {
+            return Err(Kind::Invalid.because("only the health of a persistent instance can be set"));
+        }
+        Ok(reply)
+    }
+
+    fn find_instance<'view>(&self, view: &'view View) -> Result<&'view Instance, Refusal> {
+        let address = self.address()?;
+        let found = view.instances.iter().find(|instance| instance.address() == address);
+        found.ok_or_else(|| {
+            Kind::NoSuchInstance.because(format!("no matched ip found: {}:{}", address.ip, address.port))
+        })
     }
 
     pub(crate) async fn get_instance(&self) -> Result<Reply, Refusal> {
-        let (address, view) = (self.address()?, self.view().await?);
-        let found = view.instances.iter().find(|instance| instance.address() == address);
-        let missing =
-            || Kind::NoSuchInstance.because(format!("no matched ip found: {}:{}", address.ip, address.port));
-        let instance = found.ok_or_else(missing)?;
+        let view = self.view().await?;
+        let instance = self.find_instance(&view)?;
         Ok(json!({
             "service": grouped(&view.service),
             "ip": instance.ip,
@@ -90,7 +110,7 @@ impl Asked<'_> {
             "weight": instance.weight,
             "healthy": instance.healthy,
             "instanceId": instance_id(&view.service, instance),
-            "metadata": instance.metadata,
+            "metadata": metadata(instance),
         })
         .into())
     }
@@ -113,31 +133,40 @@ impl Asked<'_> {
 
     /// An instance says that it is there. One that says all of itself is registered if it was not.
     pub(crate) async fn beat(&self) -> Result<Reply, Refusal> {
-        let beat: Option<Value> =
-            self.fields().given("beat").and_then(|text| serde_json::from_str(text).ok());
-        let beat = beat.filter(Value::is_object);
+        let parse = |text: &str| {
+            let beat = serde_json::from_str(text).ok().filter(Value::is_object);
+            beat.ok_or_else(|| Kind::Invalid.because("Param 'beat' must be a JSON object."))
+        };
+        let beat = self.fields().given("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
         let (ip, port) = match &beat {
             Some(beat) => (Fields(beat).text("ip").to_owned(), port(Fields(beat).number("port"))?),
             None => self.address().map(|address| (address.ip, address.port))?,
         };
         let service = match (self.service(), &beat) {
-            (Err(_), Some(beat)) => {
+            (Err(refusal), Some(beat)) if refusal.kind == Kind::Missing => {
                 service_name(self.namespace(), self.group(), Fields(beat).text("serviceName"))?
             }
             (service, _) => service?,
         };
         let (naming, identity) = (self.gateway.naming.of(&service.namespace), self.identity().await?);
-        let mut code = HEARD;
-        if !naming.beat(&identity, &service, &ip, port).await? {
-            match &beat {
-                Some(beat) => {
-                    let instance = instance(Fields(beat))?;
-                    let patience = patience(&instance.metadata)?;
-                    naming.register(&identity, &service, instance, false, patience).await?;
+        let (code, interval_ms) = match (naming.beat(&identity, &service, &ip, port).await?, beat) {
+            (Some(interval_ms), _) => (HEARD, interval_ms),
+            (None, Some(mut beat)) => {
+                if Fields(&beat).text("cluster").is_empty() {
+                    beat["cluster"] = self.fields().text("clusterName").into();
                 }
-                None => code = UNKNOWN,
+                let instance = instance(Fields(&beat))?;
+                let (patience, interval_ms) =
+                    (patience(&instance.metadata)?, beat_interval_ms(&instance.metadata));
+                naming.register(&identity, &service, instance, false, patience).await?;
+                (HEARD, interval_ms)
             }
-        }
-        Ok(json!({ "clientBeatInterval": BEAT_INTERVAL_MS, "lightBeatEnabled": true, "code": code }).into())
+            // Clients of v3 read only the outer code.
+            (None, None) if self.path.starts_with("/v3/") => {
+                return Err(Kind::NoSuchInstance.because("instance not found; register it again"));
+            }
+            (None, None) => (UNKNOWN, DEFAULT_BEAT_INTERVAL_MS),
+        };
+        Ok(json!({ "clientBeatInterval": interval_ms, "lightBeatEnabled": true, "code": code }).into())
     }
 }

@@ -1,15 +1,22 @@
 //! What Nacos' clients and scripts ask over HTTP: version 1, and the calls of versions 2 and 3 that clients make.
 
+mod body;
+mod browsers;
+mod catalog;
 mod configs;
 mod console;
+mod form;
 mod instances;
 mod polling;
 mod probes;
+mod prometheus;
 mod reply;
 mod request;
 mod route;
+mod search;
 mod services;
 
+use crate::arguments::HttpOptions;
 use crate::gateway::Gateway;
 use crate::log_interval::LogInterval;
 use crate::places::{Place, REFUSED_PATIENCE};
@@ -28,12 +35,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
+use tokio_util::task::TaskTracker;
 
 /// How long to wait when no connection can be taken.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves until the gateway stops.
-pub(crate) async fn serve(gateway: Arc<Gateway>, listener: TcpListener) {
+/// Serves until the gateway stops and the requests in flight are answered.
+pub(crate) async fn serve(gateway: Arc<Gateway>, options: HttpOptions, listener: TcpListener) {
+    let (options, connections) = (Arc::new(options), TaskTracker::new());
     let (stopping, mut log_interval) = (gateway.stopping.clone(), LogInterval::default());
     while let Some(accepted) = stopping.run_until_cancelled(listener.accept()).await {
         let (stream, remote) = match accepted {
@@ -47,22 +56,33 @@ pub(crate) async fn serve(gateway: Arc<Gateway>, listener: TcpListener) {
             }
         };
         if let Some(place) = gateway.http_places.take() {
-            tokio::spawn(serve_connection(gateway.clone(), stream, remote, place));
+            connections.spawn(serve_connection(gateway.clone(), options.clone(), stream, remote, place));
         }
     }
+    drop(listener);
+    connections.close();
+    connections.wait().await;
 }
 
 /// Serves a connection. One that has no place gets a single answer.
-async fn serve_connection(gateway: Arc<Gateway>, stream: TcpStream, remote: SocketAddr, place: Place) {
+async fn serve_connection(
+    gateway: Arc<Gateway>,
+    options: Arc<HttpOptions>,
+    stream: TcpStream,
+    remote: SocketAddr,
+    place: Place,
+) {
     stream.set_nodelay(true).ok();
     let (stopping, is_served) = (gateway.stopping.clone(), place.is_served());
+    let idle_timeout = options.idle_timeout();
     let answer = service_fn(move |request| {
-        let gateway = gateway.clone();
-        async move { Ok::<_, Infallible>(answer(&gateway, request, remote, is_served).await) }
+        let (gateway, options) = (gateway.clone(), options.clone());
+        async move { Ok::<_, Infallible>(answer(&gateway, &options, request, remote, is_served).await) }
     });
     let mut connection = std::pin::pin!(
         http1::Builder::new()
             .timer(TokioTimer::new())
+            .header_read_timeout(idle_timeout)
             .keep_alive(is_served)
             .serve_connection(TokioIo::new(stream), answer)
     );
@@ -77,18 +97,24 @@ async fn serve_connection(gateway: Arc<Gateway>, stream: TcpStream, remote: Sock
 
 async fn answer(
     gateway: &Gateway,
+    options: &HttpOptions,
     request: Request<Incoming>,
     remote: SocketAddr,
     is_served: bool,
 ) -> Response<Full<Bytes>> {
     let style = Style::of(request.uri().path());
-    let reply = match Asked::read(gateway, request, remote).await {
+    let reply = match Asked::read(gateway, request, remote, options.idle_timeout()).await {
         Ok(asked) => match asked.probe() {
             Some(reply) => reply,
-            None if is_served => route::answer(&asked).await,
+            None if is_served => match browsers::check(options, &asked.headers) {
+                Ok(()) => route::answer(&asked).await,
+                Err(refusal) => Err(refusal),
+            },
             None => Err(gateway.http_places.refusal()),
         },
         Err(refusal) => Err(refusal),
     };
-    style.write(reply)
+    let mut response = style.write(reply);
+    browsers::sandbox(response.headers_mut());
+    response
 }

@@ -3,7 +3,7 @@
 use super::reply::{Reply, response};
 use super::request::{Asked, decode};
 use crate::configs::Held;
-use crate::grpc::config_name;
+use crate::grpc::unchecked_name;
 use crate::refusal::{Kind, Refusal};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ fn records(text: &str) -> Result<Vec<Held>, Refusal> {
             return Err(Kind::Invalid.because("invalid probeModify"));
         };
         let namespace = fields.next().map(str::to_owned);
-        let config = config_name(namespace.as_deref().unwrap_or_default(), group, data_id)?;
+        let config = unchecked_name(namespace.as_deref().unwrap_or_default(), group, data_id);
         Ok(Held { config, namespace, md5: md5.to_owned() })
     };
     records.iter().map(record).collect()
@@ -60,7 +60,9 @@ impl Asked<'_> {
         let text = text.ok_or_else(|| Kind::Missing.because("invalid probeModify"))?;
         // Some clients encode twice.
         let held = if text.contains(FIELD) { records(text)? } else { records(&decode(text))? };
-        let wait = self.header("Long-Pulling-Timeout").and_then(|text| text.parse().ok());
+        let wait = self.header("Long-Pulling-Timeout").map(str::parse).transpose();
+        let wait =
+            wait.map_err(|_| Kind::Invalid.because("Long-Pulling-Timeout must be a number of milliseconds"))?;
         let Some(wait) = wait.map(Duration::from_millis) else {
             let changed = changed(&self.gateway.configs.differing(&*self.identity().await?, &held).await?);
             let mut response = response(200, "text/plain;charset=UTF-8", "");
@@ -69,7 +71,9 @@ impl Asked<'_> {
             }
             return Ok(Reply::Whole(response));
         };
-        let may_wait = self.header("Long-Pulling-Timeout-No-Hangup") != Some("true");
+        let may_wait = !self
+            .header("Long-Pulling-Timeout-No-Hangup")
+            .is_some_and(|text| text.eq_ignore_ascii_case("true"));
         let wait = wait.saturating_sub(ANSWERED_BEFORE).clamp(WAIT_MIN, WAIT_MAX);
         let until = if may_wait { Instant::now() + wait } else { Instant::now() };
         let poll = Poll { asked: self, held: &held, number: self.gateway.next_number() };

@@ -1,6 +1,6 @@
 //! What those ask who watch the gateway. They are answered also when all places for connections are taken.
 
-use super::reply::{Reply, response};
+use super::reply::{JSON, Reply, response};
 use super::request::Asked;
 use crate::places::Places;
 use crate::refusal::{Kind, Refusal};
@@ -48,6 +48,10 @@ impl Asked<'_> {
             | "/v3/admin/core/state/readiness" => {
                 return Some(self.readiness().map(|said| json!(said).into()));
             }
+            "/actuator/health" => {
+                let (code, status) = if self.readiness().is_ok() { (200, "UP") } else { (503, "DOWN") };
+                Reply::Whole(response(code, JSON, json!({ "status": status }).to_string()))
+            }
             // The second is where servers of Nacos have theirs.
             "/metrics" | "/actuator/prometheus" => {
                 let text = metrics([&self.gateway.grpc_places, &self.gateway.http_places]);
@@ -63,6 +67,9 @@ impl Asked<'_> {
     /// # Errors
     /// When they are not served yet.
     pub(crate) fn readiness(&self) -> Result<String, Refusal> {
+        if self.gateway.draining.is_cancelled() {
+            return Err(Kind::Unavailable.because("the gateway is shutting down"));
+        }
         let refusals: Vec<Refusal> =
             self.gateway.naming.all().filter_map(|(_, naming)| naming.refusal()).collect();
         // A registry without room for the gateway can be read.

@@ -41,11 +41,14 @@ pub(crate) fn response(status: u16, content_type: &str, body: impl Into<Bytes>) 
 }
 
 const TEXT: &str = "text/plain;charset=UTF-8";
-const JSON: &str = "application/json;charset=UTF-8";
+pub(super) const JSON: &str = "application/json;charset=UTF-8";
 
 impl Style {
     pub(crate) fn of(path: &str) -> Self {
-        if path.contains("/v3/client/") {
+        if path.contains("/prometheus/") {
+            // The path contains names, which may look like API versions.
+            Self::Plain
+        } else if path.contains("/v3/client/") {
             Self::WrappedForClients
         } else if path.contains("/v2/") || path.contains("/v3/") && !path.contains("/auth/") {
             Self::Wrapped
@@ -66,7 +69,8 @@ impl Style {
             }
             (style, Err(refusal)) => {
                 let codes = refusal.kind.codes();
-                let is_found = refusal.kind != Kind::NoSuchConfig || style != Self::WrappedForClients;
+                let is_found = !matches!(refusal.kind, Kind::NoSuchConfig | Kind::NoSuchInstance)
+                    || style != Self::WrappedForClients;
                 let status = if is_found { codes.http } else { 200 };
                 response(status, JSON, json!({ "code": codes.api, "message": refusal.message }).to_string())
             }

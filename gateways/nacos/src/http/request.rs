@@ -1,19 +1,17 @@
+use super::{body, form};
 use crate::callers::{Caller, Identity, Secret};
-use crate::fields::{Fields, texts};
+use crate::fields::Fields;
 use crate::gateway::Gateway;
-use crate::refusal::{Kind, Refusal};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
+use crate::refusal::Refusal;
 use hyper::body::Incoming;
-use hyper::{HeaderMap, Method, Request, header::AUTHORIZATION};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
+use hyper::{HeaderMap, Method, Request};
 use percent_encoding::percent_decode_str;
-use serde_json::{Map, Value};
-use std::collections::BTreeMap;
+use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-/// The largest content, three times, as it is when every byte is encoded, and the rest of a form.
-const BODY_BYTES_MAX: usize = 3 * nacos_rules::config::CONTENT_BYTES_MAX + 256 * 1024;
 /// Before all paths, unless somebody left it out.
 const CONTEXT: &str = "/nacos";
 
@@ -34,24 +32,6 @@ pub(crate) fn decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
-/// The parameters of a query or a form.
-fn parameters(text: &str) -> impl Iterator<Item = (String, Value)> {
-    let pairs = text.split('&').filter(|pair| !pair.is_empty());
-    pairs.map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decode(name), Value::String(decode(value)))
-    })
-}
-
-/// Texts by name, written as JSON or as `a=1,b=2`.
-fn map(text: &str) -> BTreeMap<String, String> {
-    if let Ok(value) = serde_json::from_str::<Value>(text) {
-        return texts(&value);
-    }
-    let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
-    pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
-}
-
 /// What a login gave, or, of clients that never log in, the password itself.
 fn shown(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
     let bearer = || {
@@ -59,7 +39,8 @@ fn shown(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
         scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
     };
     let given = |name: &str| fields.given(name).filter(|text| !text.is_empty());
-    given("accessToken").or_else(bearer).or_else(|| given("password")).map(Secret::new)
+    let header = || headers.get("accessToken")?.to_str().ok().filter(|text| !text.is_empty());
+    given("accessToken").or_else(header).or_else(bearer).or_else(|| given("password")).map(Secret::new)
 }
 
 impl<'gateway> Asked<'gateway> {
@@ -67,20 +48,18 @@ impl<'gateway> Asked<'gateway> {
         gateway: &'gateway Gateway,
         request: Request<Incoming>,
         remote: SocketAddr,
+        body_time_max: Duration,
     ) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| {
-            if error.is::<http_body_util::LengthLimitError>() {
-                Kind::TooLarge.because(format!("the body is larger than {BODY_BYTES_MAX} bytes"))
-            } else {
-                Kind::Invalid.because(format!("the body cannot be read: {error}"))
-            }
-        })?;
+        let body = body::read(&head.headers, body, body_time_max).await?;
         let path = head.uri.path();
-        let parameters = Self::all(head.uri.query().unwrap_or_default(), &body.to_bytes());
+        let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        let parameters =
+            form::parameters(head.uri.query().unwrap_or_default(), content_type.unwrap_or_default(), &body)?;
         Ok(Self {
             gateway,
-            method: head.method,
+            // hyper omits the body of a response to HEAD.
+            method: if head.method == Method::HEAD { Method::GET } else { head.method },
             path: path.strip_prefix(CONTEXT).unwrap_or(path).to_owned(),
             shown: shown(&head.headers, Fields(&parameters)),
             headers: head.headers,
@@ -89,25 +68,13 @@ impl<'gateway> Asked<'gateway> {
         })
     }
 
-    /// Whatever the form says its encoding is, it is UTF-8.
-    fn all(query: &str, body: &Bytes) -> Value {
-        let form = String::from_utf8_lossy(body);
-        let mut all: Map<String, Value> = parameters(query).chain(parameters(&form)).collect();
-        if let Some(Value::String(text)) = all.get("metadata") {
-            let metadata: Map<String, Value> =
-                map(text).into_iter().map(|(key, value)| (key, Value::String(value))).collect();
-            all.insert("metadata".to_owned(), Value::Object(metadata));
-        }
-        Value::Object(all)
-    }
-
     pub(crate) fn fields(&self) -> Fields<'_> {
         Fields(&self.parameters)
     }
 
     /// A parameter under one of its names, which differ between versions; empty if there is none.
     pub(crate) fn any(&self, names: [&str; 2]) -> &str {
-        names.into_iter().find_map(|name| self.fields().given(name)).unwrap_or_default()
+        self.fields().any(names)
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -128,15 +95,8 @@ impl<'gateway> Asked<'gateway> {
     }
 
     pub(crate) async fn caller(&self) -> Result<Caller, Refusal> {
-        let user = self.any(["src_user", "username"]).to_owned();
+        let user = self.fields().given("srcUser").unwrap_or(self.any(["src_user", "username"])).to_owned();
         Ok(Caller { identity: self.identity().await?, user, ip: self.remote.ip().to_string() })
-    }
-
-    /// How many entries to leave out, and how many to give.
-    pub(crate) fn page(&self, size: usize, size_max: usize) -> (usize, usize) {
-        let size = self.fields().count("pageSize").unwrap_or(size).clamp(1, size_max);
-        let number = self.fields().count("pageNo").unwrap_or(1).max(1);
-        ((number - 1).saturating_mul(size), size)
     }
 }
 
@@ -144,15 +104,6 @@ impl<'gateway> Asked<'gateway> {
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn query_and_form_are_one() {
-        let body = "content=a%3D1%0A%C3%BC+b&metadata=%7B%22v%22%3A%221%22%7D".into();
-        let all = Asked::all("dataId=x&group=", &body);
-        let expected = json!({ "dataId": "x", "group": "", "content": "a=1\nü b", "metadata": { "v": "1" } });
-        assert_eq!(all, expected);
-        assert_eq!(Asked::all("metadata=a=1,b=2", &Bytes::new())["metadata"], json!({ "a": "1", "b": "2" }));
-    }
 
     #[test]
     fn who_asks_is_said_in_one_of_three_ways() {

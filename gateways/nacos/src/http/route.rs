@@ -1,11 +1,15 @@
 use super::reply::Reply;
 use super::request::Asked;
 use crate::refusal::{Kind, Refusal};
+use crate::unsupported::check_config;
 use serde_json::json;
 
 /// Finds who answers a path.
 pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
     let method = asked.method.as_str();
+    if asked.path.contains("/cs/config") {
+        check_config(asked.fields())?;
+    }
     match (method, asked.path.as_str()) {
         ("GET", "/v1/cs/configs") if asked.fields().given("search").is_some() => asked.search_configs().await,
         ("GET", "/v1/cs/configs") if asked.fields().text("show") == "all" => asked.get_config().await,
@@ -49,7 +53,8 @@ pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
             | "/v3/admin/ns/health/instance",
         ) => asked.set_health().await,
         ("GET", "/v1/ns/instance/list" | "/v2/ns/instance/list") => asked.list_instances().await,
-        ("GET", "/v3/client/ns/instance/list" | "/v3/admin/ns/instance/list") => asked.list_hosts().await,
+        ("GET", "/v3/client/ns/instance/list") => asked.list_hosts().await,
+        ("GET", "/v3/admin/ns/instance/list") => asked.admin_instances().await,
         ("PUT", "/v1/ns/instance/beat" | "/v2/ns/instance/beat") => asked.beat().await,
 
         ("POST", "/v1/ns/service" | "/v2/ns/service" | "/v3/admin/ns/service") => {
@@ -63,10 +68,14 @@ pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
         ("GET", "/v1/ns/service/list" | "/v2/ns/service/list") => asked.list_services().await,
         ("GET", "/v1/ns/catalog/services" | "/v3/admin/ns/service/list") => asked.catalog_services().await,
         ("GET", "/v1/ns/catalog/instances") => asked.catalog_instances().await,
+        ("GET", path) if path.starts_with("/prometheus") => asked.prometheus_targets().await,
 
         ("POST", "/v1/auth/login" | "/v1/auth/users/login" | "/v3/auth/user/login") => asked.log_in().await,
         ("GET", "/v1/console/namespaces") if asked.fields().text("show") == "all" => {
             asked.get_namespace().await
+        }
+        ("GET", "/v1/console/namespaces") if asked.fields().flag("checkNamespaceIdExist", false) => {
+            asked.namespace_exists().await
         }
         ("GET", "/v2/console/namespace" | "/v3/admin/core/namespace") => asked.get_namespace().await,
         (

@@ -7,7 +7,7 @@ use crate::callers::{Caller, Callers};
 use crate::fields::{Fields, instance, patience, service_name};
 use crate::gateway::Gateway;
 use crate::grpc::config_name;
-use crate::refusal::Refusal;
+use crate::refusal::{Kind, Refusal};
 use crate::setup::set_up;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::naming::Operation;
@@ -52,6 +52,9 @@ pub(crate) enum ImportError {
         /// What it says.
         body: String,
     },
+    /// One item cannot be imported faithfully.
+    #[error("{0}")]
+    Unsupported(&'static str),
     /// The server says no.
     #[error("{path} is answered with the status {status}: {body}")]
     Refused {
@@ -62,6 +65,12 @@ pub(crate) enum ImportError {
         /// What it says.
         body: String,
     },
+}
+
+impl ImportError {
+    fn is_not_found(&self) -> bool {
+        matches!(self, Self::Refused { status: 404, .. })
+    }
 }
 
 /// What an import has done.
@@ -76,6 +85,20 @@ pub(crate) struct Imported {
 }
 
 impl Imported {
+    /// Handles the result of reading one item. Only errors that affect every item abort the import.
+    fn fetched<T>(&mut self, item: &str, result: Result<T, ImportError>) -> Result<Option<T>, ImportError> {
+        match result {
+            Err(error) if error.is_not_found() => {
+                tracing::warn!("skipped {item}: it no longer exists in Nacos");
+            }
+            Err(error @ (ImportError::Refused { .. } | ImportError::Unsupported(_))) => {
+                self.refused.push(format!("{item}: {error}"));
+            }
+            other => return other.map(Some),
+        }
+        Ok(None)
+    }
+
     fn note(&mut self, what: &str, done: Result<(), Refusal>) -> bool {
         done.map_err(|refusal| self.refused.push(format!("{what}: {refusal}"))).is_ok()
     }
@@ -110,7 +133,10 @@ async fn import_into(
         let id = namespace.id.clone();
         if !["", DEFAULT_NAMESPACE].contains(&id.as_str()) {
             let configs = gateway.configs.of(&id);
-            let done = configs.describe_namespace(gateway.callers.itself(), namespace, false).await;
+            let done = match namespace.check() {
+                Ok(()) => configs.describe_namespace(gateway.callers.itself(), namespace, false).await,
+                Err(why) => Err(Kind::Invalid.because(why)),
+            };
             imported.note(&format!("namespace {id}"), done);
         }
         import_configs(gateway, &source, &id, &mut imported).await?;
@@ -126,7 +152,10 @@ async fn import_configs(
     imported: &mut Imported,
 ) -> Result<(), ImportError> {
     for listed in source.configs(namespace).await? {
-        let Config { group, data_id, content, about } = source.config(namespace, &listed).await?;
+        let fields = Fields(&listed);
+        let item = format!("config {} {}", fields.any(["groupName", "group"]), fields.text("dataId"));
+        let config = imported.fetched(&item, source.config(namespace, &listed).await)?;
+        let Some(Config { group, data_id, content, about }) = config else { continue };
         let identity = gateway.callers.itself().clone();
         let caller = Caller { identity, user: String::new(), ip: String::new() };
         let done = match config_name(namespace, &group, &data_id) {
@@ -136,7 +165,7 @@ async fn import_configs(
             }
             Err(refusal) => Err(refusal),
         };
-        imported.configs += usize::from(imported.note(&format!("config {group} {data_id}"), done));
+        imported.configs += usize::from(imported.note(&item, done));
     }
     Ok(())
 }
@@ -148,12 +177,20 @@ async fn import_services(
     imported: &mut Imported,
 ) -> Result<(), ImportError> {
     for listed in source.services(namespace).await? {
-        let persistent = source.instances(namespace, &listed).await?;
         let (group, name) = name_of(&listed);
-        let Ok(service) = service_name(namespace, group, name) else { continue };
+        let item = format!("service {group} {name}");
+        let persistent =
+            imported.fetched(&item, source.instances(namespace, &listed).await)?.unwrap_or_default();
         if persistent.is_empty() {
             continue;
         }
+        let service = match service_name(namespace, group, name) {
+            Ok(service) => service,
+            Err(refusal) => {
+                imported.note(&item, Err(refusal));
+                continue;
+            }
+        };
         let (naming, identity) = (gateway.naming.of(&service.namespace), gateway.callers.itself());
         for fields in persistent.iter().map(Fields) {
             let what = format!("instance {}:{} of {group} {name}", fields.text("ip"), fields.0["port"]);
@@ -165,10 +202,15 @@ async fn import_services(
             };
             imported.instances += usize::from(imported.note(&what, done));
         }
-        let settings = source.settings(namespace, &listed).await?;
+        let item = format!("settings of {group} {name}");
+        let settings = imported.fetched(&item, source.settings(namespace, &listed).await)?;
+        let Some((settings, has_selector)) = settings else { continue };
+        if has_selector {
+            imported.refused.push(format!("selector of {group} {name}: selectors are not supported"));
+        }
         if settings.threshold > 0.0 || !settings.metadata.is_empty() {
             let done = naming.operate(identity, &Operation::UpdateService { service, settings }).await;
-            imported.note(&format!("settings of {group} {name}"), done.map(drop));
+            imported.note(&item, done.map(drop));
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use super::ImportError;
 use crate::fields::{Fields, texts};
+use crate::unsupported::check_selector;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
@@ -13,12 +14,21 @@ use nacos_rules::naming::Settings;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::fmt::Display;
+use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 
 /// So many configurations or services are asked for at a time.
 const PAGE_SIZE: usize = 200;
 /// A page may have contents, which are read again one by one.
 const ANSWER_BYTES_MAX: usize = PAGE_SIZE * CONTENT_BYTES_MAX;
+/// The limit on one request, from connecting to the end of the response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// Nacos answers 409 while a configuration is being written.
+const CONFLICT_RETRIES: u32 = 20;
+const CONFLICT_DELAY: Duration = Duration::from_millis(250);
+/// Nacos 3 reports a missing configuration with status 200 and this code.
+const NOT_FOUND_CODE: u64 = 20_004;
 
 /// Where and how a version of Nacos answers.
 #[derive(Debug)]
@@ -71,6 +81,7 @@ pub(super) struct Source {
     user: Option<String>,
     /// What the login gave.
     token: Option<String>,
+    request_timeout: Duration,
 }
 
 /// A configuration.
@@ -101,7 +112,13 @@ fn query_for<'a>(namespace: &'a str, service: &'a Value) -> [(&'static str, &'a 
 impl Source {
     /// Finds out which version a server has, and logs in if there is a user with a password.
     pub(super) async fn open(address: &str, login: Option<(&str, &str)>) -> Result<Self, ImportError> {
-        let mut source = Self { address: address.to_owned(), version: &NACOS_3, user: None, token: None };
+        let mut source = Self {
+            address: address.to_owned(),
+            version: &NACOS_3,
+            user: None,
+            token: None,
+            request_timeout: REQUEST_TIMEOUT,
+        };
         // Whoever has not logged in may be refused, but only an older server does not know the path.
         if source.send(Method::GET, NACOS_3.namespaces, &[]).await?.status() == StatusCode::NOT_FOUND {
             source.version = &NACOS_1_AND_2;
@@ -119,7 +136,37 @@ impl Source {
         ImportError::Unreachable { address: self.address.clone(), why: why.to_string() }
     }
 
+    /// Sends a request, and retries it after a conflict.
     async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        fields: &[(&str, &str)],
+    ) -> Result<Response<Bytes>, ImportError> {
+        let late = |_| self.unreachable(&format!("no response to {path} within {:?}", self.request_timeout));
+        let mut retries = 0;
+        loop {
+            let answer = timeout(self.request_timeout, self.send_once(method.clone(), path, fields))
+                .await
+                .map_err(late)??;
+            if answer.status() != StatusCode::CONFLICT || retries == CONFLICT_RETRIES {
+                return Ok(answer);
+            }
+            retries += 1;
+            sleep(CONFLICT_DELAY).await;
+        }
+    }
+
+    /// The text of an error response. Error pages may quote the URL, which contains the access token.
+    fn error_text(&self, body: &[u8]) -> String {
+        let text = String::from_utf8_lossy(body);
+        match self.token.as_deref() {
+            Some(token) => text.replace(token, "***").replace(&encode(token), "***"),
+            None => text.into_owned(),
+        }
+    }
+
+    async fn send_once(
         &self,
         method: Method,
         path: &str,
@@ -163,7 +210,7 @@ impl Source {
         if status.is_success() {
             return Ok(answer);
         }
-        let (address, body) = (self.address.clone(), String::from_utf8_lossy(answer.body()).into_owned());
+        let (address, body) = (self.address.clone(), self.error_text(answer.body()));
         let is_of_rights = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
         Err(match self.user.clone() {
             None if is_of_rights => ImportError::NoLogin { address },
@@ -178,9 +225,10 @@ impl Source {
         match answer["code"].as_u64() {
             None => Ok(answer),
             Some(0 | 200) => Ok(answer["data"].take()),
-            Some(_) => {
-                let body = String::from_utf8_lossy(body).into_owned();
-                Err(ImportError::Refused { path: path.to_owned(), status: StatusCode::OK.as_u16(), body })
+            Some(code) => {
+                let status = if code == NOT_FOUND_CODE { StatusCode::NOT_FOUND } else { StatusCode::OK };
+                let body = self.error_text(body);
+                Err(ImportError::Refused { path: path.to_owned(), status: status.as_u16(), body })
             }
         }
     }
@@ -192,19 +240,28 @@ impl Source {
 
     /// Everything of a list that comes in pages.
     async fn pages(&self, path: &str, query: &[(&str, &str)], list: &str) -> Result<Vec<Value>, ImportError> {
-        let (mut all, size) = (Vec::new(), PAGE_SIZE.to_string());
-        for number in 1_usize.. {
-            let number = number.to_string();
-            let page = [("pageNo", number.as_str()), ("pageSize", size.as_str())];
-            let mut answer = self.get(path, &[query, &page].concat()).await?;
-            let Some(Value::Array(some)) = answer.get_mut(list).map(Value::take) else { break };
-            let is_last = some.len() < PAGE_SIZE;
-            all.extend(some);
-            if is_last {
-                break;
+        let (mut all, mut number, mut size, mut first_count) = (Vec::new(), 1_usize, PAGE_SIZE, None);
+        loop {
+            let (page_no, page_size) = (number.to_string(), size.to_string());
+            let page = [("pageNo", page_no.as_str()), ("pageSize", page_size.as_str())];
+            let answer = self.get(path, &[query, &page].concat()).await?;
+            let answer = Fields(&answer);
+            let count = answer.count("totalCount").or_else(|| answer.count("count"));
+            let count =
+                count.ok_or_else(|| self.unreachable(&format!("the response to {path} has no count")))?;
+            if *first_count.get_or_insert(count) != count && size == PAGE_SIZE {
+                // The list changed, so items may have moved to a page that was already read. Read it as one page.
+                (all, number, size) = (Vec::new(), 1, count.saturating_add(2 * PAGE_SIZE));
+                continue;
             }
+            let before = all.len();
+            all.extend(answer.list(list).map(|item| item.0.clone()));
+            // Nacos 1 returns a single full page for every page number, so only the count marks the end.
+            if all.len() >= count || all.len() == before {
+                return Ok(all);
+            }
+            number += 1;
         }
-        Ok(all)
     }
 
     /// All namespaces. The one that everybody has is `public`, or has no name in versions 1 and 2.
@@ -232,11 +289,25 @@ impl Source {
         self.pages(self.version.configs, &query, "pageItems").await
     }
 
+    /// Whether the server may decrypt `cipher-` configurations before returning them, as Nacos 2.1 to 2.5 do.
+    async fn may_decrypt(&self) -> bool {
+        if self.version.config_is_json {
+            return false;
+        }
+        let state = self.get("/v1/console/server/state", &[]).await.unwrap_or_default();
+        !["1.", "2.0."].iter().any(|prefix| Fields(&state).text("version").starts_with(prefix))
+    }
+
     /// One of the configurations in a list, with the key that it is encrypted with.
     pub(super) async fn config(&self, namespace: &str, listed: &Value) -> Result<Config, ImportError> {
         let listed = Fields(listed);
         let group = listed.given("groupName").unwrap_or(listed.text("group"));
         let (path, data_id) = (self.version.config, listed.text("dataId"));
+        if data_id.starts_with("cipher-") && self.may_decrypt().await {
+            return Err(ImportError::Unsupported(
+                "this Nacos version would return it decrypted; publish it again with a client that encrypts it",
+            ));
+        }
         let query = [
             ("dataId", data_id),
             ("group", group),
@@ -254,7 +325,9 @@ impl Source {
                 let value = answer.headers().get(name).and_then(|value| value.to_str().ok());
                 value.unwrap_or_default().to_owned()
             };
-            let content = String::from_utf8_lossy(answer.body()).into_owned();
+            let content = String::from_utf8(answer.body().to_vec()).map_err(|_| {
+                ImportError::Unsupported("the content is not UTF-8; convert it and publish it again")
+            })?;
             (content, header("Config-Type"), header("Encrypted-Data-Key"))
         };
         let about = About {
@@ -294,16 +367,25 @@ impl Source {
         let mut instances = Vec::new();
         for cluster in Fields(&described).list("clusters") {
             let query = [query[0], query[1], ("clusterName", cluster.text("name"))];
-            instances.extend(self.pages("/v1/ns/catalog/instances", &query, "list").await?);
+            match self.pages("/v1/ns/catalog/instances", &query, "list").await {
+                // A cluster disappears with its last instance.
+                Err(error) if error.is_not_found() => {}
+                listed => instances.extend(listed?),
+            }
         }
         Ok(instances)
     }
 
-    /// What was set for one of the services in a list.
-    pub(super) async fn settings(&self, namespace: &str, listed: &Value) -> Result<Settings, ImportError> {
+    /// The settings of a listed service, and whether it also has a selector.
+    pub(super) async fn settings(
+        &self,
+        namespace: &str,
+        listed: &Value,
+    ) -> Result<(Settings, bool), ImportError> {
         let described = self.get(self.version.service, &query_for(namespace, listed)).await?;
         let threshold = Fields(&described).number("protectThreshold").unwrap_or_default();
-        Ok(Settings { threshold, metadata: texts(&described["metadata"]) })
+        let has_selector = check_selector(Fields(&described)).is_err();
+        Ok((Settings { threshold, metadata: texts(&described["metadata"]) }, has_selector))
     }
 }
 
@@ -495,8 +577,18 @@ mod tests {
             assert!(ephemeral.is_empty(), "they come by themselves: {ephemeral:?}");
             let settings = source.settings("dev", &services[0]).await.expect("settings");
             let metadata = [("team".to_owned(), "a".to_owned())].into();
-            assert_eq!(settings, Settings { threshold: 0.5, metadata });
+            assert_eq!(settings, (Settings { threshold: 0.5, metadata }, false));
         }
+    }
+
+    #[tokio::test]
+    async fn a_silent_server_causes_a_timeout() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address").to_string();
+        let request_timeout = Duration::from_millis(10);
+        let source = Source { address, version: &NACOS_3, user: None, token: None, request_timeout };
+        let error = source.namespaces().await.expect_err("no response");
+        assert!(error.to_string().contains("within 10ms"), "{error}");
     }
 
     #[tokio::test]

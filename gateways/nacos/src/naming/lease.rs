@@ -102,6 +102,9 @@ impl Naming {
         if refused.is_some() {
             tracing::info!(group = self.group, "instances can be registered at this gateway");
         }
+        // A re-created group assigns the same numbers to other instances.
+        self.beating.lock().clear();
+        self.heard.lock().clear();
         self.standing.send_replace(Standing::begun(name));
         self.publish_again(connections).await;
     }

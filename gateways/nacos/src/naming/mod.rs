@@ -12,6 +12,7 @@ use crate::audience::Audience;
 use crate::callers::Identity;
 use crate::connections::Connection;
 use crate::division::{Data, Part};
+use crate::fields::beat_interval_ms;
 use crate::guarded::Guarded;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{
@@ -39,11 +40,13 @@ struct Beating {
     token: u64,
     /// When it was last heard.
     heard: Instant,
+    /// The heartbeat interval that the instance asked for.
+    interval_ms: u64,
 }
 
 impl Beating {
-    fn now(number: u64, token: u64) -> Self {
-        Self { number, token, heard: Instant::now() }
+    fn now(number: u64, token: u64, interval_ms: u64) -> Self {
+        Self { number, token, heard: Instant::now(), interval_ms }
     }
 
     /// Whether it is of use, when the registry does not know these numbers. It is only asked for those that were heard,
@@ -168,55 +171,75 @@ impl Naming {
         let operation = |gateway| operation(Some(gateway));
         let answer = self.operate_as_gateway(identity, operation, None).await?;
         if let Answer::Registered { number: Some(number) } = answer {
-            let beating = Beating::now(number, identity.number());
+            let beating = Beating::now(number, identity.number(), beat_interval_ms(&instance.metadata));
             self.beating.lock().insert((service.clone(), instance.ip, instance.port), beating);
             self.heard.lock().insert(number);
         }
         Ok(())
     }
 
+    /// Removes an instance that was registered by its address. If `ephemeral` is given, it must match the instance.
     pub(crate) async fn deregister(
         &self,
         identity: &Identity,
         service: &ServiceName,
         ip: &str,
         port: u16,
+        ephemeral: Option<bool>,
     ) -> Result<(), Refusal> {
+        if let Some(ephemeral) = ephemeral {
+            let view = self.view(identity, service).await?;
+            let is_target = |one: &Instance| {
+                one.ip == ip && one.port == port && (view.persistent || one.number.is_some())
+            };
+            if view.persistent == ephemeral && view.instances.iter().any(is_target) {
+                let why = format!(
+                    "{ip}:{port} was registered with ephemeral={}; pass the same value to remove it",
+                    !ephemeral
+                );
+                return Err(Kind::Invalid.because(why));
+            }
+        }
         let deregister = Operation::Deregister { service: service.clone(), ip: ip.to_owned(), port };
         self.operate(identity, &deregister).await?;
         self.beating.lock().remove(&(service.clone(), ip.to_owned(), port));
         Ok(())
     }
 
-    /// An instance says that it is there. Returns whether it is registered.
+    /// Records a heartbeat. Returns the instance's heartbeat interval in milliseconds, if it is registered.
     pub(crate) async fn beat(
         &self,
         identity: &Identity,
         service: &ServiceName,
         ip: &str,
         port: u16,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<Option<u64>, Refusal> {
         // The registry cannot be told by this gateway, and perhaps by another one.
         if let Some(refusal) = self.no_room() {
             return Err(Kind::Unavailable.because(refusal.message));
         }
         let (registered, token) = ((service.clone(), ip.to_owned(), port), identity.number());
         let known = self.beating.lock().get(&registered).copied();
-        let number = match known {
-            Some(beating) if beating.token == token && self.lets(identity, true) => Some(beating.number),
+        let found = match known {
+            Some(beating) if beating.token == token && self.lets(identity, true) => {
+                Some((beating.number, beating.interval_ms))
+            }
             _ => {
                 let view = self.view(identity, service).await?;
                 if !self.lets(identity, true) {
                     return Err(Kind::Forbidden.because("the token may read, and not write"));
                 }
                 let is_it = |instance: &&Instance| instance.ip == ip && instance.port == port;
-                view.instances.iter().filter(is_it).find_map(|instance| instance.number)
+                view.instances
+                    .iter()
+                    .filter(is_it)
+                    .find_map(|one| Some((one.number?, beat_interval_ms(&one.metadata))))
             }
         };
-        let Some(number) = number else { return Ok(false) };
-        self.beating.lock().insert(registered, Beating::now(number, token));
+        let Some((number, interval_ms)) = found else { return Ok(None) };
+        self.beating.lock().insert(registered, Beating::now(number, token, interval_ms));
         self.heard.lock().insert(number);
-        Ok(true)
+        Ok(Some(interval_ms))
     }
 
     /// What a health check found.
@@ -268,7 +291,7 @@ mod tests {
 
     #[test]
     fn an_instance_that_beats_no_more_is_forgotten() {
-        let beating = Beating::now(7, 0);
+        let beating = Beating::now(7, 0, 5_000);
         let is_current =
             |unknown: &[u64], later: Duration| beating.is_current(unknown, beating.heard + later);
         assert!(is_current(&[8], Duration::from_secs(5)));

@@ -27,7 +27,11 @@ impl Naming {
     fn has_changed(&self, news: News<ServiceName>) {
         let names = match news {
             News::Changed(names) => Some(names),
-            News::Anything => None,
+            News::Anything => {
+                // The group may have been re-created: check the lease now.
+                self.is_forgotten.notify_one();
+                None
+            }
         };
         let names = self.audience.heard(names);
         if names.is_empty() {

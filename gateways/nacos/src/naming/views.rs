@@ -4,6 +4,7 @@ use super::Naming;
 use crate::audience::Listener;
 use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
+use crate::fields::COUNT_MAX;
 use crate::refusal::{Kind, Refusal};
 use crate::upstream::{ask, read};
 use nacos_rules::naming::{Listed, Query, ServiceName, Services, View};
@@ -15,6 +16,8 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// A push that follows an answer may not overtake it.
 const FIRST_PUSH_DELAY_MS: u64 = 200;
+/// Keeps a query and its reply within the default limits of a group.
+const NAMES_PER_QUERY: usize = 1000;
 
 impl Naming {
     async fn ask<Reply: serde::de::DeserializeOwned>(
@@ -25,16 +28,26 @@ impl Naming {
         read(&ask(identity.client(), &self.group, query).await?)
     }
 
-    pub(super) async fn views(
+    pub(crate) async fn views(
         &self,
         identity: &Identity,
         mut names: Vec<ServiceName>,
     ) -> Result<Vec<View>, Refusal> {
+        let cached: Vec<_> = names.iter().map(|name| self.known(name)).collect();
         let mut views = Vec::new();
         while !names.is_empty() {
+            let rest = names.split_off(names.len().min(NAMES_PER_QUERY));
             let some: Services = self.ask(identity, &Query::Services { names }).await?;
             views.extend(some.services);
             names = some.left;
+            names.extend(rest);
+        }
+        // A read is older than the cache only if the group was re-created or recovered. Clients discard a list
+        // unless its time increases.
+        for (view, cached) in views.iter_mut().zip(cached) {
+            if let Some(cached) = cached.filter(|cached| view.changed_ms < cached.changed_ms) {
+                view.changed_ms = cached.changed_ms + 1;
+            }
         }
         Ok(views)
     }
@@ -81,6 +94,21 @@ impl Naming {
         limit: usize,
     ) -> Result<Listed, Refusal> {
         self.ask(identity, &Query::List { namespace: namespace.to_owned(), group, skip, limit }).await
+    }
+
+    /// The names of all services in a namespace, sorted.
+    pub(crate) async fn list_all(
+        &self,
+        identity: &Identity,
+        namespace: &str,
+    ) -> Result<Vec<ServiceName>, Refusal> {
+        // One query, because pages would shift when services come and go.
+        Ok(self.list(identity, namespace, None, 0, COUNT_MAX).await?.services)
+    }
+
+    /// The namespaces that contain a service.
+    pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<String>, Refusal> {
+        self.ask(identity, &Query::Namespaces).await
     }
 
     /// Services with persistent instances behind a name, and the name behind which there are more.

@@ -62,7 +62,9 @@ async fn write(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<Waiting>) {
 async fn write_together(submitter: &Submitter, batch: Vec<Waiting>) -> Vec<Waiting> {
     let lines: Vec<&str> = batch.iter().map(|waiting| waiting.line.as_str()).collect();
     let answers = submitter.submit(lines.join("\n").into(), true).await;
-    let is_of_size = |refusal: &Refusal| matches!(refusal.kind, Kind::OverQuota | Kind::TooLarge);
+    // A batch may run out of fuel although each of its operations fits. A trap changes nothing.
+    let is_of_size =
+        |refusal: &Refusal| matches!(refusal.kind, Kind::OverQuota | Kind::TooLarge | Kind::Internal);
     if batch.len() > 1 && answers.as_ref().is_err_and(is_of_size) {
         return batch;
     }

@@ -10,6 +10,8 @@ use tokio::time::{sleep, timeout};
 /// A lost event is made up for after so long.
 const QUIET: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_secs(1);
+/// Avoids a busy loop on a node that ends every watch at once.
+const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
 /// What changed in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,8 +44,6 @@ async fn missed<Name: DeserializeOwned>(
 
 /// Tells all that changes in a group, for ever. Events are only the bell: what they leave out is asked for.
 pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String, tell: impl Fn(News<Name>)) {
-    // Nothing is known yet, which the group takes for a revision of another life.
-    let mut seen = u64::MAX;
     loop {
         let mut watch = match client.watch(&group, [TOPIC]).await {
             Ok(watch) => watch,
@@ -53,6 +53,9 @@ pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String
                 continue;
             }
         };
+        // The group may have been re-created since the last watch, with the same revisions for other changes.
+        // For a revision in the future it reports that anything may have changed.
+        let mut seen = u64::MAX;
         let mut must_ask = true;
         loop {
             if must_ask {
@@ -78,6 +81,7 @@ pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String
                 Ok(Some(Err(_)) | None) => break,
             }
         }
+        sleep(REOPEN_DELAY).await;
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) use follow::{News, follow};
 pub(crate) use submit::Submitter;
 
 use crate::refusal::{Kind, Refusal};
+use crate::upgrade;
 use bytes::Bytes;
 use quorate_client::{Client, Consistency, Outcome};
 use serde::Serialize;
@@ -16,7 +17,8 @@ pub(crate) fn reply(outcome: Outcome) -> Result<Bytes, Refusal> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
         Outcome::Rejection(why) => {
-            Err(Kind::Internal.because(format!("the plugin refuses: {}", String::from_utf8_lossy(&why))))
+            let why = format!("the plugin refuses: {}", String::from_utf8_lossy(&why));
+            Err(Kind::Internal.because(upgrade::add_remedy(why)))
         }
         Outcome::Trapped { message, .. } => {
             Err(Kind::Internal.because(format!("the plugin trapped: {message}")))

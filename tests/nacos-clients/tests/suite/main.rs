@@ -1,11 +1,16 @@
 //! Clients of Nacos on gateways and nodes that are real processes. Run by `cargo xtask test`.
 
+mod checks;
 mod clients;
 mod frameworks;
 mod gateways;
+mod http_server;
+mod importer;
+mod lifecycle;
 mod limits;
 mod namespaces;
 mod page;
+mod parameters;
 mod programs;
 mod roles;
 mod users;

@@ -87,7 +87,7 @@ async fn each_call_lets_in_whom_the_token_lets_and_nobody_else() {
     let source_of_paths = source("http/route.rs");
     let routes = routes(&source_of_paths);
     assert!(routes.contains(&("POST", LISTENER)) && routes.len() > OPEN.len(), "{routes:?}");
-    for (method, path) in routes {
+    for (method, path) in routes.into_iter().chain([("GET", "/prometheus")]) {
         let needs = match (method, path) {
             (_, path) if OPEN.contains(&path) => May::Nothing,
             ("GET", _) | ("POST", LISTENER) => May::Read,

@@ -1,0 +1,57 @@
+//! Reads a request body within limits of size and time.
+
+use crate::refusal::{Kind, Refusal};
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::HeaderMap;
+use hyper::body::{Body, Incoming};
+use hyper::header::{CONTENT_ENCODING, EXPECT, TRANSFER_ENCODING};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Fits the largest content with every byte percent-encoded, and the rest of a form.
+const BODY_BYTES_MAX: usize = 3 * nacos_rules::config::CONTENT_BYTES_MAX + 256 * 1024;
+/// An oversized body is read up to this size, so that the client sees the response instead of a broken pipe.
+const DISCARDED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+pub(super) async fn read(headers: &HeaderMap, body: Incoming, time_max: Duration) -> Result<Bytes, Refusal> {
+    if headers.contains_key(EXPECT) && body.size_hint().lower() > BODY_BYTES_MAX as u64 {
+        return Err(too_large());
+    }
+    let late = |_| Kind::Timeout.because(format!("the body did not arrive within {time_max:?}"));
+    let body = timeout(time_max, collect(body)).await.map_err(late)??;
+    if headers
+        .get_all(TRANSFER_ENCODING)
+        .iter()
+        .any(|value| !value.as_bytes().eq_ignore_ascii_case(b"chunked"))
+    {
+        return Err(Kind::NotServed.because("the only supported Transfer-Encoding is chunked"));
+    }
+    // Nacos ignores this header, so a plain form that carries it is accepted.
+    if headers.get(CONTENT_ENCODING).is_some_and(|value| value != "identity")
+        && str::from_utf8(&body).is_err()
+    {
+        return Err(Kind::MediaType.because("Content-Encoding is not supported; send the body uncompressed"));
+    }
+    Ok(body)
+}
+
+fn too_large() -> Refusal {
+    Kind::TooLarge.because(format!("the body is larger than {BODY_BYTES_MAX} bytes"))
+}
+
+async fn collect(mut body: Incoming) -> Result<Bytes, Refusal> {
+    let (mut bytes, mut received) = (Vec::new(), 0);
+    while received <= DISCARDED_BYTES_MAX
+        && let Some(frame) = body.frame().await
+    {
+        let frame =
+            frame.map_err(|error| Kind::Invalid.because(format!("the body cannot be read: {error}")))?;
+        let Some(data) = frame.data_ref() else { continue };
+        received += data.len();
+        if received <= BODY_BYTES_MAX {
+            bytes.extend_from_slice(data);
+        }
+    }
+    if received > BODY_BYTES_MAX { Err(too_large()) } else { Ok(bytes.into()) }
+}

@@ -1,0 +1,110 @@
+//! Listings for operators, which include disabled instances and ignore the protection threshold.
+
+use super::configs::page;
+use super::reply::Reply;
+use super::request::Asked;
+use super::services::PAGE_SIZE;
+use crate::fields::{COUNT_MAX, or_default};
+use crate::refusal::Refusal;
+use crate::service_info::{clusters, host};
+use crate::unsupported;
+use nacos_rules::DEFAULT_NAMESPACE;
+use nacos_rules::config::is_like;
+use nacos_rules::naming::{Instance, View};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+fn described(view: &View, with_instances: bool) -> Value {
+    let mut clusters: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+    for instance in &view.instances {
+        clusters.entry(&instance.cluster).or_default().push(host(view, instance));
+    }
+    if with_instances {
+        let cluster = |(name, hosts): (&str, Vec<Value>)| (name.to_owned(), json!({ "hosts": hosts }));
+        return json!({
+            "serviceName": view.service.name,
+            "groupName": view.service.group,
+            "metadata": view.settings.clone().unwrap_or_default().metadata,
+            "clusterMap": clusters.into_iter().map(cluster).collect::<Map<String, Value>>(),
+        });
+    }
+    json!({
+        "name": view.service.name,
+        "groupName": view.service.group,
+        "clusterCount": clusters.len(),
+        "ipCount": view.instances.len(),
+        "healthyInstanceCount": view.instances.iter().filter(|instance| instance.healthy).count(),
+    })
+}
+
+impl Asked<'_> {
+    /// Converts a name filter, which Nacos reads as an unanchored regular expression, to a wildcard pattern.
+    fn name_pattern(&self, parameter: &str) -> Result<String, Refusal> {
+        let text = self.fields().text(parameter);
+        if text.contains(['\\', '^', '$', '|', '?', '+', '(', '[', '{']) {
+            return Err(unsupported::refusal(parameter, "regular expressions other than .*"));
+        }
+        Ok(format!("*{}*", text.replace(".*", "*")))
+    }
+
+    /// The number of matching services, and one page of them.
+    async fn matching_services(&self, (skip, size): (usize, usize)) -> Result<(usize, Vec<View>), Refusal> {
+        let fields = self.fields();
+        let (name, group) = (self.name_pattern("serviceNameParam")?, self.name_pattern("groupNameParam")?);
+        let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
+        let (naming, identity) = (self.gateway.naming.of(&namespace), self.identity().await?);
+        let mut names = naming.list_all(&identity, &namespace).await?;
+        names.retain(|one| {
+            is_like(&one.name, &name)
+                && is_like(&one.group, &group)
+                && ["", &one.group].contains(&fields.text("groupName"))
+        });
+        let address = fields.text("instance");
+        if address.is_empty() && !fields.flag("hasIpCount", fields.flag("ignoreEmptyService", false)) {
+            let count = names.len();
+            return Ok((
+                count,
+                naming.views(&identity, names.into_iter().skip(skip).take(size).collect()).await?,
+            ));
+        }
+        let matches = |one: &Instance| {
+            ["", &one.ip].contains(&address) || format!("{}:{}", one.ip, one.port) == address
+        };
+        let mut views = naming.views(&identity, names).await?;
+        views.retain(|view| view.instances.iter().any(matches));
+        Ok((views.len(), views.into_iter().skip(skip).take(size).collect()))
+    }
+
+    pub(crate) async fn catalog_services(&self) -> Result<Reply, Refusal> {
+        let range = self.fields().page(PAGE_SIZE, COUNT_MAX);
+        let (count, views) = self.matching_services(range).await?;
+        let with_instances = self.fields().flag("withInstances", false);
+        let services: Vec<Value> = views.iter().map(|view| described(view, with_instances)).collect();
+        Ok(Reply::Value(match (self.path.starts_with("/v1/"), with_instances) {
+            (true, true) => json!(services),
+            (true, false) => json!({ "count": count, "serviceList": services }),
+            (false, _) => page(count, range, &services),
+        }))
+    }
+
+    async fn matching_instances(&self) -> Result<Vec<Value>, Refusal> {
+        let (view, fields) = (self.view().await?, self.fields());
+        let clusters = clusters(&or_default(fields.any(["clusterName", "cluster"]), fields.text("clusters")));
+        let healthy_only = fields.flag("healthyOnly", false);
+        let matches = |one: &&Instance| {
+            (clusters.is_empty() || clusters.contains(&one.cluster)) && (one.healthy || !healthy_only)
+        };
+        Ok(view.instances.iter().filter(matches).map(|instance| host(&view, instance)).collect())
+    }
+
+    pub(crate) async fn admin_instances(&self) -> Result<Reply, Refusal> {
+        Ok(Value::Array(self.matching_instances().await?).into())
+    }
+
+    pub(crate) async fn catalog_instances(&self) -> Result<Reply, Refusal> {
+        let all = self.matching_instances().await?;
+        let (skip, size) = self.fields().page(PAGE_SIZE, COUNT_MAX);
+        let page: Vec<&Value> = all.iter().skip(skip).take(size).collect();
+        Ok(json!({ "count": all.len(), "list": page }).into())
+    }
+}

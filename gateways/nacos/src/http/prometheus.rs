@@ -1,0 +1,56 @@
+//! Registered instances as targets for Prometheus' HTTP service discovery.
+
+use super::reply::Reply;
+use super::request::Asked;
+use crate::refusal::{Kind, Refusal};
+use crate::service_info::metadata;
+use nacos_rules::naming::Instance;
+use percent_encoding::percent_decode_str;
+use serde_json::{Map, Value, json};
+use std::net::Ipv6Addr;
+
+/// Prometheus rejects the whole response if one label name is invalid.
+fn label_name(key: &str) -> String {
+    let name = key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+    if name.starts_with(|letter: char| !letter.is_ascii_digit()) { name } else { format!("_{name}") }
+}
+
+fn target(instance: &Instance) -> Value {
+    let Instance { ip, port, cluster, .. } = instance;
+    let address =
+        if ip.parse::<Ipv6Addr>().is_ok() { format!("[{ip}]:{port}") } else { format!("{ip}:{port}") };
+    let mut labels: Map<String, Value> =
+        metadata(instance).into_iter().map(|(key, value)| (label_name(key), json!(value))).collect();
+    labels.insert("__meta_clusterName".to_owned(), json!(cluster));
+    json!({ "targets": [address], "labels": labels })
+}
+
+impl Asked<'_> {
+    pub(crate) async fn prometheus_targets(&self) -> Result<Reply, Refusal> {
+        let decode = |segment: &str| percent_decode_str(segment).decode_utf8_lossy().into_owned();
+        let (namespace, service) = match self.path.split_terminator('/').skip(1).collect::<Vec<_>>()[..] {
+            ["prometheus"] => (None, None),
+            ["prometheus", "namespaceId", namespace] => (Some(decode(namespace)), None),
+            ["prometheus", "namespaceId", namespace, "service", name] => {
+                (Some(decode(namespace)), Some(decode(name)))
+            }
+            _ => return Err(Kind::NoSuchPath.because(format!("GET {} is not served", self.path))),
+        };
+        let identity = self.identity().await?;
+        let mut namespaces = Vec::from_iter(namespace);
+        if namespaces.is_empty() {
+            for (_, naming) in self.gateway.naming.all() {
+                namespaces.extend(naming.namespaces(&identity).await?);
+            }
+        }
+        let mut targets = Vec::new();
+        for namespace in namespaces {
+            let naming = self.gateway.naming.of(&namespace);
+            let mut names = naming.list_all(&identity, &namespace).await?;
+            names.retain(|one| service.as_ref().is_none_or(|name| one.name == *name));
+            let views = naming.views(&identity, names).await?;
+            targets.extend(views.iter().flat_map(|view| &view.instances).map(target));
+        }
+        Ok(Value::Array(targets).into())
+    }
+}

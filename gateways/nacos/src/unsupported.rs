@@ -1,0 +1,52 @@
+//! Parameters that select a Nacos feature which the gateway lacks. Ignoring one would run a different operation.
+
+use crate::fields::Fields;
+use crate::refusal::{Kind, Refusal};
+use serde_json::Value;
+
+pub(crate) const GRAY_RELEASES: &str = "beta, tag and gray releases of a configuration";
+const ZIP_FILES: &str = "zip import and export";
+
+const CONFIG_FLAGS: [(&str, &str); 5] = [
+    ("beta", GRAY_RELEASES),
+    ("export", ZIP_FILES),
+    ("exportV2", ZIP_FILES),
+    ("import", ZIP_FILES),
+    ("clone", "cloning configurations"),
+];
+const CONFIG_TEXTS: [(&str, &str); 6] = [
+    ("betaIps", GRAY_RELEASES),
+    ("tag", GRAY_RELEASES),
+    ("grayName", GRAY_RELEASES),
+    ("grayRuleExp", GRAY_RELEASES),
+    ("delType", "deleting configurations by ID"),
+    ("ids", "selecting configurations by ID"),
+];
+
+pub(crate) fn refusal(parameter: &str, feature: &str) -> Refusal {
+    Kind::NotServed.because(format!(
+        "the gateway does not support {feature} (parameter '{parameter}'); nothing was changed"
+    ))
+}
+
+/// Checks the parameters of any request about configurations.
+pub(crate) fn check_config(fields: Fields<'_>) -> Result<(), Refusal> {
+    let flag = CONFIG_FLAGS.iter().find(|(name, _)| fields.flag(name, false));
+    let text = CONFIG_TEXTS.iter().find(|(name, _)| !fields.text(name).is_empty());
+    flag.or(text).map_or(Ok(()), |(name, feature)| Err(refusal(name, feature)))
+}
+
+/// Accepts only a selector that selects everything.
+pub(crate) fn check_selector(fields: Fields<'_>) -> Result<(), Refusal> {
+    let selects_all = |selector: &Value| {
+        selector.is_null()
+            || selector["type"] == "none"
+            || selector.as_object().is_some_and(serde_json::Map::is_empty)
+    };
+    let is_supported = match fields.given("selector") {
+        None => selects_all(&fields.0["selector"]),
+        Some("" | "none") => true,
+        Some(text) => serde_json::from_str(text).is_ok_and(|selector| selects_all(&selector)),
+    };
+    if is_supported { Ok(()) } else { Err(refusal("selector", "selectors")) }
+}

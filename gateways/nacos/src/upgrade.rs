@@ -1,0 +1,75 @@
+//! `quorate-nacos upgrade`: moves groups from earlier built-in plugins to the current ones.
+
+use crate::arguments::{ArgumentError, Arguments};
+use crate::callers::Callers;
+use crate::division::{Data, Division};
+use quorate_client::{Client, ClientError};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+pub(crate) const REMEDY: &str = "the group runs an earlier plugin version; run `quorate-nacos upgrade`";
+/// Parts of the messages with which version 1 of the plugins refuses requests that the gateway has found valid.
+const VERSION_1_REFUSALS: [&str; 3] =
+    ["must not have", "characters; the most is 1024", "unknown variant `namespaces`"];
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Why not all groups were upgraded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UpgradeError {
+    #[error(transparent)]
+    Argument(#[from] ArgumentError),
+    #[error("{0}; {cure}", cure = .0.cure)]
+    Cluster(#[from] ClientError),
+    #[error("the tenant {0} has no naming or config groups; check --tenant")]
+    NoGroups(String),
+    #[error("{group} is not upgraded: {cause}; see `quorate group describe {group}`")]
+    Failed { group: String, cause: String },
+}
+
+/// Appends the remedy to a plugin's refusal if an upgrade would avoid it.
+pub(crate) fn add_remedy(why: String) -> String {
+    if VERSION_1_REFUSALS.iter().any(|part| why.contains(part)) { format!("{why}; {REMEDY}") } else { why }
+}
+
+/// Upgrades one group at a time. Groups that run a newer plugin, or one under another name, are left alone.
+#[expect(clippy::print_stdout, reason = "the output of the command")]
+pub(crate) async fn upgrade(arguments: &Arguments) -> Result<(), UpgradeError> {
+    let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
+    let (client, tenant) = (callers.itself().client(), arguments.tenant.as_str());
+    let groups = client.list_groups(Some(tenant)).await?;
+    let division = Division::found(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;
+    for data in Data::ALL {
+        let names: Vec<String> = division.parts().map(|part| part.group(tenant, data)).collect();
+        for group in groups.iter().filter(|group| names.contains(&group.name)) {
+            if !data.is_outdated(tenant, group) {
+                println!("{} runs {}; unchanged", group.name, group.plugin);
+                continue;
+            }
+            let plugin = data.upload(client, tenant).await?;
+            let cause = format!("still in progress after {UPGRADE_TIMEOUT:?}");
+            let late = |_| UpgradeError::Failed { group: group.name.clone(), cause };
+            timeout(UPGRADE_TIMEOUT, upgrade_group(client, &group.name, &plugin)).await.map_err(late)??;
+            println!("upgraded {} to {plugin}", group.name);
+        }
+    }
+    Ok(())
+}
+
+async fn upgrade_group(client: &Client, group: &str, plugin: &str) -> Result<(), UpgradeError> {
+    let number = client.upgrade_group(group, plugin).await?.upgrades_asked;
+    loop {
+        let upgrades = client.describe_group(group).await?.upgrades;
+        match upgrades
+            .into_iter()
+            .find(|upgrade| upgrade.number == number)
+            .and_then(|upgrade| upgrade.outcome)
+        {
+            None => sleep(POLL_INTERVAL).await,
+            Some(outcome) if outcome.failure.is_empty() => return Ok(()),
+            Some(outcome) => {
+                return Err(UpgradeError::Failed { group: group.to_owned(), cause: outcome.failure });
+            }
+        }
+    }
+}

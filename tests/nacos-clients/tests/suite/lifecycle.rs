@@ -1,0 +1,123 @@
+//! Groups that run the released plugins are re-created, and then upgraded, under a running gateway.
+
+use super::checks::Checks;
+use lzma_rust2::LzmaReader;
+use quorate_cluster::wait::PATIENCE;
+use quorate_nacos_clients::{Client, Running, ports};
+use serde_json::json;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+const PLUGINS: [&str; 2] = ["naming", "config"];
+
+fn upload_released_plugins(running: &Running) {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../compatibility/released/68d249b4.tar.lzma");
+    let packed = BufReader::new(File::open(archive).expect("the archive"));
+    let mut unpacked = LzmaReader::new_mem_limit(packed, u32::MAX, None).expect("LZMA");
+    let directory = running.cluster.folder();
+    let mut tar = Command::new("tar")
+        .args(["-x", "-C"])
+        .arg(directory)
+        .arg("plugins")
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("tar");
+    io::copy(&mut unpacked, &mut tar.stdin.take().expect("a pipe")).expect("tar reads everything");
+    assert!(tar.wait().expect("tar ends").success());
+    for name in PLUGINS {
+        let file = directory.join(format!("plugins/{name}.wasm"));
+        running.administer(&["plugin", "upload", &format!("nacos/{name}@1"), file.to_str().expect("UTF-8")]);
+    }
+}
+
+fn create_groups(running: &Running) {
+    for name in PLUGINS {
+        running.administer(&[
+            "group",
+            "create",
+            &format!("nacos/{name}"),
+            "--plugin",
+            &format!("nacos/{name}@1"),
+        ]);
+    }
+}
+
+async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
+    let cluster = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
+    let publish = async |content: &str| {
+        let command = json!({ "publish": { "config": { "group": "g", "data_id": "a" } } });
+        cluster.submit("nacos/config", format!("{command}\n{content}")).await.expect("a reply");
+    };
+    let (mut listener, mut subscriber) =
+        (Client::connect(checks.port).await, Client::connect(checks.port).await);
+    listener
+        .ask(
+            "ConfigBatchListenRequest",
+            &json!({ "configListenContexts": [{ "dataId": "a", "group": "g" }] }),
+        )
+        .await;
+    publish("before").await;
+    listener.hears_of("a", "before").await;
+    checks.script("POST /v1/ns/instance?serviceName=old&ip=::1&port=1 -> 200 ok");
+    let before = subscriber.subscribe("old").await;
+
+    // The gateway resumes when the new config group has reached the revision of the old one.
+    running.signal_gateway(0, "STOP");
+    for name in PLUGINS {
+        cluster.delete_group(&format!("nacos/{name}")).await.expect("a deletion");
+    }
+    create_groups(running);
+    publish("after").await;
+    running.signal_gateway(0, "CONT");
+
+    let mut emptied = async || loop {
+        let (name, push) = subscriber.next_push().await;
+        if name == "NotifySubscriberRequest" && ports(&push["serviceInfo"]).is_empty() {
+            return push["serviceInfo"]["lastRefTime"].as_u64() > before["lastRefTime"].as_u64();
+        }
+    };
+    let (notified, emptied) = tokio::join!(
+        tokio::time::timeout(PATIENCE, listener.hears_of("a", "after")),
+        tokio::time::timeout(PATIENCE, emptied())
+    );
+    assert_eq!((notified, emptied), (Ok(()), Ok(true)));
+    // The new instance gets the number that the old one had.
+    checks.script("POST /v1/ns/instance?serviceName=new&ip=::1&port=2 -> 200 ok");
+    checks.script(r#"PUT /v1/ns/instance/beat?serviceName=old&ip=::1&port=1 -> 200 "code":20404"#);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_of_released_plugins_are_recreated_and_upgraded() {
+    let mut running = Running::start_node().await;
+    upload_released_plugins(&running);
+    create_groups(&running);
+    running.add_gateways(&[&[]]).await;
+    let mut checks = Checks::new(running.port(0));
+    assert_resynchronizes(&running, &mut checks).await;
+
+    checks
+        .script("POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&instanceId=own -> 200 ok");
+    let large =
+        format!("POST /v1/ns/instance?serviceName=rpc&ip=::1&port=3&metadata=m={}", "m".repeat(2_000));
+    let new_calls = [
+        ("POST /v1/cs/configs?dataId=%E8%AE%A2&content=1", 400, "true"),
+        (&large, 400, "ok"),
+        ("GET /prometheus", 500, "[::1]:1"),
+    ];
+    for (call, status, _) in new_calls {
+        checks.send(call, "", b"", status, "quorate-nacos upgrade");
+    }
+    for expected in ["upgraded nacos/naming to nacos/naming@2", "nacos/config runs nacos/config@2"] {
+        let output = running.run(&["upgrade"]);
+        assert!(output.status.success(), "{output:?}");
+        checks.contains("upgrade", String::from_utf8_lossy(&output.stdout), expected);
+    }
+    for (call, _, expected) in new_calls {
+        checks.send(call, "", b"", 200, expected);
+    }
+    checks.script("GET /v1/cs/configs?dataId=a&group=g -> 200 after");
+    checks.script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "instanceId":"own""#);
+    checks.finish();
+}
