@@ -1,12 +1,12 @@
 //! Limits the cleanup in one call, so that a mass expiry cannot exhaust the call's fuel.
 //!
 //! Counting instances is not enough, because their cost depends on their metadata. The unit of work is the cost of
-//! parsing one byte.
+//! parsing one byte in the worst case, a string full of escapes.
 
 /// Leaves most of the default `fuel_per_command` for the rest of the call.
-const WORK_PER_CALL_MAX: usize = 2_000_000;
-const WORK_PER_LOOKUP: usize = 2_000;
-const WORK_PER_METADATA_KEY: usize = 150;
+const WORK_PER_CALL_MAX: usize = 600_000;
+const WORK_PER_LOOKUP: usize = 600;
+const WORK_PER_METADATA_KEY: usize = 50;
 
 /// The estimated work of the current call.
 #[derive(Debug, Default)]

@@ -56,10 +56,9 @@ fn instance(port: u16) -> String {
     format!(r#"{{"ip":"127.0.0.1","port":{port},"metadata":{{{}}}}}"#, metadata.join(","))
 }
 
-#[test]
-fn instances_that_miss_their_heartbeats_together_all_expire() {
+fn assert_all_expire(instances: impl Iterator<Item = String>) {
     let mut registry = Registry::new();
-    for instance in (0..INSTANCES).map(instance) {
+    for instance in instances {
         registry.apply(format!(
             r#"{{"register":{{"service":{{"name":"a"}},"gateway":"g","instance":{instance}}}}}"#
         ));
@@ -69,6 +68,15 @@ fn instances_that_miss_their_heartbeats_together_all_expire() {
         registry.apply(r#"{"alive":{"gateway":"g"}}"#.to_owned());
     }
     registry.assert_becomes_empty();
+}
+
+#[test]
+fn instances_that_miss_their_heartbeats_together_all_expire() {
+    assert_all_expire((0..INSTANCES).map(instance));
+    let escapes = r#"\""#.repeat(16_000);
+    assert_all_expire(
+        (0..60).map(|port| format!(r#"{{"ip":"::1","port":{port},"metadata":{{"k":"{escapes}"}}}}"#)),
+    );
 }
 
 #[test]
