@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo},
-    place, plugins, prometheus, release, setup,
+    place, plugins, release, setup, unpacked,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -41,7 +41,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let mut program = Command::new(program);
     program.args(arguments).env("QUORATE_BINARY", binary).env("QUORATE_PLUGINS", components);
     if !is_measured {
-        prometheus::give(&mut program)?;
+        unpacked::PROMETHEUS.provide(&mut program)?;
     }
     cargo::run(&mut program)
 }

@@ -16,13 +16,13 @@ mod package;
 mod peers;
 mod place;
 mod plugins;
-mod prometheus;
 mod release;
 mod released;
 mod rocksdb;
 mod setup;
 mod sim;
 mod test;
+mod unpacked;
 mod workspaces;
 
 use clap::{Parser, Subcommand};

@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
-    failed_tests, place, plugins, prometheus, released, setup, sim,
+    failed_tests, place, plugins, released, setup, sim, unpacked,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -31,8 +31,11 @@ pub(crate) fn run() -> Result<()> {
         let cores = available_parallelism().map_or(1, usize::from);
         tests.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
     }
-    if let Err(why) = prometheus::give(&mut tests) {
+    if let Err(why) = unpacked::PROMETHEUS.provide(&mut tests) {
         say(&format!("SKIPPED: what promtool says of metrics and alerts: {why:#}"));
+    }
+    if let Err(why) = unpacked::NGINX.provide(&mut tests) {
+        say(&format!("SKIPPED: the rolling restart behind nginx: {why:#}"));
     }
     released::give_if_built(&mut tests)?;
     failed_tests::run(tests)?;

@@ -57,10 +57,25 @@ pub fn say_skipped(what: &str, why: &str) {
 /// of this machine. Where there is none, this is said where everybody sees it.
 #[must_use]
 pub fn prometheus(program: &str) -> Option<Command> {
-    let folder = env::var_os("QUORATE_PROMETHEUS").map(PathBuf::from).unwrap_or_default();
+    optional(program, "QUORATE_PROMETHEUS", "--version")
+}
+
+/// nginx, from the directory in `QUORATE_NGINX` or else from `PATH`. Reports a skipped test if it does not run.
+#[must_use]
+pub fn nginx() -> Option<Command> {
+    optional("nginx", "QUORATE_NGINX", "-v")
+}
+
+fn optional(program: &str, variable: &str, version_flag: &str) -> Option<Command> {
+    let folder = env::var_os(variable).map(PathBuf::from).unwrap_or_default();
     let path = folder.join(program);
-    match Command::new(&path).arg("--version").output() {
-        Ok(_) => Some(Command::new(path)),
+    match Command::new(&path).arg(version_flag).output() {
+        Ok(output) if output.status.success() => Some(Command::new(path)),
+        // An unpacked program may lack a shared library.
+        Ok(output) => {
+            say_skipped(program, &String::from_utf8_lossy(&output.stderr));
+            None
+        }
         Err(why) => {
             say_skipped(program, &why.to_string());
             None

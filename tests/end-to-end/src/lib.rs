@@ -23,7 +23,7 @@ mod walk;
 
 pub use clock::ShiftedClock;
 pub use cluster::Cluster;
-pub use environment::{binary, component, prometheus, say_skipped, skipped};
+pub use environment::{binary, component, nginx, prometheus, say_skipped, skipped};
 pub use proxy::Proxy;
 pub use quorate::{Output, quorate, quorate_in};
 pub use quorate_cluster::{Node, Settings};
