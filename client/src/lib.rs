@@ -80,6 +80,7 @@ pub use quorate_proto::v1::{
     TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome, VerifyUpgradeResponse,
 };
 pub use quorate_proto::v1::{ConfigChange, ReloadNodeResponse};
+pub use quorate_types::mask_tokens;
 pub use session::{OnceCommand, Session};
 pub use watch::{Watch, Watched};
 

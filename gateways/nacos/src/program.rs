@@ -4,6 +4,7 @@ use crate::arguments::{Arguments, Command, read_password};
 use crate::import::{Imported, import};
 use crate::serve::serve;
 use clap::{CommandFactory, FromArgMatches};
+use quorate_client::mask_tokens;
 use std::{
     io::{self, IsTerminal},
     process::ExitCode,
@@ -22,8 +23,8 @@ pub fn command(release: &'static str) -> clap::Command {
 /// Parses the command line, does what it says and returns how it went. `--version` prints `release`.
 #[must_use]
 pub fn main(release: &'static str) -> ExitCode {
-    let arguments =
-        Arguments::from_arg_matches(&command(release).get_matches()).unwrap_or_else(|error| error.exit());
+    let parsed = command(release).try_get_matches().and_then(|matches| Arguments::from_arg_matches(&matches));
+    let arguments = parsed.unwrap_or_else(|error| masked(error).exit());
     let filter = match EnvFilter::try_new(&arguments.log) {
         Ok(filter) => filter,
         Err(error) => return failed(&format!("--log {:?} is no filter: {error}", arguments.log)),
@@ -34,6 +35,13 @@ pub fn main(release: &'static str) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(&error.to_string()),
     }
+}
+
+/// Masks tokens in a usage error, which quotes the invalid argument.
+fn masked(error: clap::Error) -> clap::Error {
+    let text = error.to_string();
+    let masked = mask_tokens(&text);
+    if masked == text { error } else { clap::Error::raw(error.kind(), masked.trim_start_matches("error: ")) }
 }
 
 #[tokio::main]
@@ -83,6 +91,6 @@ fn tell(imported: &Imported) {
 
 #[expect(clippy::print_stderr, reason = "the last words of a program")]
 fn failed(why: &str) -> ExitCode {
-    eprintln!("error: {why}");
+    eprintln!("error: {}", mask_tokens(why));
     ExitCode::FAILURE
 }

@@ -6,7 +6,7 @@ use quorate_proto::{
     reason, v1,
 };
 use quorate_runtime::{LeaderHint, ReloadError, RequestError};
-use quorate_types::NameError;
+use quorate_types::{NameError, mask_tokens};
 use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
@@ -126,10 +126,15 @@ impl ApiError {
         self.code() == Code::InvalidArgument
     }
 
+    /// The text for clients, logs and spans. It may quote the request, and therefore a misplaced token.
+    fn message(&self) -> String {
+        mask_tokens(&self.to_string()).into_owned()
+    }
+
     fn metadata(&self) -> HashMap<String, String> {
         let mut metadata = HashMap::from([
             (reason::metadata::CAUSE.to_owned(), self.cause().to_owned()),
-            (reason::metadata::CURE.to_owned(), self.remedy()),
+            (reason::metadata::CURE.to_owned(), mask_tokens(&self.remedy()).into_owned()),
         ]);
         if let Self::Request(RequestError::NotLeader { leader: Some(LeaderHint { node, address }), .. }) =
             self
@@ -159,7 +164,7 @@ impl ApiError {
         v1::Failure {
             // The codes of gRPC are 0 to 16.
             code: u32::try_from(i32::from(self.code())).unwrap_or_default(),
-            message: self.to_string(),
+            message: self.message(),
             reason: self.reason().to_owned(),
             metadata: self.metadata(),
         }
@@ -168,12 +173,13 @@ impl ApiError {
 
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Self {
+        let message = error.message();
         if error.code() == Code::Internal {
-            tracing::error!(reason = error.reason(), "{error}");
+            tracing::error!(reason = error.reason(), "{message}");
         } else {
-            tracing::debug!(reason = error.reason(), "{error}");
+            tracing::debug!(reason = error.reason(), "{message}");
         }
         let details = ErrorDetails::with_error_info(error.reason(), reason::DOMAIN, error.metadata());
-        Self::with_error_details(error.code(), error.to_string(), details)
+        Self::with_error_details(error.code(), message, details)
     }
 }

@@ -4,10 +4,10 @@ use super::{ApiError, validate};
 use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
-use quorate_runtime::{NodeHandle, Stranger, TokenToMake};
+use quorate_runtime::{NodeHandle, RequestError, Stranger, TokenToMake};
 use quorate_tls::TlsSettings;
 use quorate_types::{PerNode, Rates, Refusal, SecurityStep, TenantName, TenantShare, TokenId};
-use std::{ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 /// The weights that tenants may have.
 pub(crate) const WEIGHTS: RangeInclusive<u32> = 1..=10_000;
@@ -115,14 +115,20 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
         let (least, most) = (WEIGHTS.start(), WEIGHTS.end());
         return Err(validate::invalid("quotas", format!("a weight is from {least} to {most}")));
     }
-    for v1::LimitMax { name, max } in &quotas.limits_max {
-        let bounds = GroupLimits::BOUNDS.iter().find(|(known, _)| known == name);
-        if let Some((_, bounds)) = bounds.filter(|(_, bounds)| max < bounds.start()) {
+    let mut limits_max = BTreeMap::new();
+    for v1::LimitMax { name, max } in quotas.limits_max {
+        let bounds = GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name);
+        // The catalog would reject it too, but only after the text has reached the Raft log.
+        let unknown = || RequestError::CatalogRefused { why: format!("there is no limit {name}") };
+        let (_, bounds) = bounds.ok_or_else(unknown)?;
+        if limits_max.insert(name.clone(), max).is_some_and(|earlier| earlier != max) {
+            return Err(validate::invalid("quotas", format!("{name} is given twice, with different values")));
+        }
+        if max < *bounds.start() {
             let why = format!("no group can have a {name} of {max}: the least is {}", bounds.start());
             return Err(validate::invalid("quotas", why));
         }
     }
-    let limits_max = quotas.limits_max.into_iter().map(|limit| (limit.name, limit.max)).collect();
     Ok(Quotas {
         groups_max: quotas.groups_max,
         plugin_bytes_max: quotas.plugin_bytes_max,

@@ -48,6 +48,6 @@ pub use refusal::Refusal;
 pub use security::{Security, SecurityStep, SecurityStepError};
 pub use session::{SessionId, SessionIdError};
 pub use settings::{GroupSettings, SettingsEdit, UnknownLimit};
-pub use token::{Secret, SecretDigest, TokenError, TokenText};
+pub use token::{Secret, SecretDigest, TokenError, TokenText, mask_tokens};
 pub use trace::{TRACEPARENT, TRACESTATE, TraceContext};
 pub use usage::{PerNode, RateUse, Rates, StoredBytes, TenantShare, TenantShares, TenantUse, TenantUses};

@@ -45,6 +45,7 @@ pub enum NameError {
 /// Long input is cut before it stands in an error, which travels to clients and logs.
 fn shortened(text: &str) -> String {
     const CHARACTERS_MAX: usize = 80;
+    let text = crate::mask_tokens(text);
     let mut short: String = text.chars().take(CHARACTERS_MAX).collect();
     if short.len() < text.len() {
         short.push('…');

@@ -5,7 +5,7 @@
 
 use crate::{TokenId, hexadecimal};
 use sha2::{Digest, Sha256};
-use std::{fmt, str::FromStr};
+use std::{borrow::Cow, fmt, str::FromStr};
 use subtle::ConstantTimeEq;
 
 /// With this a token begins, so that programs that look for secrets in files find it.
@@ -15,6 +15,8 @@ const SECRET_BYTES: usize = 32;
 const CHECK_BYTES: usize = 4;
 /// No text of a token is longer.
 const TEXT_BYTES_MAX: usize = 160;
+/// Hexadecimal digits of a secret that distinguish a token from a name such as `quorate_2026_01_31`.
+const MASKED_DIGITS_MIN: usize = 8;
 
 /// The secret of a token. It is shown in the text of the token and nowhere else.
 #[derive(Clone)]
@@ -110,6 +112,33 @@ fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
+/// Replaces every token in `text` with `quorate_ID_***`. The ID is not secret, and is needed to revoke the token.
+///
+/// Truncated and mistyped tokens are masked too, because they may contain the secret. Text without a token is returned
+/// unchanged.
+#[must_use]
+pub fn mask_tokens(text: &str) -> Cow<'_, str> {
+    let (mut masked, mut copied) = (String::new(), 0);
+    for (start, _) in text.match_indices(PREFIX) {
+        if start >= copied
+            && let Some(index) = text[start + PREFIX.len()..].strip_prefix('_').and_then(strip_number)
+            && let Some(secret) = strip_number(index)
+            && secret.bytes().take_while(u8::is_ascii_hexdigit).count() >= MASKED_DIGITS_MIN
+        {
+            let rest = secret.trim_start_matches(|next: char| next.is_ascii_alphanumeric() || next == '_');
+            masked.extend([&text[copied..text.len() - index.len()], "***"]);
+            copied = text.len() - rest.len();
+        }
+    }
+    if copied == 0 { text.into() } else { (masked + &text[copied..]).into() }
+}
+
+/// Removes a leading decimal number and the underscore after it.
+fn strip_number(text: &str) -> Option<&str> {
+    let rest = text.trim_start_matches(|digit: char| digit.is_ascii_digit());
+    rest.strip_prefix('_').filter(|_| rest.len() < text.len())
+}
+
 impl TokenText {
     /// Whether a text is meant to be a token of ours, whole or not.
     #[must_use]
@@ -189,6 +218,17 @@ mod tests {
             let mut changed = whole.clone();
             changed[place..=place].make_ascii_uppercase();
             assert!(changed.parse::<TokenText>().is_err(), "{changed}");
+        }
+    }
+
+    #[test]
+    fn tokens_are_masked_and_other_text_is_kept() {
+        let token = text().reveal();
+        let line = format!("é \"{token}\", /{}… {token}{token}", &token[..40]);
+        assert_eq!(mask_tokens(&line), "é \"quorate_7_***\", /quorate_7_***… quorate_7_***");
+        for kept in ["", "quorate", "quorate_é", "quorate_takes_part", "quorate_2026_01_31", "quorate_7_***"]
+        {
+            assert_eq!(mask_tokens(kept), kept);
         }
     }
 

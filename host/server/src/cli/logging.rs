@@ -3,6 +3,7 @@ use super::{
     exit::Exit,
     failure::Failure,
     log_queue::{LogLine, LogQueue},
+    masking::Masked,
 };
 use quorate_proto::reason;
 use std::{
@@ -52,9 +53,9 @@ pub(crate) fn start(
                 Failure::new(reason::INTERNAL, format!("no thread can be started: {error}"))
             })?;
             panic::set_hook(Box::new(log_panic));
-            BoxMakeWriter::new(|| LogLine(&QUEUE))
+            BoxMakeWriter::new(|| Masked(LogLine(&QUEUE)))
         }
-        LogOf::Command => BoxMakeWriter::new(io::stderr),
+        LogOf::Command => BoxMakeWriter::new(|| Masked(io::stderr())),
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

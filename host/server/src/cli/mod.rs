@@ -21,6 +21,7 @@ mod log_queue;
 mod logging;
 mod malloc;
 mod man_pages;
+mod masking;
 mod nacos;
 mod new_plugin;
 mod node_wait;
@@ -82,7 +83,7 @@ pub fn main() -> ExitCode {
     }
     // Ends the process when there is nothing to do: with help or the version, or what is wrong with the
     // arguments.
-    let arguments = Arguments::of(env::args_os()).unwrap_or_else(|error| error.exit());
+    let arguments = Arguments::of(env::args_os()).unwrap_or_else(|error| masking::masked(error).exit());
     let output = Output::new(arguments.output);
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
         malloc::bound();

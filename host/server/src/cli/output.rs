@@ -5,6 +5,7 @@ use super::{
 };
 use comfy_table::{ContentArrangement, Table, presets};
 use quorate_proto::reason;
+use quorate_types::mask_tokens;
 use serde::Serialize;
 use std::{
     fs::File,
@@ -74,10 +75,11 @@ impl Output {
         struct Wrapped<'a> {
             error: &'a Failure,
         }
-        match self.format {
+        let text = match self.format {
             OutputFormat::Human => failure.to_string(),
             OutputFormat::Json => json(&Wrapped { error: failure }),
-        }
+        };
+        mask_tokens(&text).into_owned()
     }
 
     /// Prints a failure to standard error.
