@@ -52,6 +52,11 @@ impl Held {
         Ok(Self { state: node.tenants.state(deadline).await?, used: node.quotas.used(deadline).await })
     }
 
+    /// Cannot fail, because an error such as `NO_QUORUM` would claim that the committed change had no effect.
+    async fn after_change(node: &NodeHandle, deadline: Deadline) -> Self {
+        Self { state: node.tenants.known(), used: node.quotas.used(deadline).await }
+    }
+
     fn by(&self, tenant: &Tenant) -> v1::Tenant {
         let used = self.used.as_ref().map(|used| used.get(&tenant.name).copied().unwrap_or_default());
         tenancy::tenant(tenant, self.state.usage(tenant.name.as_str()), used)
@@ -68,7 +73,7 @@ impl v1::access_server::Access for Api {
             let name = validate::name("name", &request.name)?;
             let tenant =
                 self.node.tenants.change_tenant(AccessChange::CreateTenant { name }, deadline).await?;
-            let held = Held::now(&self.node, deadline).await?;
+            let held = Held::after_change(&self.node, deadline).await;
             Ok(v1::CreateTenantResponse { tenant: Some(held.by(&tenant)) })
         })
         .await
@@ -97,7 +102,7 @@ impl v1::access_server::Access for Api {
             let quotas = quotas.map(tenancy::quotas).transpose()?;
             let change = AccessChange::ChangeTenant { name, shares_plugins, paused, quotas };
             let tenant = self.node.tenants.change_tenant(change, deadline).await?;
-            let held = Held::now(&self.node, deadline).await?;
+            let held = Held::after_change(&self.node, deadline).await;
             Ok(v1::ChangeTenantResponse { tenant: Some(held.by(&tenant)) })
         })
         .await
@@ -215,13 +220,14 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListAuditRequest>,
     ) -> Result<Response<v1::ListAuditResponse>, Status> {
-        self.answer(request, |request, deadline| async move {
+        self.answer_to(request, |request, deadline, asker| async move {
             let state = self.node.tenants.state(deadline).await?;
+            let view = state.audit_view(asker.caller().who);
             let count = match usize::try_from(request.count) {
                 Ok(0) | Err(_) => usize::MAX,
                 Ok(count) => count,
             };
-            let wanted = |record: &&AuditRecord| is_of(&record.tenant, &request.tenant);
+            let wanted = |record: &&AuditRecord| view.shows(record) && is_of(&record.tenant, &request.tenant);
             let latest = state.audit().rev().filter(wanted).take(count);
             let mut records: Vec<v1::AuditRecord> = latest.map(tenancy::audit_record).collect();
             records.reverse();
@@ -245,9 +251,11 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::ListRefusalsRequest>,
     ) -> Result<Response<v1::ListRefusalsResponse>, Status> {
-        self.answer(request, |request, _| async move {
+        self.answer_to(request, |request, _, asker| async move {
             let mut refusals = self.node.rights.refusals.list().await?;
-            refusals.retain(|refusal| is_of(&refusal.tenant, &request.tenant));
+            let state = self.node.tenants.known();
+            let view = state.audit_view(asker.caller().who);
+            refusals.retain(|refusal| view.shows_refusal(refusal) && is_of(&refusal.tenant, &request.tenant));
             let count = usize::try_from(request.count).ok().filter(|count| *count > 0);
             let surplus = refusals.len().saturating_sub(count.unwrap_or(usize::MAX));
             let refusals = refusals.into_iter().skip(surplus).map(tenancy::refusal).collect();
@@ -265,7 +273,7 @@ impl v1::access_server::Access for Api {
         self.answer_to(request, |request, _, asker| async move {
             let (held, ..) = self.node.quotas.watch(&request.tenant, None)?;
             let gate = self.gate.until(asker.lapse());
-            Ok(ReceiverStream::new(audit::start(self.node.clone(), request, gate, held)?))
+            Ok(ReceiverStream::new(audit::start(self.node.clone(), asker.caller().who, request, gate, held)?))
         })
         .await
     }

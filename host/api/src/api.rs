@@ -2,7 +2,7 @@
 
 use super::{ApiError, asker::Asker, asks::Asks, deadline, gate::Gate, trace};
 use futures::future::BoxFuture;
-use quorate_catalog::Needs;
+use quorate_catalog::{Anything, Needs};
 use quorate_runtime::{Deadline, NodeHandle, in_trace, on_behalf_of};
 use std::{future::Future, time::Instant};
 use tonic::{Request, Response, Status};
@@ -80,7 +80,12 @@ impl Api {
         // Operators make no other calls.
         let is_of_operators = matches!(Asked::ACT.needs(), Needs::Operator | Needs::RoleOrOperator(_));
         let may_redact = is_of_operators.then(|| asker.clone());
-        let answered = on_behalf_of(asker.caller(), work(asked, deadline, asker)).await;
+        let caller = asker.caller();
+        let answered = on_behalf_of(caller, work(asked, deadline, asker)).await;
+        if Asked::IS_LIST {
+            // The list may come from a newer catalog state, in which another tenant has the name of the caller's.
+            self.node.rights.allow(&caller, Asked::ACT, Anything).map_err(ApiError::from)?;
+        }
         if let Some(note) = note {
             note.end(answered.as_ref().err().map(ApiError::reason));
         }

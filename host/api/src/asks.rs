@@ -10,6 +10,8 @@ pub(super) use quorate_catalog::Act;
 pub(super) trait Asks {
     /// What it asks for.
     const ACT: Act;
+    /// Whether the answer lists objects by the name of their tenant.
+    const IS_LIST: bool = false;
 
     /// Whether whoever asks may do it to what the message names.
     fn check(&mut self, asker: &Asker) -> Result<(), ApiError>;
@@ -67,6 +69,7 @@ macro_rules! lists {
     ($($message:ty => $act:ident, $field:ident;)+) => {
         $(impl $crate::asks::Asks for $message {
             const ACT: $crate::asks::Act = $crate::asks::Act::$act;
+            const IS_LIST: bool = true;
 
             fn check(&mut self, asker: &$crate::asker::Asker) -> Result<(), $crate::ApiError> {
                 asker.confine(&mut self.$field)

@@ -1,7 +1,7 @@
 //! What was changed and refused, told as it happens.
 
-use super::{ApiError, access::is_of, gate::Gate, tenancy};
-use quorate_catalog::CatalogState;
+use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
+use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
 use quorate_runtime::{Held, NodeHandle};
 use std::time::Duration;
@@ -23,11 +23,15 @@ type AuditPosition = (u64, u32);
 /// end.
 pub(super) fn start(
     node: NodeHandle,
+    reader: Who,
     request: v1::WatchAuditRequest,
     gate: Gate,
     held: Held,
 ) -> Result<mpsc::Receiver<Result<v1::WatchAuditResponse, Status>>, ApiError> {
     let v1::WatchAuditRequest { tenant, after_index, after_ordinal } = request;
+    if after_index == 0 && after_ordinal != 0 {
+        return Err(validate::invalid("after_ordinal", "it requires `after_index`"));
+    }
     let inside = gate.enter()?;
     let mut refusals = node.rights.refusals.subscribe();
     let mut seen = match after_index {
@@ -47,9 +51,10 @@ pub(super) fn start(
                 }
             }
             messages = tokio::select! {
-                _ = looks.tick() => changes(&node.tenants.known(), &tenant, &mut seen),
+                _ = looks.tick() => changes(&node.tenants.known(), reader, &tenant, &mut seen),
                 refusal = refusals.recv() => match refusal {
-                    Ok(refusal) if is_of(&refusal.tenant, &tenant) => {
+                    Ok(refusal) if is_of(&refusal.tenant, &tenant)
+                        && node.tenants.known().audit_view(reader).shows_refusal(&refusal) => {
                         vec![Some(Message::Refusal(tenancy::refusal(refusal)))]
                     }
                     Ok(_) => Vec::new(),
@@ -73,11 +78,16 @@ fn last(state: &CatalogState) -> Option<AuditPosition> {
 }
 
 /// The changes behind the last that was seen, of one tenant or of all.
-fn changes(state: &CatalogState, tenant: &str, seen: &mut AuditPosition) -> Vec<Option<Message>> {
+fn changes(
+    state: &CatalogState,
+    reader: Who,
+    tenant: &str,
+    seen: &mut AuditPosition,
+) -> Vec<Option<Message>> {
     let records = state.audit_behind(Some(*seen));
-    if let Some(record) = records.last() {
-        *seen = (record.position.index, record.position.ordinal);
-    }
-    let wanted = records.into_iter().filter(|record| is_of(&record.tenant, tenant));
+    let Some(last) = records.last() else { return Vec::new() };
+    *seen = (last.position.index, last.position.ordinal);
+    let view = state.audit_view(reader);
+    let wanted = records.into_iter().filter(|record| view.shows(record) && is_of(&record.tenant, tenant));
     wanted.map(|record| Some(Message::Change(tenancy::audit_record(record)))).collect()
 }

@@ -19,7 +19,9 @@ use quorate_proto::{
     batch::{GROUPS_MAX, UNANSWERED_BYTES_MAX, UNANSWERED_MAX},
     v1,
 };
-use quorate_runtime::{BatchedCommand, Batches, Deadline, NodeHandle, RequestError, Span, in_trace};
+use quorate_runtime::{
+    BatchedCommand, Batches, Deadline, NodeHandle, RequestError, Span, in_trace, on_behalf_of,
+};
 use quorate_types::{GroupName, TraceContext};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
@@ -219,7 +221,7 @@ impl BatchStream {
             };
             submitted(sequence, outcome.map_err(ApiError::from)).into()
         };
-        of_span(span, work)
+        of_span(span, on_behalf_of(self.asker.caller(), work))
     }
 
     /// Asks queries that differ in nothing but their requests.
@@ -238,7 +240,8 @@ impl BatchStream {
         match queries {
             Ok(queries) => {
                 self.others_unanswered += alike.len();
-                self.others.push(of_span(span, queries.ask(self.node.clone())));
+                self.others
+                    .push(of_span(span, on_behalf_of(self.asker.caller(), queries.ask(self.node.clone()))));
             }
             Err(error) => self.answers.extend(alike.iter().map(|query| failed(query.sequence, &error))),
         }

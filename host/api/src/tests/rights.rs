@@ -2,10 +2,11 @@
 
 use super::{
     batches,
-    served::{Served, serve, serve_with},
+    served::{PATIENCE, Served, serve, serve_with},
 };
 use crate::asker::CALLED_FROM;
 use prost::Message;
+use quorate_catalog::Act;
 use quorate_end_to_end::{plain_http::ask, wait};
 use quorate_guests::Guest;
 use quorate_proto::{
@@ -16,7 +17,8 @@ use quorate_proto::{
         groups_client::GroupsClient, nodes_client::NodesClient, plugins_client::PluginsClient,
     },
 };
-use quorate_runtime::NodeConfig;
+use quorate_runtime::{Deadline, NodeConfig, on_behalf_of};
+use quorate_types::GroupName;
 use std::{collections::BTreeSet, time::Duration};
 use tonic::{Request, Status, Streaming, metadata::MetadataValue, transport::Channel};
 use tonic_types::StatusExt;
@@ -217,6 +219,23 @@ async fn a_tenant_sees_its_own_names_alone() {
     assert_eq!((own.tenant.as_str(), own.role()), ("acme", TokenRole::Admin));
     let nobody = access.get_caller(v1::GetCallerRequest {}).await.expect("the cluster is open");
     assert_eq!(nobody.into_inner().token, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lookup_that_refreshes_the_catalog_notices_that_its_tenant_was_deleted() {
+    let secured = Secured::start(&[]).await;
+    let (node, deadline) = (&secured.served.node, Deadline::after(PATIENCE));
+    let token = secured.token("acme", TokenRole::Read).await;
+    let caller = node.rights.identify(Some(&token), None, Act::Query, deadline).await.expect("a valid token");
+    let name: GroupName = "acme/later".parse().expect("a name");
+    let allowed = node.rights.allow(&caller, Act::Query, name).expect("its own tenant");
+    secured
+        .access()
+        .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })
+        .await
+        .expect("deleted");
+    let resolved = on_behalf_of(caller, node.groups.resolve(&allowed, deadline)).await;
+    assert_eq!(resolved.map_err(|error| error.reason()), Err(reason::TOKEN_INVALID));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use quorate_proto::v1::{
     commands_client::CommandsClient, groups_client::GroupsClient, plugins_client::PluginsClient,
     upload_plugin_request::Part,
 };
-use quorate_runtime::{NodeConfig, RunningNode};
+use quorate_runtime::{NodeConfig, NodeHandle, RunningNode};
 use quorate_types::NodeId;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -27,6 +27,7 @@ pub(super) struct Served {
     pub(super) channel: Channel,
     pub(super) stop: CancellationToken,
     pub(super) server: JoinHandle<()>,
+    pub(super) node: NodeHandle,
     _folder: TempDir,
 }
 
@@ -48,12 +49,13 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     configure(&mut config);
     let node = RunningNode::start(config).await.expect("the node starts");
     let api = ApiServer::new(node.handle()).add_service(node.peer_service());
+    let handle = node.handle();
     let stop = CancellationToken::new();
     let stopped = stop.clone();
     let server = tokio::spawn(async move { api.serve(listener, stopped, PATIENCE, node.shut_down()).await });
     let channel = Channel::from_shared(format!("http://{address}")).expect("an address");
     let channel = channel.connect().await.expect("it listens");
-    let served = Served { address, channel, stop, server, _folder: folder };
+    let served = Served { address, channel, stop, server, node: handle, _folder: folder };
     if !groups.is_empty() {
         served.upload_echo().await;
     }

@@ -5,11 +5,14 @@
 
 mod act;
 mod allow;
+mod audit_view;
 mod change;
 mod passed_on;
 mod record;
 
 pub use act::{Act, Needs};
 pub use allow::{Allowed, Anything, At, Caller, Denied, Named, Of, Who};
+pub use audit_view::AuditView;
+pub(crate) use audit_view::tenant_created;
 pub use change::{AccessChange, NewToken, Requester};
 pub use record::{Access, Grant, Quotas, Tenant, TenantRole, Token};

@@ -7,16 +7,29 @@ use super::{
 use crate::{
     Access, AccessChange, CatalogError, CatalogReply, Grant, NewToken, PublishedPlugin, Quotas, Tenant,
     Token,
+    access::tenant_created,
     limits::{TENANT_TOKENS_MAX, TENANTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX},
 };
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{
-    GroupId, GroupName, NodeId, PluginReference, Position, SecurityStep, TenantName, TokenId,
+    GroupId, GroupName, NodeId, PluginReference, Position, SecurityStep, TenantName, TokenId, mask_tokens,
 };
 use std::sync::Arc;
 
 /// The part of names that the cluster's own groups have.
 const OWN_TENANT: &str = "quorate";
+
+const TOKEN_NAME: &str = "the name of a token";
+
+impl NewToken {
+    /// Validates a name before it is proposed. A command that the catalog rejects still stays in the Raft log.
+    pub fn check_name(name: &str) -> Result<(), CatalogError> {
+        if mask_tokens(name) != name {
+            return Err(CatalogError::Malformed { cause: format!("{TOKEN_NAME} must not contain a token") });
+        }
+        check_text(TOKEN_NAME, name, TOKEN_NAME_BYTES_MAX)
+    }
+}
 
 impl CatalogState {
     /// Tenants, tokens, and whether clients have to show one.
@@ -77,7 +90,7 @@ impl CatalogState {
             created_ms: time_ms,
         };
         Arc::make_mut(&mut self.access).tenants.insert(name.clone(), tenant.clone());
-        Ok((CatalogReply::Tenant(tenant), Some(format!("tenant {name} created"))))
+        Ok((CatalogReply::Tenant(tenant), Some(tenant_created(name))))
     }
 
     fn change_tenant(
@@ -163,7 +176,7 @@ impl CatalogState {
     }
 
     fn create_token(&mut self, new: &NewToken, actor: &str, position: Position) -> Changed {
-        check_text("the name of a token", &new.name, TOKEN_NAME_BYTES_MAX)?;
+        check_text(TOKEN_NAME, &new.name, TOKEN_NAME_BYTES_MAX)?;
         if let Some(tenant) = new.grant.tenant() {
             self.tenant(tenant)?;
         }

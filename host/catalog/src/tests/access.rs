@@ -71,6 +71,31 @@ fn with_tokens() -> CatalogState {
 }
 
 #[test]
+fn a_tenant_recreated_within_one_millisecond_sees_only_its_own_audit_records() {
+    let mut state = CatalogState::default();
+    let changes = [
+        create_tenant("acme"),
+        create_token(role(TenantRole::Admin)),
+        access(AccessChange::DeleteTenant { name: tenant("acme") }),
+        create_tenant("acme"),
+        create_token(role(TenantRole::Admin)),
+        create_token(Grant::Admin),
+    ];
+    for (ordinal, change) in (0..).zip(changes) {
+        let requester = Some(Requester { token: None, from: String::new() });
+        let command = CatalogCommand { actor: "root".to_owned(), change, requester };
+        state.apply(Position { index: 1, ordinal, time_ms: 5 }, &command).expect("a valid change");
+    }
+    let visible = |token| -> Vec<u32> {
+        let view = state.audit_view(Who::Token(TokenId(token)));
+        state.audit().filter(|record| view.shows(record)).map(|record| record.position.ordinal).collect()
+    };
+    assert!(visible(1).is_empty(), "the token of the deleted tenant");
+    assert_eq!(visible(2), [4]);
+    assert_eq!(visible(3), [0, 1, 2, 3, 4, 5]);
+}
+
+#[test]
 fn each_role_may_do_its_own_and_nothing_of_others() {
     let state = with_tokens();
     let may = |token, act: Act, name: &str| {

@@ -10,9 +10,10 @@ use crate::{
     nodes::{Cluster, is_majority_gone},
     replicas::Registry,
     requests::Requests,
+    rights::current_caller,
     view::{GroupView, MembersChangeView, SnapshotFailureView},
 };
-use quorate_catalog::{CatalogReply, CatalogState, Change, Group, catalog_group};
+use quorate_catalog::{At, Caller, CatalogReply, CatalogState, Change, Group, Who, catalog_group};
 use quorate_types::{GroupId, GroupName, Member, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -60,7 +61,12 @@ impl Catalog {
             return Ok(Some(found));
         }
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        Ok(look(&self.cluster.catalog_state()))
+        let state = self.cluster.catalog_state();
+        // The caller was authorized by an older state. Its tenant may have been deleted and re-created since.
+        if let Some(caller @ Caller { who: Who::Token(_), .. }) = current_caller() {
+            state.grant(&caller, &At::default())?;
+        }
+        Ok(look(&state))
     }
 
     /// Changes a group, and shows it as it is then.

@@ -38,8 +38,18 @@ impl Holdings {
     /// Gives a tenant one more, if it may have so many. Where there is none left, only a tenant that has its part is
     /// refused.
     pub(super) fn take(self: &Arc<Self>, tenant: &str, quota: Option<u64>) -> Result<Held, RequestError> {
+        self.take_under(tenant, tenant, quota)
+    }
+
+    /// Like [`take`](Self::take), but counts under `key` instead of the tenant's name.
+    pub(super) fn take_under(
+        self: &Arc<Self>,
+        key: &str,
+        tenant: &str,
+        quota: Option<u64>,
+    ) -> Result<Held, RequestError> {
         let mut room = self.room();
-        if let Some(max) = quota.filter(|max| count(room.taken_by(tenant)) >= *max) {
+        if let Some(max) = quota.filter(|max| count(room.taken_by(key)) >= *max) {
             let what = self.quota;
             let why = format!(
                 "the tenant {tenant} may have {max} for {what} on each node, and has that on this one"
@@ -47,13 +57,13 @@ impl Holdings {
             return Err(RequestError::QuotaExceeded { quota: what.to_owned(), max: Some(max), why });
         }
         let max = self.max.load(Ordering::Relaxed);
-        if room.taken() >= max && !room.is_below_its_part(tenant, max) {
+        if room.taken() >= max && !room.is_below_its_part(key, max) {
             return Err(RequestError::Overloaded { queue: self.what });
         }
-        room.take(tenant, 1);
-        let place = room.taken_by(tenant);
+        room.take(key, 1);
+        let place = room.taken_by(key);
         drop(room);
-        Ok(Held { holdings: self.clone(), tenant: tenant.to_owned(), place })
+        Ok(Held { holdings: self.clone(), tenant: key.to_owned(), place })
     }
 
     /// How many a tenant has.

@@ -1,6 +1,6 @@
 //! The look at all tenants that a node takes every second.
 
-use super::{TELL_TIMEOUT, TenantQuotas, rates_max};
+use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
 use crate::{Deadline, applying::Caller, clock, replicas::LocalReplica};
 use quorate_catalog::{CatalogState, Tenant, catalog_group};
 use quorate_node::{
@@ -67,7 +67,8 @@ impl TenantQuotas {
     fn add_held(&self, state: &CatalogState, uses: &mut TenantUses) {
         for tenant in state.access().tenants() {
             let name = tenant.name.as_str();
-            let (watches, connections) = (self.watches.of(name), self.connections.of(name));
+            let (watches, connections) =
+                (self.watches.of(name), self.connections.of(&connections_key(state, name)));
             if watches > 0 || connections > 0 {
                 let held = &mut uses.entry(tenant.name.clone()).or_default().held;
                 *held = PerNode { watches, connections, ..*held };

@@ -136,7 +136,10 @@ impl TenantQuotas {
             return Ok(());
         }
         let tenant = tenant.as_str();
-        connection.hold(|| self.connections.take(tenant, self.per_node_max(tenant).connections))
+        connection.hold(|| {
+            let key = connections_key(&self.cluster.catalog_state(), tenant);
+            self.connections.take_under(&key, tenant, self.per_node_max(tenant).connections)
+        })
     }
 
     /// Refuses a tenant another group of a memory machine. Those that it has may go on growing, as far as the limits
@@ -206,6 +209,12 @@ impl TenantQuotas {
     pub async fn used(&self, deadline: Deadline) -> Option<TenantShares> {
         self.ask(None, deadline.at_most(TELL_TIMEOUT)).await
     }
+}
+
+/// The key under which a tenant's connections are counted. They stay open when the tenant is deleted, and must not
+/// count against a later tenant with the same name.
+fn connections_key(state: &CatalogState, tenant: &str) -> String {
+    format!("{tenant}@{}", state.access().tenant(tenant).map_or(0, |tenant| tenant.created_ms))
 }
 
 /// What a tenant may use in a second on all nodes.

@@ -12,8 +12,8 @@ mod strangers;
 mod tenants;
 
 pub use refusals::{ActNote, RefusalTrail};
-pub(crate) use requester::current_requester;
 pub use requester::on_behalf_of;
+pub(crate) use requester::{current_caller, current_requester};
 pub use strangers::Stranger;
 pub use tenants::{Tenants, TokenToMake};
 

@@ -13,14 +13,16 @@ pub async fn on_behalf_of<T>(caller: Caller, work: impl Future<Output = T>) -> T
 }
 
 /// For whom this task works; none: the node does it by itself.
-fn current_caller() -> Option<Caller> {
+pub(crate) fn current_caller() -> Option<Caller> {
     CALLER.try_with(|caller| *caller).ok()
 }
 
 /// By whose right this task works, as changes say it; none: the node does it by itself.
 pub(crate) fn current_requester() -> Option<Requester> {
     let caller = current_caller()?;
-    let from = caller.from.map(|from| from.to_string());
+    // A proxy reports its client's address without a port.
+    let from =
+        caller.from.map(|from| if from.port() == 0 { from.ip().to_string() } else { from.to_string() });
     match caller.who {
         // Without an address it would be the node's own user.
         Who::Anyone => Some(Requester { token: None, from: from? }),

@@ -52,6 +52,8 @@ impl Tenants {
         make: TokenToMake,
         deadline: Deadline,
     ) -> Result<(Token, String), RequestError> {
+        NewToken::check_name(&make.name)
+            .map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
         if let Some(tenant) = make.grant.tenant().filter(|_| make.replaces.is_none()) {
             let room = self.known().check_tokens_of(tenant);
             room.map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
