@@ -87,6 +87,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'quorate_takes_part{instance="one"}', values: "1 0x30" }
+      - { series: 'quorate_tokens_required{instance="one"}', values: "1 0x30" }
       - { series: 'quorate_replicas_without_leader{instance="one"}', values: "0 3x30" }
       - { series: 'quorate_replicas{instance="one",state="failed"}', values: "0 2x30" }
       - { series: 'quorate_disk_free_bytes{instance="one"}', values: "20 5x30" }
@@ -107,6 +108,14 @@ tests:
             exp_annotations:
               summary: "one runs and takes no part in its cluster"
               runbook: docs/operate/alerts.md#quoratenodeapart
+      - { alertname: QuorateTokensNotRequired, eval_time: 15m, exp_alerts: [] }
+      - alertname: QuorateTokensNotRequired
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "one accepts clients without a token"
+              runbook: docs/operate/alerts.md#quoratetokensnotrequired
       - { alertname: QuorateGroupsWithoutLeader, eval_time: 2m, exp_alerts: [] }
       - alertname: QuorateGroupsWithoutLeader
         eval_time: 4m

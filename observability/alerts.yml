@@ -18,6 +18,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs and takes no part in its cluster"
           runbook: docs/operate/alerts.md#quoratenodeapart
+      - alert: QuorateTokensNotRequired
+        expr: quorate_tokens_required == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} accepts clients without a token"
+          runbook: docs/operate/alerts.md#quoratetokensnotrequired
       - alert: QuorateGroupsWithoutLeader
         expr: quorate_replicas_without_leader > 0
         for: 2m

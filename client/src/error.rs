@@ -26,8 +26,11 @@ pub struct ClientError {
 }
 
 impl ClientError {
-    /// Whether what was asked for may have been done all the same, now or later. With any other error it was
-    /// not, and will not be.
+    /// Whether the request may have taken effect, or still may. After any other error, a command was not applied and
+    /// will not be.
+    ///
+    /// A management call has no such guarantee. It can fail after its change is committed, and the client retries
+    /// idempotent calls after a lost response. Repeat such a call, or read the state.
     #[must_use]
     pub fn outcome_unknown(&self) -> bool {
         self.reason == reason::OUTCOME_UNKNOWN

@@ -17,7 +17,8 @@ use tokio::sync::Notify;
 ///
 /// Commands may be submitted at the same time, and are applied in the order in which they reach the group's
 /// log. A session ends when it was not used for as long as its time-out says: see [`Session::keep_alive`].
-/// Once it has ended, commands fail with `SESSION_EXPIRED`, and nothing is applied.
+/// Once it has ended, commands fail with `SESSION_EXPIRED` and are not applied. A command with an unanswered
+/// earlier attempt fails with `OUTCOME_UNKNOWN` instead.
 #[derive(Debug)]
 pub struct Session {
     shared: Arc<Shared>,
@@ -145,7 +146,7 @@ impl Session {
         client.call(client.at_leader(group, Repeat::Harmless), run).await.map(drop)
     }
 
-    /// Ends the session. Commands of it that are still on their way are not applied any more.
+    /// Ends the session. Commands in flight are still applied if they reach the log first.
     ///
     /// # Errors
     /// When nobody answered in time; then it ends by itself.

@@ -66,8 +66,8 @@ spec:
       automountServiceAccountToken: false
       # A Service named quorate-config would define QUORATE_CONFIG_ variables, which a node refuses.
       enableServiceLinks: false
-      # Time to finish requests in flight and to hand over leadership.
-      terminationGracePeriodSeconds: 40
+      # Covers the shutdown delay, requests in flight and leader transfers.
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -127,6 +127,9 @@ spec:
                 quorate.$(POD_NAMESPACE),
                 quorate.$(POD_NAMESPACE).svc,
                 quorate.$(POD_NAMESPACE).svc.cluster.local
+            # A terminating pod receives requests until every proxy has removed its endpoint.
+            - name: QUORATE_CONFIG_TIMEOUTS__SHUTDOWN_DELAY_MS
+              value: "5000"
             - name: QUORATE_CONFIG_LIMITS__APPLY_THREADS
               value: auto
             - name: QUORATE_CONFIG_LIMITS__OBSERVER_THREADS

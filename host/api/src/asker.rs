@@ -1,6 +1,6 @@
 //! Who makes a call, and what that one may do.
 
-use super::{ApiError, tenancy, validate};
+use super::{ApiError, proxies, tenancy, validate};
 use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named};
 use quorate_runtime::{ActNote, Deadline, NodeHandle, RequestError};
 use quorate_tls::ConnectionInfo;
@@ -36,7 +36,9 @@ fn shown(metadata: &MetadataMap) -> Option<&str> {
 fn address(node: &NodeHandle, metadata: &MetadataMap, extensions: &Extensions) -> Option<SocketAddr> {
     let connection = extensions.get::<ConnectionInfo>()?;
     let shown = metadata.get_bin(CALLED_FROM).and_then(|shown| shown.to_bytes().ok());
-    shown.and_then(|shown| node.nodes.passed_on(&shown, connection)).or(connection.from)
+    shown
+        .and_then(|shown| node.nodes.passed_on(&shown, connection))
+        .or_else(|| proxies::client_address(extensions))
 }
 
 impl Asker {
@@ -52,7 +54,7 @@ impl Asker {
         let caller = node.rights.identify(shown(metadata), from, act, deadline).await?;
         node.rights.allow(&caller, act, Anything)?;
         let only = node.rights.only_of(&caller)?;
-        // The client of a call that another node passes on is elsewhere than at the other end of the connection.
+        // The connections of forwarding nodes and trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&only, extensions.get::<ConnectionInfo>())
             && connection.from == caller.from
         {

@@ -32,7 +32,7 @@ fn within(asked: Duration, config: &NodeConfig) -> Duration {
 }
 
 /// At most eight digits and a unit, as gRPC over HTTP/2 defines it.
-fn parse(text: &str) -> Option<Duration> {
+pub(super) fn parse(text: &str) -> Option<Duration> {
     const DIGITS_MAX: usize = 8;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > DIGITS_MAX || !digits.bytes().all(|byte| byte.is_ascii_digit()) {

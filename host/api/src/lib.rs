@@ -20,6 +20,7 @@ mod http;
 mod local_socket;
 mod nodes;
 mod plugins;
+mod proxies;
 mod redact;
 mod reload;
 mod serve;

@@ -10,6 +10,7 @@ use super::{
     http::{Door, Http},
     local_socket,
 };
+use futures::StreamExt;
 use quorate_proto::{
     errors::{self, ErrorKind},
     v1,
@@ -130,8 +131,8 @@ impl ApiServer {
         self
     }
 
-    /// Serves until `stop` is cancelled. Then it refuses what is new, answers what is in flight (which may
-    /// take `shutdown_timeout`), runs `close`, which ends the node and the streams of its peers, and returns.
+    /// Serves until `stop` is cancelled and the shutdown delay has passed. Then it refuses new requests, answers those
+    /// in flight within `shutdown_timeout`, runs `close`, which ends the node and its peer streams, and returns.
     pub async fn serve(
         self,
         listener: TcpListener,
@@ -149,14 +150,19 @@ impl ApiServer {
         let door = Door::new(Http::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));
-        let serving = connections::serve(acceptor, door, &node.quotas, closed.clone());
+        let serving = connections::serve(acceptor, door, &node, closed.clone());
         let ending = async {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = tell_health(&health, &node) => {}
                 () = hand_over_if(refused, &node) => {}
             }
+            let (was_ready, delay) = (health.is_ready(), node.config.current().shutdown_delay);
             health.set(false).await;
+            if was_ready && !delay.is_zero() {
+                tracing::info!("serving for another {delay:?}, so that load balancers can remove this node");
+                tokio::time::sleep(delay).await;
+            }
             gate.close();
             if !gate.empty(shutdown_timeout).await {
                 tracing::warn!("requests in flight are cut off after {shutdown_timeout:?}");
@@ -177,12 +183,7 @@ impl ApiServer {
 
 /// Tells whoever asks for the health of the node what the node itself thinks of it. Does not end.
 async fn tell_health(health: &Health, node: &NodeHandle) {
-    let mut told = None;
-    loop {
-        let takes_part = node.nodes.takes_part(told).await;
-        health.set(takes_part).await;
-        told = Some(takes_part);
-    }
+    node.nodes.readiness(&node.config).for_each(|is_ready| health.set(is_ready)).await;
 }
 
 /// Hands what the node leads to others whenever clients have been refused for a while. Does not end.

@@ -11,6 +11,7 @@ pub use live::LiveConfig;
 pub(crate) use live::changed;
 pub use quorate_node::ordinal::first_id;
 
+use ipnet::IpNet;
 use key::Setting;
 use quorate_node::control::ControlPolicy;
 use quorate_replica::CheckpointPolicy;
@@ -77,6 +78,8 @@ macro_rules! node_config {
             pub http_hosts: Vec<String>,
             /// Web pages that may call it, such as `https://console.example`.
             pub http_origins: Vec<String>,
+            /// The proxies whose `X-Forwarded-For` header is trusted.
+            pub http_trusted_proxies: Vec<IpNet>,
             /// How it speaks TLS, if it does.
             pub tls: Option<TlsSettings>,
             /// The collector that takes traces, such as `http://127.0.0.1:4317`; none: they are not recorded.
@@ -131,6 +134,7 @@ macro_rules! node_config {
                     http_address: String::new(),
                     http_hosts: Vec::new(),
                     http_origins: Vec::new(),
+                    http_trusted_proxies: Vec::new(),
                     tls: None,
                     traces_collector: None,
                     traces_begun_per_million: 0,
@@ -157,6 +161,8 @@ node_config! {
     hibernate_after_ms = 10_000 => hibernate_after: Option<Duration>;
     /// A connection that brings no request ends after so long; one of gRPC may stay silent.
     first_request_ms = 10_000 in 100..=600_000 => first_request_timeout: Duration, reloadable;
+    /// An idle HTTP/1 connection is closed after this time. Keep it above the load balancer's.
+    http_idle_ms = 120_000 in 100..=86_400_000 => http_idle_timeout: Duration, reloadable;
     /// How long a request that brings no deadline may take; at most `request_max_ms`.
     request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration, reloadable;
     // Checking and compiling an interpreter takes a minute of a slow machine.
@@ -164,6 +170,10 @@ node_config! {
     request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
     /// How long a node that hears nothing of the catalog goes on taking tokens.
     rights_kept_ms = 86_400_000 in 1_000..=INTERVAL_MS_MAX => rights_kept: Duration;
+    /// How long the node stays ready without a catalog leader; 0: indefinitely.
+    ready_without_leader_ms = 5_000 in 100..=3_600_000, or 0 => ready_without_leader: Option<Duration>, reloadable;
+    /// How long a stopping node keeps serving while it reports that it is not ready.
+    shutdown_delay_ms = 0 in 0..=600_000 => shutdown_delay: Duration;
     /// How long requests in flight may take when the node stops.
     shutdown_ms = 10_000 in 0..=600_000 => shutdown_timeout: Duration;
 

@@ -20,11 +20,13 @@ pub use source::ConfigSource;
 
 use environment::Environment;
 use file::{ConfigFile, HttpSection, NodeEntry, TlsSection, TracesSection};
+use ipnet::IpNet;
 use quorate_runtime::NodeConfig;
 use quorate_tls::{Plain, TlsSettings};
 use quorate_types::{GroupName, NodeId};
 use std::{
     collections::BTreeMap,
+    net::IpAddr,
     net::ToSocketAddrs,
     ops::Range,
     path::{Path, PathBuf},
@@ -173,6 +175,12 @@ impl Source<'_> {
                 return Err(self.refuse(origin, why));
             }
             node.http_origins.push(origin.get_ref().clone());
+        }
+        for proxy in &section.trusted_proxies {
+            let text = proxy.get_ref();
+            let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+            let why = || format!("trusted_proxies has {text:?}, which is not an IP address or a CIDR range");
+            node.http_trusted_proxies.push(network.map_err(|_| self.refuse(proxy, why()))?);
         }
         Ok(())
     }

@@ -85,7 +85,7 @@ impl Loaded {
         };
         Ok(Self {
             nodes: finished(nodes.map_err(unusable)?, &[HTTP2]),
-            clients: finished(clients.map_err(unusable)?, &[HTTP2, HTTP1]),
+            clients: finished(clients.map_err(unusable)?, &[HTTP2, HTTP1, b"http/1.0"]),
             calls: calling(calls.map_err(unusable)?),
             verifier,
             ends,

@@ -434,7 +434,8 @@ errors! {
     SESSION_EXPIRED {
         code: NOT_FOUND,
         cause: "it was closed, was not used for as long as its time-out, or never was",
-        remedy: "query the group to learn what was applied, then open another session",
+        remedy: "an earlier attempt with this ticket may have been applied, so query the group before you submit \
+            the command in a new session",
     }
     /// Too many answers of the session, or of all sessions of the group, wait for their client.
     SESSION_WINDOW_FULL {

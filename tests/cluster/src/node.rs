@@ -187,6 +187,14 @@ impl Node {
         self.wait()
     }
 
+    /// Sends SIGTERM without waiting for the process to exit.
+    ///
+    /// # Panics
+    /// If the node is not running.
+    pub fn request_stop(&self) {
+        self.signal(Signal::TERM);
+    }
+
     /// Has its process stand still, with SIGSTOP, as on a machine that hangs.
     ///
     /// # Panics

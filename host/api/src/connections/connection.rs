@@ -1,4 +1,11 @@
-use super::{Connections, activity::Activity, beginning::Beginning, gathering::Gathering, layer::Layer};
+use super::{
+    Connections,
+    activity::Activity,
+    beginning::Beginning,
+    closing::{Closing, LastResponse},
+    gathering::Gathering,
+    layer::Layer,
+};
 use quorate_tls::ConnectionInfo;
 use std::{
     io::{self, ErrorKind, IoSlice},
@@ -24,6 +31,7 @@ pub(crate) struct Connection {
     /// What has come of the beginning, and until when it must; none once it is here.
     beginning: Option<(Beginning, Pin<Box<Sleep>>)>,
     gathering: Gathering,
+    closing: Closing,
     connections: Arc<Connections>,
     number: u64,
 }
@@ -43,12 +51,31 @@ impl Connection {
         let beginning = Some((Beginning::default(), Box::pin(sleep((connections.patience)()))));
         let stream = Layer::new(stream, connections.certificates.clone(), info.clone());
         let gathering = Gathering::default();
-        Self { stream, info, activity, beginning, gathering, connections, number }
+        Self {
+            stream,
+            info,
+            activity,
+            beginning,
+            gathering,
+            closing: Closing::default(),
+            connections,
+            number,
+        }
     }
 
     /// What is known of it, which comes along with each request.
     pub(super) fn info(&self) -> &ConnectionInfo {
         &self.info
+    }
+
+    /// The place where the handler of HTTP/1 requests records each response.
+    pub(super) fn last_response(&self) -> Arc<LastResponse> {
+        self.closing.last.clone()
+    }
+
+    /// Fails if the connection was closed in favor of a new one. If not, the task is woken when that happens.
+    fn check_evicted(&self, context: &Context<'_>) -> io::Result<()> {
+        if self.activity.poll_closed(context) { Err(ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
     fn moved(&self, bytes: usize) {
@@ -75,9 +102,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.activity.poll_closed(context) {
-            return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
-        }
+        this.check_evicted(context)?;
         let before = buffer.filled().len();
         let read = Pin::new(&mut this.stream).poll_read(context, buffer);
         match &read {
@@ -98,6 +123,7 @@ impl AsyncRead for Connection {
 impl AsyncWrite for Connection {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
+        this.check_evicted(context)?;
         ready!(this.gathering.poll_turn(context, Instant::now(), bytes.len()));
         let written = Pin::new(&mut this.stream).poll_write(context, bytes);
         if let Poll::Ready(Ok(bytes)) = written {
@@ -112,6 +138,7 @@ impl AsyncWrite for Connection {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
+        this.check_evicted(context)?;
         let bytes = parts.iter().map(|part| part.len()).sum();
         ready!(this.gathering.poll_turn(context, Instant::now(), bytes));
         let written = Pin::new(&mut this.stream).poll_write_vectored(context, parts);
@@ -128,11 +155,22 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+        let this = self.get_mut();
+        let flushed = Pin::new(&mut this.stream).poll_flush(context);
+        // While an HTTP/1 response is pending, hyper flushes at each wake-up but does not read.
+        this.check_evicted(context)?;
+        if this.closing.is_abandoned(&mut this.stream, context) {
+            return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
+        }
+        flushed
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
+        let this = self.get_mut();
+        if !this.closing.is_lingering() {
+            ready!(Pin::new(&mut this.stream).poll_shutdown(context))?;
+        }
+        this.closing.poll_linger(&mut this.stream, context).map(Ok)
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod activity;
 mod beginning;
+mod closing;
 mod connection;
 mod gathering;
 mod layer;
@@ -10,6 +11,7 @@ mod protocol;
 #[cfg(test)]
 mod tests;
 
+pub(super) use closing::{DISCARDED_BYTES_MAX, LINGER_MAX, lingers_after};
 pub(super) use protocol::serve;
 
 use activity::Activity;

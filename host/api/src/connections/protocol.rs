@@ -2,15 +2,22 @@
 
 use super::{Acceptor, connection::Connection};
 use crate::http::Door;
-use hyper::{Request, body::Incoming, rt::Executor, service::service_fn};
+use futures::TryFutureExt;
+use hyper::{
+    Method, Request, Response, Version, body::Incoming, header::CONTENT_LENGTH, rt::Executor,
+    service::service_fn,
+};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     server::{conn::auto::Builder, graceful::GracefulShutdown},
 };
-use quorate_runtime::{ConnectionTasks, TenantQuotas};
+use quorate_runtime::{ConnectionTasks, NodeHandle};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tonic::{body::Body, codegen::Service};
+use tonic::{
+    body::Body,
+    codegen::{Body as _, Service},
+};
 
 /// Requests of one connection that may be served at a time.
 const CONCURRENT_STREAMS_MAX: u32 = 4096;
@@ -38,22 +45,23 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
 
 /// Serves whoever connects until `hang_up` is cancelled. Then it listens no more, and returns once all connections have
 /// ended what they had begun.
-pub(crate) async fn serve(
-    mut acceptor: Acceptor,
-    door: Door,
-    quotas: &TenantQuotas,
-    hang_up: CancellationToken,
-) {
+pub(crate) async fn serve(mut acceptor: Acceptor, door: Door, node: &NodeHandle, hang_up: CancellationToken) {
     let open = GracefulShutdown::new();
     while let Some(connection) = hang_up.run_until_cancelled(acceptor.accept()).await {
-        let tasks = quotas.tasks(connection.info());
-        speak(connection, door.clone(), &tasks, &open);
+        let tasks = node.quotas.tasks(connection.info());
+        speak(connection, door.clone(), &tasks, &open, node.config.current().http_idle_timeout);
     }
     drop(acceptor);
     open.shutdown().await;
 }
 
-fn speak(connection: Connection, door: Door, tasks: &ConnectionTasks, open: &GracefulShutdown) {
+fn speak(
+    connection: Connection,
+    door: Door,
+    tasks: &ConnectionTasks,
+    open: &GracefulShutdown,
+    idle_timeout: Duration,
+) {
     let mut builder = Builder::new(Streams(tasks.clone()));
     builder
         .http2()
@@ -66,13 +74,23 @@ fn speak(connection: Connection, door: Door, tasks: &ConnectionTasks, open: &Gra
         .max_local_error_reset_streams(None)
         .keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-    // Without a timer the head of a request could take for ever.
-    builder.http1().timer(TokioTimer::new());
+    // The header timeout starts after the previous response, so it is also the idle timeout.
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(idle_timeout).half_close(true);
+    let last_response = connection.last_response();
     let info = connection.info().clone();
     let answer = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(info.clone());
-        door.clone().call(request)
+        let (is_head, has_body) = (request.method() == Method::HEAD, !request.body().is_end_stream());
+        let http1 = (request.version() < Version::HTTP_2).then(|| last_response.clone());
+        door.clone().call(request).map_ok(move |mut response| {
+            match http1 {
+                Some(last_response) => last_response.record(has_body, &mut response),
+                None if is_head => remove_body(&mut response),
+                None => {}
+            }
+            response
+        })
     });
     let served = open.watch(builder.serve_connection(TokioIo::new(connection), answer).into_owned());
     tasks.spawn(async move {
@@ -80,4 +98,12 @@ fn speak(connection: Connection, door: Door, tasks: &ConnectionTasks, open: &Gra
             tracing::debug!(%error, "a connection has broken");
         }
     });
+}
+
+/// Turns a response into the response to `HEAD`. hyper does this only for HTTP/1.
+fn remove_body(response: &mut Response<Body>) {
+    if let Some(length) = response.body().size_hint().exact() {
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
+    *response.body_mut() = Body::empty();
 }

@@ -1,6 +1,7 @@
 //! Whoever makes a request over HTTP, as the services of gRPC get to know them.
 
 use super::refused::Refused;
+use crate::proxies;
 use quorate_runtime::{Deadline, LiveConfig};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{TRACEPARENT, TRACESTATE};
@@ -12,9 +13,9 @@ use tonic::{
 };
 
 /// How long the request may take, in milliseconds, as in the protocol of Connect.
-const TIMEOUT: &str = "connect-timeout-ms";
+pub(super) const TIMEOUT: &str = "connect-timeout-ms";
 /// Whether the client goes to the leader itself.
-const REDIRECT: &str = "quorate-redirect";
+pub(super) const REDIRECT: &str = "quorate-redirect";
 
 /// What a caller says goes on with its calls.
 const PASSED_ON: [HeaderName; 3] =
@@ -49,23 +50,31 @@ impl Caller {
                 }
             },
         };
+        let redirect = match parts
+            .headers
+            .get(REDIRECT)
+            .map(|value| value.as_bytes().to_ascii_lowercase())
+            .as_deref()
+        {
+            Some(b"true") => Some(asked_for(&parts.uri)),
+            Some(b"false") | None => None,
+            Some(_) => {
+                return Err(Refused::request(StatusCode::BAD_REQUEST, REDIRECT, "it must be true or false"));
+            }
+        };
         let goes_on =
             PASSED_ON.into_iter().filter_map(|name| Some((name.clone(), parts.headers.get(name)?.clone())));
         Ok(Self {
             metadata: goes_on.collect(),
             extensions: parts.extensions.clone(),
             deadline: Deadline::after(asked.unwrap_or(timeout).min(config.request_timeout_max)),
-            redirect: parts
-                .headers
-                .get(REDIRECT)
-                .filter(|value| *value == "true")
-                .map(|_| asked_for(&parts.uri)),
+            redirect,
         })
     }
 
-    /// The other end of its connection.
+    /// The client's address.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        self.extensions.get::<ConnectionInfo>()?.from
+        proxies::client_address(&self.extensions)
     }
 
     /// Whether nobody could read along.

@@ -26,9 +26,9 @@ use tonic::{
 
 /// Which command of a session this is: `TERM.NUMBER.SEQUENCE`. Sent again with the same, it is not applied
 /// again.
-const TICKET: &str = "quorate-ticket";
+pub(super) const TICKET: &str = "quorate-ticket";
 /// The first command of the session whose answer the client may still ask for; if not said, this one.
-const ANSWERED_BELOW: &str = "quorate-answered-below";
+pub(super) const ANSWERED_BELOW: &str = "quorate-answered-below";
 
 /// What came of it: `reply`, `rejection` or `trap`.
 const OUTCOME: &str = "quorate-outcome";
@@ -38,6 +38,9 @@ const TRAP: &str = "quorate-trap";
 const INDEX: &str = "quorate-index";
 /// Set where a session gives the answer of the first time.
 const REPEATED: &str = "quorate-repeated";
+
+/// Enough for the placeholders that JSON clients send instead of an empty body.
+const EMPTY_BODY_BYTES_MAX: usize = 16;
 
 const BYTES: &str = "application/octet-stream";
 
@@ -168,8 +171,19 @@ impl Http {
     }
 
     /// Opens a session and gives its id, with which tickets begin.
-    pub(super) async fn open_session(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
+    pub(super) async fn open_session(
+        &self,
+        group: String,
+        parts: &Parts,
+        body: Body,
+    ) -> Result<Answer, Refused> {
         let caller = self.caller(parts)?;
+        let why = "this route has no body; pass `timeout_ms` in the query string";
+        let unexpected = || Refused::request(StatusCode::BAD_REQUEST, "the body", why);
+        let body = body::read(body, EMPTY_BODY_BYTES_MAX, caller.deadline, unexpected).await?;
+        if !matches!(body.trim_ascii(), b"" | b"{}" | b"null") {
+            return Err(unexpected());
+        }
         let mut timeout_ms = 0;
         for (name, value) in query_string(parts) {
             timeout_ms = match value.parse() {

@@ -1,6 +1,7 @@
 //! Tells gRPC and all other HTTP apart.
 
-use super::{Http, counted::Counted};
+use super::{Http, counted::Counted, parameters};
+use crate::proxies;
 use futures::{
     FutureExt,
     future::{self, BoxFuture},
@@ -49,7 +50,8 @@ impl Service<Request<Body>> for Door {
         self.grpc.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        proxies::identify_client(&mut request, &self.http.node.config);
         let is_grpc = is_grpc(request.headers());
         if let Err(refused) = self.http.check_encryption(request.uri(), request.extensions()) {
             let answer = if is_grpc { refused.into_grpc() } else { refused.into_answer() };
@@ -59,9 +61,9 @@ impl Service<Request<Body>> for Door {
             // Only browsers say where they come from.
             let is_of_page = request.headers().contains_key(ORIGIN);
             let refused = is_of_page.then(|| self.http.check_origin(request.uri(), request.headers()));
-            return match refused {
-                Some(Err(refused)) => future::ready(Ok(refused.into_grpc())).boxed(),
-                Some(Ok(())) | None => self.grpc.call(request),
+            return match refused.unwrap_or(Ok(())).and_then(|()| parameters::check_grpc(request.headers())) {
+                Err(refused) => future::ready(Ok(refused.into_grpc())).boxed(),
+                Ok(()) => self.grpc.call(request),
             };
         }
         let http = self.http.clone();

@@ -148,6 +148,8 @@ impl Http {
         path: &PathAndQuery,
         message: Bytes,
     ) -> Result<Bytes, Refused> {
+        // A stopping node also waits for the requests that it has forwarded.
+        let _in_flight = self.api.gate.enter().ok();
         let ask = |callee: Callee, request| callee.ask(request, path.clone());
         self.follow(caller, repeat, message, ask).await
     }
@@ -187,7 +189,7 @@ impl Http {
                         let scheme = if caller.is_encrypted() { "https" } else { "http" };
                         let address = self.node.nodes.client_address(leader.node).unwrap_or(leader.address);
                         let location = format!("{scheme}://{address}{asked}");
-                        return Err(Refused::elsewhere(status, location));
+                        return Err(unknown.unwrap_or_else(|| Refused::elsewhere(status, location)));
                     }
                     None => Some(leader),
                 },

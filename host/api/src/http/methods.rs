@@ -94,7 +94,9 @@ impl Http {
             let why = "it is a stream: see /openapi.json for the paths of commands, events and plugins";
             return Err(Refused::request(StatusCode::NOT_IMPLEMENTED, "the method", why));
         }
-        let is_json = |content: &str| content.split(';').next().is_some_and(|content| content.trim() == JSON);
+        let is_json = |content: &str| {
+            content.split(';').next().is_some_and(|content| content.trim().eq_ignore_ascii_case(JSON))
+        };
         if !parts.headers.get(CONTENT_TYPE).and_then(|content| content.to_str().ok()).is_some_and(is_json) {
             let why = "this path takes JSON, said with `Content-Type: application/json`";
             return Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));

@@ -15,14 +15,22 @@ mod leaders;
 pub(super) mod methods;
 mod metrics;
 mod openapi;
+mod parameters;
 mod raw;
 mod refused;
+mod remainder;
 mod resource;
 mod uploads;
 
 pub(super) use door::Door;
 
-use super::{api::Api, asker::Asker, connections::Connections, health::Health, trace};
+use super::{
+    api::Api,
+    asker::Asker,
+    connections::{Connections, lingers_after},
+    health::Health,
+    trace,
+};
 use answer::{Answer, JSON, answer, text};
 use bytes::Bytes;
 use caller::Caller;
@@ -34,14 +42,15 @@ use quorate_catalog::Act;
 use quorate_runtime::{NodeHandle, Span};
 use quorate_types::SecurityStep;
 use refused::Refused;
+use remainder::Remainder;
 use resource::Resource;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Mutex;
 use tonic::{
     body::Body,
     codegen::http::{
-        HeaderMap, HeaderValue, Method, Request, StatusCode,
-        header::{ALLOW, CONTENT_ENCODING, ORIGIN},
+        HeaderMap, HeaderValue, Method, Request, StatusCode, Version,
+        header::{ALLOW, CONNECTION, CONTENT_ENCODING, ORIGIN, TRANSFER_ENCODING},
         request::Parts,
     },
     service::Routes,
@@ -93,7 +102,8 @@ impl Http {
     }
 
     async fn answer(&self, request: Request<Body>) -> Answer {
-        let (mut parts, body) = request.into_parts();
+        let (mut parts, mut body) = request.into_parts();
+        let remainder = (parts.version == Version::HTTP_2).then(|| Remainder::of(&mut body));
         let origin = parts.headers.get(ORIGIN).cloned();
         let mut answer = match self.answer_or_refuse(&mut parts, body).await {
             Ok(answer) => answer,
@@ -108,7 +118,14 @@ impl Http {
                 }
             }
         };
+        if let Some(remainder) = remainder.filter(|_| lingers_after(answer.status())) {
+            remainder.discard().await;
+        }
         self.show(origin.as_ref(), &mut answer);
+        if parts.version < Version::HTTP_2 && !self.health.is_ready() {
+            // A TCP load balancer can move a client to another node only when the client reconnects.
+            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         answer
     }
 
@@ -139,6 +156,7 @@ impl Http {
         if let Some(act) = resource.act().filter(|_| self.asks_for_tokens()) {
             self.find_asker(parts, act).await?;
         }
+        parameters::check_http(&resource, parts)?;
         let mut span = self.begin(&resource, parts);
         let answered = self.answer_for(resource, parts, body).await;
         if let (Some(span), Err(refused)) = (&mut span, &answered) {
@@ -177,7 +195,7 @@ impl Http {
             Resource::Queries { group } => self.query(group, parts, body).await,
             Resource::Events { group } => self.watch(group, parts).await,
             Resource::Audit => self.watch_audit(parts).await,
-            Resource::Sessions { group } => self.open_session(group, parts).await,
+            Resource::Sessions { group } => self.open_session(group, parts, body).await,
             Resource::Session { group, id } => self.close_session(group, &id, parts).await,
             Resource::Plugin { reference } => self.upload(reference, parts, body).await,
             Resource::Method(method) => self.call(method, parts, body).await,
@@ -196,7 +214,22 @@ fn check_size(headers: &HeaderMap) -> Result<(), Refused> {
 
 /// Refuses a packed body: its plugin would get other bytes than the client means.
 fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
-    if headers.get_all(CONTENT_ENCODING).iter().all(|encoding| encoding == "identity") {
+    // hyper removes a final `chunked`, and passes any coding before it through.
+    let mut codings = headers.get_all(TRANSFER_ENCODING).into_iter();
+    if codings.next().is_some_and(|first| !first.as_bytes().eq_ignore_ascii_case(b"chunked"))
+        || codings.next().is_some()
+    {
+        return Err(Refused::request(
+            StatusCode::NOT_IMPLEMENTED,
+            "transfer-encoding",
+            "only `chunked` is supported",
+        ));
+    }
+    if headers
+        .get_all(CONTENT_ENCODING)
+        .iter()
+        .all(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"identity"))
+    {
         return Ok(());
     }
     let why = "it is packed, and nodes take it only as it is, without `Content-Encoding`";

@@ -35,6 +35,7 @@ impl LiveConfig {
             let config = Arc::make_mut(config);
             config.http_hosts.clone_from(&loaded.http_hosts);
             config.http_origins.clone_from(&loaded.http_origins);
+            config.http_trusted_proxies.clone_from(&loaded.http_trusted_proxies);
             NodeConfig::KEYS.iter().filter(|key| key.is_reloadable).for_each(|key| key.copy(loaded, config));
         });
         self.current()

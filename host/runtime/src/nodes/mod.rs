@@ -10,6 +10,7 @@ mod finalization;
 mod joining;
 mod passed_on;
 mod pods;
+mod readiness;
 mod removal;
 mod standing;
 mod troubles;

@@ -201,7 +201,7 @@ async fn run(
         folder = %config.node.data_folder.display(),
         "the node runs"
     );
-    starting.ready(node.handle(), stop.clone(), config.node.shutdown_timeout);
+    starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
     ready(&config);
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));

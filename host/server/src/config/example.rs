@@ -29,6 +29,8 @@ advertise = "one.example:7300"
 hosts = []
 # Web pages that may call the node, such as "https://console.example". No others can.
 origins = []
+# Proxies whose X-Forwarded-For header is trusted: addresses, or ranges such as "10.0.0.0/24".
+trusted_proxies = []
 
 [tls]
 # The certificate of this node, its key, and the authorities of all nodes, in PEM. Without this

@@ -57,6 +57,9 @@ pub(super) struct HttpSection {
     /// Web pages that may call it.
     #[serde(default)]
     pub(super) origins: Vec<Spanned<String>>,
+    /// The proxies whose `X-Forwarded-For` header is trusted.
+    #[serde(default)]
+    pub(super) trusted_proxies: Vec<Spanned<String>>,
 }
 
 /// The table `[tls]`. Its files are in PEM.

@@ -46,7 +46,7 @@ const fn reloadable(key: Key) -> Key {
 }
 
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
-const STRUCTURED: [Row; 15] = [
+const STRUCTURED: [Row; 16] = [
     (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
     (key("", "node", Syntax::Scalar), |config| {
         if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
@@ -66,6 +66,9 @@ const STRUCTURED: [Row; 15] = [
     }),
     (reloadable(key("http", "origins", Syntax::List)), |config| {
         array(config.node.http_origins.iter().map(|origin| quoted(origin)))
+    }),
+    (reloadable(key("http", "trusted_proxies", Syntax::List)), |config| {
+        array(config.node.http_trusted_proxies.iter().map(|proxy| quoted(&proxy.to_string())))
     }),
     (key("tls", "certificate", Syntax::Text), |config| tls_file(config, |tls| &tls.certificate)),
     (key("tls", "key", Syntax::Text), |config| tls_file(config, |tls| &tls.key)),

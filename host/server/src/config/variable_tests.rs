@@ -89,6 +89,7 @@ fn a_relative_path_in_a_variable_starts_at_the_working_directory() {
 fn a_bad_variable_is_refused_by_name() {
     for (name, value, part) in [
         ("LIMITS__APPLY_THREADS", "0", "must be 1 to 256"),
+        ("HTTP__TRUSTED_PROXIES", "10.0.0.0/33", "not an IP address or a CIDR range"),
         ("LIMITS__APPLY_THREADS", "many", "apply_threads = 2"),
         ("LIMITS__APPLY_THREADS", "", "apply_threads = 2"),
         ("LIMITS__APPLY_THREADS", "99999999999999999999", ""),

@@ -90,6 +90,9 @@ def before_call(context, case, **kwargs):
     if "group" in case.path_parameters:
         tenant, group = GROUP.split("/")
         case.path_parameters |= {"tenant": tenant, "group": group}
+    if "session" in case.path_parameters:
+        # The pattern cannot exclude 20-digit numbers that exceed 64 bits.
+        case.path_parameters["session"] = f"1.{NOBODY}"
     if "timeout_ms" in case.query:
         case.query["timeout_ms"] = 5000
     if "Quorate-Ticket" in case.headers:

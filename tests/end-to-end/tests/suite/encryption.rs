@@ -152,9 +152,13 @@ async fn follow_the_page(cluster: &Cluster) {
 
 /// Clients that offer HTTP/1.1, HTTP/2, both or neither while they agree on keys. Any node asks the leader.
 async fn everybody_is_answered(cluster: &Cluster, made: &Certificates) {
-    for (offer, version) in
-        [("--http1.1", "1.1"), ("--http2-prior-knowledge", "2"), ("--http2", "2"), ("--no-alpn", "1.1")]
-    {
+    for (offer, version) in [
+        ("--http1.1", "1.1"),
+        ("--http2-prior-knowledge", "2"),
+        ("--http2", "2"),
+        ("--no-alpn", "1.1"),
+        ("--http1.0", "1"),
+    ] {
         for node in cluster.nodes() {
             let address = format!("https://{}/v1/groups/test/group/commands", node.address());
             let arguments = [offer, "--data-binary", "add 0", "--write-out", " by %{http_version}"];

@@ -248,8 +248,11 @@ async fn every_node_lets_callers_do_what_is_theirs_whatever_they_say_of_themselv
         assert!(clients.len() == 1 && clients[0]["address"] == CLIENT.to_string(), "node {node}: {told}");
     }
 
+    let metrics = async || ask(cluster.node(1).address(), "GET /metrics", &root, b"").await.body;
+    assert!(metrics().await.contains("\nquorate_tokens_required 0"));
     let required = json!({ "step": "SECURITY_STEP_REQUIRED" });
     assert_eq!(call(&cluster, 1, "Access/SetSecurity", &root, &required).await.0, 200);
+    assert!(metrics().await.contains("\nquorate_tokens_required 1"));
     for node in 1..=3 {
         // It hears of the step a little later.
         wait::until("the node asks for tokens", async || {

@@ -28,7 +28,7 @@ impl Http {
     }
 
     /// What the API itself knows.
-    fn families(&self) -> [Family; 5] {
+    fn families(&self) -> [Family; 6] {
         let (uploads, watches) = self.api.in_use();
         let plain = self.connections.plain();
         let by = |whose: &str| vec![("by", whose.to_owned())];
@@ -47,6 +47,11 @@ impl Http {
                 "quorate_plain_connections",
                 "Connections without TLS, by other nodes and by clients.",
                 [(by("nodes"), plain.nodes), (by("clients"), plain.clients)],
+            ),
+            Family::gauge(
+                "quorate_tokens_required",
+                "1 if clients must authenticate with a token, 0 if the node accepts clients without one.",
+                u64::from(self.asks_for_tokens()),
             ),
             Family::gauge("quorate_watches", "Clients that watch events.", watches),
             Family::gauge("quorate_uploads", "Plugins that are being uploaded.", uploads),

@@ -5,8 +5,8 @@ use crate::validate;
 use serde_json::{Map, Value, json};
 
 /// The id of a session, and a command of it.
-const SESSION: &str = r"^[0-9]{1,19}\.[0-9]{1,19}$";
-const TICKET: &str = r"^[0-9]{1,19}\.[0-9]{1,19}\.[1-9][0-9]{0,18}$";
+const SESSION: &str = r"^[0-9]{1,20}\.[0-9]{1,20}$";
+const TICKET: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
 
 /// The operations by their paths. A test holds them to those that there are.
 pub(super) fn operations() -> Map<String, Value> {
@@ -34,12 +34,12 @@ pub(super) fn operations() -> Map<String, Value> {
             "/v1/groups/{tenant}/{group}/commands",
             json!({ "post": {
                 "operationId": "submit",
-                "description": "Submits the body as a command.",
+                "description": "Submits the body as a command. Retry automatically only with a `Quorate-Ticket`: after a timeout, a broken connection or a proxy's error, the command may have been applied.",
                 "parameters": [
                     part("tenant"),
                     part("group"),
-                    said("header", "Quorate-Ticket", "Which command of a session it is, such as 5.17.1; it is then applied once however often it is sent", json!({ "type": "string", "pattern": TICKET })),
-                    said("header", "Quorate-Answered-Below", "The first command of the session whose answer may still be asked for; if not said, this one", number(0, u64::MAX)),
+                    said("header", "Quorate-Ticket", "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET })),
+                    said("header", "Quorate-Answered-Below", "The lowest sequence number that may still be retried; by default, that of the ticket. Requires `Quorate-Ticket`", number(0, u64::MAX)),
                 ],
                 "requestBody": { "required": true, "content": bytes() },
                 "responses": outcomes(),
@@ -91,7 +91,7 @@ pub(super) fn operations() -> Map<String, Value> {
             json!({ "post": {
                 "operationId": "openSession",
                 "description": "Opens a session, with whose id tickets begin.",
-                "parameters": [part("tenant"), part("group"), said("query", "timeout_ms", "It ends when it was not used for so long", number(0, u64::MAX))],
+                "parameters": [part("tenant"), part("group"), said("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
                 "responses": { "201": { "description": "Its id", "content": told() }, "default": error() },
             }}),
         ),

@@ -1,0 +1,75 @@
+//! Refuses headers and query parameters that a route would otherwise ignore.
+
+use super::{
+    caller::{REDIRECT, TIMEOUT},
+    commands::{ANSWERED_BELOW, TICKET},
+    query_string,
+    refused::Refused,
+    resource::Resource,
+};
+use crate::deadline;
+use std::collections::BTreeSet;
+use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
+
+/// Headers of which only one value can take effect.
+const SINGLE_VALUED: [&str; 5] = [TICKET, ANSWERED_BELOW, TIMEOUT, REDIRECT, "last-event-id"];
+/// An ignored ticket would make the client believe that a retry is safe.
+const TICKET_UNSUPPORTED: &str =
+    "only /v1/groups/TENANT/GROUP/commands accepts this header; `Submit` has a `ticket` field instead";
+
+fn refuse(what: &'static str, why: impl Into<String>) -> Result<(), Refused> {
+    Err(Refused::request(StatusCode::BAD_REQUEST, what, why))
+}
+
+/// Checks an HTTP request. Routes that have query parameters check the names and values themselves.
+pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), Refused> {
+    // Monitoring tools add parameters of their own, and a failed probe would take the node out of service.
+    if resource.is_for_watchers() {
+        return Ok(());
+    }
+    check_headers(resource, &parts.headers)?;
+    let has_parameters = !matches!(
+        resource,
+        Resource::Commands { .. } | Resource::Session { .. } | Resource::Plugin { .. } | Resource::Method(_)
+    );
+    let mut names = BTreeSet::new();
+    for (name, _) in query_string(parts) {
+        if !has_parameters {
+            return refuse("the query string", "this route has no query parameters");
+        }
+        if name != "topic"
+            && let Some(name) = names.replace(name)
+        {
+            return refuse("the query string", format!("{name:?} is given more than once"));
+        }
+    }
+    Ok(())
+}
+
+fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused> {
+    for name in SINGLE_VALUED {
+        let mut values = headers.get_all(name).into_iter();
+        if values.next().is_some_and(|first| values.any(|other| other != first)) {
+            return refuse(name, "it is given more than once, with different values");
+        }
+    }
+    let is_idempotent = resource.method() != Method::POST || matches!(resource, Resource::Queries { .. });
+    match (headers.contains_key(TICKET), headers.contains_key(ANSWERED_BELOW)) {
+        (true, _) if !is_idempotent && !matches!(resource, Resource::Commands { .. }) => {
+            refuse(TICKET, TICKET_UNSUPPORTED)
+        }
+        (false, true) => refuse(ANSWERED_BELOW, "it requires `Quorate-Ticket`"),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the metadata of a gRPC call.
+pub(super) fn check_grpc(headers: &HeaderMap) -> Result<(), Refused> {
+    if headers.contains_key(TICKET) {
+        return refuse(TICKET, TICKET_UNSUPPORTED);
+    }
+    match headers.get("grpc-timeout").map(|value| value.to_str().ok().and_then(deadline::parse)) {
+        Some(None) => refuse("grpc-timeout", "it must be at most eight digits and a unit, such as 500m"),
+        _ => Ok(()),
+    }
+}

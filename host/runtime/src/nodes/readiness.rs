@@ -1,0 +1,44 @@
+//! Whether load balancers should send requests to this node.
+
+use super::{Nodes, is_majority_gone};
+use crate::{LiveConfig, clock};
+use futures::{Stream, stream};
+use quorate_node::Isolation;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How often the connection to the catalog leader is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Nodes {
+    /// Yields the current readiness immediately, and then every change. Never ends.
+    ///
+    /// A node is ready if it [takes part](Self::takes_part), unless it has had no catalog leader for
+    /// `ready_without_leader_ms`.
+    pub fn readiness<'a>(&'a self, config: &'a LiveConfig) -> impl Stream<Item = bool> + Send + 'a {
+        stream::unfold((Isolation::default(), None), move |(mut isolation, reported)| async move {
+            loop {
+                let takes_part = self.takes_part(None).await;
+                let (now, grace) = (clock::monotonic(), config.current().ready_without_leader);
+                isolation.observe(now, self.reaches_catalog_leader());
+                let is_isolated =
+                    grace.is_some_and(|grace| isolation.exceeds(now, grace, self.config.election_timeout));
+                let is_ready = takes_part && !is_isolated;
+                if reported != Some(is_ready) {
+                    if is_isolated {
+                        tracing::warn!("the node is not ready: it cannot reach a catalog leader");
+                    }
+                    return Some((is_ready, (isolation, Some(is_ready))));
+                }
+                let _ = timeout(POLL_INTERVAL, self.takes_part(Some(takes_part))).await;
+            }
+        })
+    }
+
+    /// A hibernating catalog keeps its last leader during a partition, so the connections are checked too.
+    fn reaches_catalog_leader(&self) -> bool {
+        let reachable = self.cluster.reachable();
+        self.catalog.leader().is_some_and(|leader| reachable.contains(&leader))
+            && !is_majority_gone(&self.catalog.own_configuration().members, &reachable)
+    }
+}

@@ -1,0 +1,160 @@
+//! Protocol details that proxies and unusual clients depend on.
+
+use quorate_end_to_end::{Cluster, Settings, plain_http::ask, say_skipped, wait};
+use std::{fs, future::poll_fn, process::Command};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
+};
+use tonic::{
+    body::Body,
+    codegen::{Body as _, Service, http::Request},
+};
+
+const GROUP: &str = "/v1/groups/test/count";
+const JSON: &str = "content-type: application/json\r\n";
+
+async fn node(configuration: &str) -> Cluster {
+    Cluster::start_with(Settings { nodes: 1, configuration: configuration.to_owned(), ..Settings::default() })
+        .await
+}
+
+async fn counter() -> Cluster {
+    let cluster = node("").await;
+    cluster.upload("counter").await;
+    cluster.create("count", "counter").await;
+    cluster
+}
+
+/// Sends a whole keep-alive request before it reads anything.
+async fn send(cluster: &Cluster, first: &str, body: &[u8]) -> TcpStream {
+    let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node listens");
+    let head = format!("{first} HTTP/1.1\r\nhost: localhost\r\n{JSON}content-length: {}\r\n\r\n", body.len());
+    stream.write_all(&[head.as_bytes(), body].concat()).await.expect("the node reads the request");
+    stream
+}
+
+async fn read_until_closed(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    timeout(wait::PATIENCE / 2, stream.read_to_string(&mut response))
+        .await
+        .expect("it closes")
+        .expect("no reset");
+    response
+}
+
+#[tokio::test]
+async fn head_over_http2_has_a_length_and_no_body() {
+    let cluster = node("").await;
+    let mut channel = cluster.channel(1).await;
+    poll_fn(|context| channel.poll_ready(context)).await.expect("connected");
+    let request = Request::head("/readyz").body(Body::empty()).expect("a valid request");
+    let response = channel.call(request).await.expect("no protocol error");
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["content-length"], "3");
+    assert!(response.body().is_end_stream());
+}
+
+#[tokio::test]
+async fn an_idle_connection_closes_after_the_configured_time() {
+    let cluster = node("[timeouts]\nhttp_idle_ms = 100\n").await;
+    let response = read_until_closed(send(&cluster, "GET /healthz", b"").await).await;
+    assert!(response.starts_with("HTTP/1.1 200 ") && !response.contains("connection: close"), "{response}");
+}
+
+#[tokio::test]
+async fn a_client_can_finish_sending_a_refused_body() {
+    let cluster = node("").await;
+    // Larger than the socket buffers.
+    let stream = send(&cluster, "POST /quorate.v1.Groups/List", &vec![b' '; 16 << 20]).await;
+    let response = read_until_closed(stream).await;
+    assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
+
+    let file = cluster.folder().join("body");
+    fs::write(&file, vec![b' '; 5 << 20]).expect("written");
+    let mut curl = Command::new("curl");
+    curl.args([
+        "--http2-prior-knowledge",
+        "--noproxy",
+        "*",
+        "--write-out",
+        "%{http_code}",
+        "--header",
+        JSON.trim(),
+    ]);
+    curl.args(["--data-binary", &format!("@{}", file.display())]);
+    match curl.arg(format!("http://{}/quorate.v1.Groups/List", cluster.node(1).address())).output() {
+        Ok(output) => assert!(output.status.success() && output.stdout.ends_with(b"}413"), "{output:?}"),
+        Err(error) => say_skipped("curl", &error.to_string()),
+    }
+}
+
+#[tokio::test]
+async fn a_half_closed_command_is_answered_and_a_half_closed_watch_ends() {
+    let cluster = counter().await;
+    let mut command = send(&cluster, &format!("POST {GROUP}/commands"), b"add 7").await;
+    command.shutdown().await.expect("half-closed");
+    let response = read_until_closed(command).await;
+    assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\n7"), "{response}");
+
+    let mut watch = send(&cluster, &format!("GET {GROUP}/events"), b"").await;
+    watch.read_u8().await.expect("the stream starts");
+    watch.shutdown().await.expect("half-closed");
+    assert!(read_until_closed(watch).await.contains(" 200 OK"));
+}
+
+#[tokio::test]
+async fn a_retry_after_the_end_of_its_session_warns_that_it_may_have_been_applied() {
+    let cluster = counter().await;
+    let address = cluster.node(1).address();
+    let session = ask(address, &format!("POST {GROUP}/sessions"), "", b"").await.body;
+    let (submit, ticket) =
+        (format!("POST {GROUP}/commands"), format!("quorate-ticket: {}.1\r\n", session.trim()));
+    assert_eq!(ask(address, &submit, &ticket, b"add 1").await.body, "1");
+    ask(address, &format!("DELETE {GROUP}/sessions/{}", session.trim()), "", b"").await;
+    let retry = ask(address, &submit, &ticket, b"add 1").await;
+    assert_eq!((retry.status, retry.header("quorate-reason")), (404, Some("session_expired")));
+    assert!(retry.body.contains("may have been applied"), "{retry:?}");
+    assert_eq!(cluster.answer("count", "get").await, "1");
+}
+
+#[tokio::test]
+async fn headers_and_parameters_take_effect_or_are_refused() {
+    let cluster = counter().await;
+    let (submit, add) = ("/quorate.v1.Commands/Submit", r#"{"group": "test/count", "command": "YWRkIDE="}"#);
+    let chunks = "5\r\nadd 0\r\n0\r\n\r\n";
+    let ticket = format!("{JSON}quorate-ticket: 1.1.1\r\n");
+    let mut wrong = Vec::new();
+    for (path, headers, body, expected) in [
+        ("GROUP/commands", "transfer-encoding: gzip, chunked\r\n", chunks, 501),
+        ("GROUP/commands", "transfer-encoding: gzip\r\ntransfer-encoding: chunked\r\n", chunks, 501),
+        ("GROUP/commands", "transfer-encoding: Chunked\r\ncontent-encoding: Identity\r\n", chunks, 200),
+        ("/quorate.v1.Groups/List", "content-type: Application/JSON; charset=utf-8\r\n", "{}", 200),
+        ("/quorate.v1.Groups/List?tenant=other", JSON, "{}", 400),
+        (submit, ticket.as_str(), add, 400),
+        ("GROUP/commands?ticket=1.1.1", "", "add 1", 400),
+        ("GROUP/commands", "quorate-answered-below: 1\r\n", "add 1", 400),
+        ("GROUP/commands", "quorate-ticket: 1.1.1\r\nquorate-ticket: 1.1.2\r\n", "add 1", 400),
+        ("GROUP/commands", "quorate-redirect: yes\r\n", "add 1", 400),
+        ("GROUP/queries?consistency=linearizable&consistency=local", "", "get", 400),
+        ("GROUP/sessions", "", "timeout_ms=5000", 400),
+        ("GROUP/sessions", JSON, "{}", 201),
+    ] {
+        let first = format!("POST {}", path.replace("GROUP", GROUP));
+        let status = ask(cluster.node(1).address(), &first, headers, body.as_bytes()).await.status;
+        if status != expected {
+            wrong.push(format!("{path} {headers:?}: {status} instead of {expected}"));
+        }
+    }
+    for metadata in ["grpc-timeout: 5s", "quorate-ticket: 1.1.1"] {
+        let headers = format!("content-type: application/grpc\r\n{metadata}\r\n");
+        let response =
+            ask(cluster.node(1).address(), "POST /quorate.v1.Groups/List", &headers, &[0; 5]).await;
+        if response.header("grpc-status") != Some("3") {
+            wrong.push(format!("{metadata}: not INVALID_ARGUMENT"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert_eq!(cluster.answer("count", "get").await, "0");
+}
