@@ -6,6 +6,7 @@ use crate::masking::{contains_token, mask_tokens};
 use crate::serve::serve;
 use crate::upgrade::upgrade;
 use clap::{CommandFactory, FromArgMatches};
+use quorate_client::mask_tokens;
 use std::{
     env,
     io::{self, IsTerminal},
@@ -43,6 +44,13 @@ pub fn main(release: &'static str) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(&error.to_string()),
     }
+}
+
+/// Masks tokens in a usage error, which quotes the invalid argument.
+fn masked(error: clap::Error) -> clap::Error {
+    let text = error.to_string();
+    let masked = mask_tokens(&text);
+    if masked == text { error } else { clap::Error::raw(error.kind(), masked.trim_start_matches("error: ")) }
 }
 
 #[tokio::main]

@@ -67,7 +67,7 @@ impl Loaded {
         let for_clients = |identity: &Identity| -> Result<_, TlsError> {
             let config =
                 builder().map_err(unusable)?.with_no_client_auth().with_cert_resolver(identity.resolver()?);
-            Ok(finished(config, &[HTTP2, HTTP1]))
+            Ok(finished(config, &[HTTP2, HTTP1, b"http/1.0"]))
         };
         let nodes = builder()
             .map_err(unusable)?
