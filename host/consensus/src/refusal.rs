@@ -36,7 +36,7 @@ pub enum Refusal {
     )]
     NotCaughtUp {
         replica: ReplicaId,
-        /// How many entries it lacks; none when it has not answered yet, or needs a snapshot.
+        /// How many entries it lacks; none when it has not answered yet, needs a snapshot, or is still applying.
         lag_entries: Option<u64>,
         lag_entries_max: u64,
     },

@@ -27,6 +27,9 @@ pub struct MemberProgress {
     pub recently_active: bool,
     /// Whether it waits for a snapshot.
     pub awaits_snapshot: bool,
+    /// Whether it is restoring a snapshot, or its state machine is more than an election timeout behind the leader's.
+    /// Always false for witnesses and for members that run an earlier release.
+    pub is_apply_lagging: bool,
 }
 
 /// What a replica that is awake waits for.

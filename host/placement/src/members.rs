@@ -19,6 +19,8 @@ pub struct MemberFacts {
     pub matched: u64,
     /// Whether it holds nearly all that the leader holds.
     pub is_caught_up: bool,
+    /// Whether its state machine is too far behind the leader's to serve requests.
+    pub is_apply_lagging: bool,
     /// Whether the group would have it as its leader: its priority is not 0.
     pub may_lead: bool,
 }
@@ -83,7 +85,7 @@ pub fn same_members(one: &[Member], other: &[Member]) -> bool {
 }
 
 /// Who of these members can lead best in place of `leader`: of the voters that live and may lead, the one
-/// whose log has come furthest.
+/// whose log has come furthest. A voter whose state machine lags is the last resort.
 #[must_use]
 pub fn successor<'a>(
     leader: ReplicaId,
@@ -93,7 +95,8 @@ pub fn successor<'a>(
         let MemberFacts { member, is_live, may_lead, .. } = facts;
         *is_live && *may_lead && member.role == MemberRole::Voter && member.replica != leader
     };
-    let best = members.into_iter().filter(is_able).max_by_key(|facts| facts.matched)?;
+    let best =
+        members.into_iter().filter(is_able).max_by_key(|facts| (!facts.is_apply_lagging, facts.matched))?;
     Some(best.member)
 }
 
@@ -130,7 +133,8 @@ pub fn members_step(
         let chosen = voters.iter().filter(|facts| chosen(facts));
         chosen.map(|facts| facts.member.node).collect()
     };
-    let behind = nodes(&|facts| !(facts.member.role.votes() || (facts.is_live && facts.is_caught_up)));
+    let is_ready = |facts: &MemberFacts| facts.is_live && facts.is_caught_up && !facts.is_apply_lagging;
+    let behind = nodes(&|facts| !(facts.member.role.votes() || is_ready(facts)));
     if !behind.is_empty() {
         return MembersStep::Wait(MembersWait::CatchUp(behind));
     }
@@ -146,6 +150,9 @@ pub fn members_step(
     if !voters.iter().any(|facts| facts.member.replica == leader)
         && let Some(successor) = successor(leader, voters.iter().copied())
     {
+        if voters.iter().any(|facts| facts.member == successor && facts.is_apply_lagging) {
+            return MembersStep::Wait(MembersWait::CatchUp(vec![successor.node]));
+        }
         return MembersStep::HandOver(successor.replica);
     }
     MembersStep::Propose(wanted.to_vec())

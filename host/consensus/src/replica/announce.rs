@@ -46,6 +46,7 @@ impl Replica {
             self.proposals.stop_leading(self.group, leader, effects);
             self.end_promotion(&Refusal::Lost, effects);
             self.lease.restart();
+            self.apply_lag.restart();
             self.witnesses.restart();
             self.preference.restart(election_ticks(&self.config));
         }

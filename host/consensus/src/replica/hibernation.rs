@@ -183,6 +183,7 @@ impl Replica {
             && self.promotion.is_none()
             && self.snapshot_wanted.is_none()
             && self.is_idle()
+            && !self.awaits_preferred_voter()
             && self.better_leader().is_none();
         let must_agree = if is_idle { self.must_agree(peers) } else { None };
         let Some(must_agree) = must_agree else {

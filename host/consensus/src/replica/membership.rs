@@ -139,7 +139,8 @@ impl Replica {
             |replica: &ReplicaId| self.raw.raft.prs().get(replica.0).map(|progress| progress.matched);
         let may_lead = |replica: &ReplicaId| self.priority_now(*replica) > 0;
         let voters = self.configuration.voters();
-        let successor = voters.max_by_key(|voter| (may_lead(voter), matched(voter)));
+        let successor =
+            voters.max_by_key(|voter| (may_lead(voter), !self.apply_lag.is_lagging(*voter), matched(voter)));
         let raft = &mut self.raw.raft;
         if let Some(successor) = successor {
             raft.send_timeout_now(successor.0);

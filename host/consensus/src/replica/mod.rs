@@ -1,6 +1,7 @@
 //! One replica: raft's core, and what waits for it.
 
 mod announce;
+mod apply_lag;
 mod applying;
 mod by_replica;
 mod commit_notices;
@@ -37,6 +38,7 @@ pub(crate) use proposals::refuse;
 pub(crate) use recovery::TERMS_SKIPPED;
 pub use recovery::answer_for_stopped;
 
+use apply_lag::ApplyLag;
 use applying::Applying;
 use commit_notices::CommitNotices;
 use disk::Disk;
@@ -102,6 +104,7 @@ pub(crate) struct Replica {
     contacts: Contacts,
     lease: Lease,
     preference: Preference,
+    apply_lag: ApplyLag,
     /// Whether the log's disk finishes nothing.
     is_disk_stalled: bool,
     /// The wall clocks of the cluster.

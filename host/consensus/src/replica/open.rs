@@ -1,9 +1,10 @@
 //! A replica as it is found on disk.
 
 use super::{
-    Announced, Replica, ReplicaFault, applying::Applying, commit_notices::CommitNotices, disk::Disk,
-    election::Election, election_ticks, group_time::GroupTime, hibernation::Hibernation, lease::Lease,
-    preference::Preference, proposals::Proposals, reads::Reads, snapshots::Restoring, witness::Witnesses,
+    Announced, Replica, ReplicaFault, apply_lag::ApplyLag, applying::Applying, commit_notices::CommitNotices,
+    disk::Disk, election::Election, election_ticks, group_time::GroupTime, hibernation::Hibernation,
+    lease::Lease, preference::Preference, proposals::Proposals, reads::Reads, snapshots::Restoring,
+    witness::Witnesses,
 };
 use crate::{
     Configuration, LogIndex, LogPoint, Now, RaftState, ShardConfig, log_window::LogWindow, logger,
@@ -85,6 +86,7 @@ impl Replica {
                 Lease::promised(now.monotonic + config.election_timeout)
             },
             preference: Preference::default(),
+            apply_lag: ApplyLag::default(),
             is_disk_stalled: false,
             clocks: Arc::default(),
             hibernation: Hibernation::opened(hibernates),

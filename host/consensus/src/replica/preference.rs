@@ -51,7 +51,8 @@ impl Replica {
         if is_wrong || is_stalled { 0 } else { self.configuration.priority(replica) }
     }
 
-    /// The voter that should lead instead of this one, and could at once: it answers, and has the whole log.
+    /// The voter that should lead instead of this one, and could at once: it answers, has the whole log, and
+    /// its state machine is not lagging.
     pub(super) fn better_leader(&self) -> Option<ReplicaId> {
         if self.is_disk_stalled {
             // Clients wait, so the best must do, and gets what it lacks before it takes over.
@@ -63,7 +64,9 @@ impl Replica {
         }
         let last = self.raw.raft.raft_log.last_index();
         let able = self.configuration.voters().filter(|voter| {
-            self.follows(*voter).is_some_and(|progress| progress.matched == last) && self.answers(*voter)
+            self.follows(*voter).is_some_and(|progress| progress.matched == last)
+                && self.answers(*voter)
+                && !self.apply_lag.is_lagging(*voter)
         });
         let best = able.max_by_key(|voter| (self.priority_now(*voter), std::cmp::Reverse(*voter)))?;
         (self.priority_now(best) > self.own_priority()).then_some(best)

@@ -82,6 +82,7 @@ impl Replica {
                     || member.replica == self.replica
                     || self.hibernates_with(member.replica),
                 awaits_snapshot: progress.state == ProgressState::Snapshot,
+                is_apply_lagging: self.apply_lag.is_lagging(member.replica),
             })
         });
         progress.collect()

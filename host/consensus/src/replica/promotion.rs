@@ -59,11 +59,13 @@ impl Replica {
         joining.filter(|replica| self.lag(*replica).is_none_or(|lag| lag > margin)).collect()
     }
 
-    /// How many entries this member lacks; none where that cannot be told, as before it has answered.
+    /// How many entries this member lacks; none where that cannot be told, as before it has answered, or
+    /// while its state machine lags.
     fn lag(&self, replica: ReplicaId) -> Option<u64> {
         let progress = self.follows(replica)?;
         let answers = progress.state == ProgressState::Replicate || progress.recent_active;
-        answers.then(|| self.raw.raft.raft_log.last_index().saturating_sub(progress.matched))
+        (answers && !self.apply_lag.is_lagging(replica))
+            .then(|| self.raw.raft.raft_log.last_index().saturating_sub(progress.matched))
     }
 
     fn not_caught_up(&self, replica: ReplicaId) -> Refusal {

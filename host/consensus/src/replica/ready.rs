@@ -209,6 +209,7 @@ impl Replica {
         let to = ReplicaId(message.to);
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
         let (group_ms, wall_ms) = self.time_to_say(message.get_msg_type());
+        let applied = self.applied_to_report(message.get_msg_type());
         let node = self.address(to);
         let (stamp, promise_ms) = match message.get_msg_type() {
             MessageType::MsgHeartbeat => (Lease::stamp(self.now), 0),
@@ -217,7 +218,7 @@ impl Replica {
         };
         let wire = node.and_then(|node| to_wire(self.group, self.config.node, node, message));
         let epoch = self.configuration.epoch;
-        let wire = wire.map(|wire| RaftMessage { epoch, group_ms, wall_ms, ..wire });
+        let wire = wire.map(|wire| RaftMessage { epoch, group_ms, wall_ms, applied, ..wire });
         let wire = wire.map(|wire| match stamp {
             0 => wire,
             _ => {

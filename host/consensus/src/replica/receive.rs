@@ -43,6 +43,7 @@ impl Replica {
         }
         let (stamp, promise_ms, group_ms) = (message.sent_stamp, message.promise_ms, message.group_ms);
         let (wire_kind, mark) = (message.r#type(), (message.sleep, message.index));
+        let applied = message.applied;
         match from_wire(message) {
             Ok(message) if !self.may_vote(&message) => {}
             Ok(mut message) => {
@@ -57,6 +58,7 @@ impl Replica {
                 }
                 self.note_contact(kind, from.0, term, (stamp, promise_ms));
                 self.note_time(kind, from.0, term, group_ms);
+                self.note_applied(kind, from, term, applied);
                 self.note_hibernation_mark(wire_kind, from.0, term, mark);
             }
             Err(error) => {

@@ -14,6 +14,7 @@ impl Replica {
     ) -> Result<(), ReplicaFault> {
         self.tick_commit_notices();
         self.applying.tick();
+        self.apply_lag.tick(ticks, election_ticks(&self.config), self.applying.applied);
         self.proposals.tick();
         self.disk.tick(ticks);
         let first = self.raw.raft.msgs.len();

@@ -66,7 +66,7 @@ impl Replica {
     }
 
     /// The voter that can take the leadership soonest: of those that entries are sent to without a break, the
-    /// one whose log is longest, and of equals the first.
+    /// one whose log is longest, and of equals the first. A voter whose state machine lags is the last resort.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
         let others = self
             .configuration
@@ -74,9 +74,10 @@ impl Replica {
             .filter(|voter| *voter != self.replica && self.priority_now(*voter) > 0);
         let able = others.filter_map(|voter| {
             let progress = self.follows(voter)?;
-            Some((progress.matched, progress.recent_active, Reverse(voter)))
+            let is_ready = !self.apply_lag.is_lagging(voter);
+            Some((is_ready, progress.matched, progress.recent_active, Reverse(voter)))
         });
-        able.max().map(|(_, _, Reverse(voter))| voter)
+        able.max().map(|(.., Reverse(voter))| voter)
     }
 
     /// Time passes: a handover that takes longer than an election timeout is given up, and the group is

@@ -150,3 +150,17 @@ fn a_call_to_campaign_is_ignored_by_who_never_leads() {
     // Nor does it campaign for as long as others would long have.
     assert!(!kinds(&lone.ticks(60)).contains(&RaftMessageType::RequestPreVote));
 }
+
+#[test]
+fn a_preferred_voter_leads_only_after_it_has_applied_the_log() {
+    let mut cluster = cluster(1, &[(1, 120)]);
+    assert_eq!(cluster.leader(), 1);
+    cluster.stuck_machines.insert(NodeId(2));
+    cluster.commit(b"only appended");
+    cluster.run_ms(3_000);
+    assert!(matches!(set(&mut cluster, &[(2, 200)]), Answer::Applied { .. }));
+    cluster.run_ms(60_000);
+    assert_eq!(cluster.status(1).role, Role::Leader);
+    cluster.stuck_machines.clear();
+    cluster.until("the preferred voter leads", |cluster| cluster.status(2).role == Role::Leader);
+}

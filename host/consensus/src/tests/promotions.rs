@@ -170,3 +170,20 @@ fn a_leader_that_removes_itself_amid_a_larger_change_hands_over() {
     let index = cluster.commit(b"without it");
     cluster.applied([stays, 4, 5], index);
 }
+
+#[test]
+fn a_learner_is_promoted_only_after_it_has_applied_the_log() {
+    let mut cluster = cluster(1);
+    assert!(matches!(changed(&mut cluster, with(&[learner(4)])), Answer::Applied { .. }));
+    let index = cluster.commit(b"applied");
+    cluster.applied([4], index);
+    cluster.stuck_machines.insert(NodeId(4));
+    let index = cluster.commit(b"only appended");
+    cluster.run_ms(3_000);
+    assert_eq!(cluster.status(4).last.index, index);
+    let answer = changed(&mut cluster, with(&[voter(4)]));
+    assert!(matches!(answer, Answer::Refused(Refusal::NotCaughtUp { .. })), "{answer:?}");
+    cluster.stuck_machines.clear();
+    cluster.run_ms(500);
+    assert!(matches!(changed(&mut cluster, with(&[voter(4)])), Answer::Applied { .. }));
+}

@@ -129,3 +129,14 @@ fn closing_refuses_a_transfer() {
     let refused = refusals(&lone.step(vec![Input::Close { group: GROUP }]));
     assert_eq!(refused, [(1, Refusal::Closed { appended: false })]);
 }
+
+#[test]
+fn a_member_of_an_earlier_release_is_judged_by_its_log_alone() {
+    let mut lone = Lone::new(3);
+    lone.lead();
+    for (applied, is_lagging) in [(Some(0), true), (None, false)] {
+        let response = message(RaftMessageType::HeartbeatResponse, 2, lone.status().term);
+        lone.receive(crate::RaftMessage { applied, ..response });
+        assert_eq!(lone.status().progress[1].is_apply_lagging, is_lagging);
+    }
+}

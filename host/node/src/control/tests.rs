@@ -113,6 +113,7 @@ impl Node {
             committed: *matched,
             recently_active: true,
             awaits_snapshot: false,
+            is_apply_lagging: false,
         });
         let status = ReplicaStatus {
             group: GROUP,
@@ -310,6 +311,10 @@ fn a_newcomer_votes_once_it_has_answered_and_lacks_little() {
         node.statuses.get_mut(&GROUP).expect("it leads").progress[3].awaits_snapshot = true;
     };
     assert!(!votes(1_000, lacks_snapshot));
+    let is_applying = |node: &mut Node| {
+        node.statuses.get_mut(&GROUP).expect("it leads").progress[3].is_apply_lagging = true;
+    };
+    assert!(!votes(1_000, is_applying));
     let is_gone = |node: &mut Node| node.reachable = (1..=3).map(NodeId).collect();
     assert!(!votes(1_000, is_gone), "raft heard of it before the group slept");
 }

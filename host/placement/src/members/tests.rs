@@ -19,6 +19,7 @@ fn well(members: &[Member]) -> Vec<MemberFacts> {
         is_live: true,
         matched: member.replica.0,
         is_caught_up: true,
+        is_apply_lagging: false,
         may_lead: true,
     });
     facts.collect()
@@ -136,4 +137,13 @@ fn the_leadership_is_handed_to_one_that_may_have_it() {
     assert_eq!(step(&now, &voters(&[3])), priority, "nobody would ever lead");
     now[2].may_lead = true;
     assert_eq!(step(&now, &voters(&[3])), MembersStep::HandOver(ReplicaId(3)));
+}
+
+#[test]
+fn a_leaving_leader_waits_for_a_successor_that_has_applied_the_log() {
+    let (mut now, wanted) = (well(&[voter(1), voter(2), voter(3)]), [voter(2), voter(3)]);
+    now[2].is_apply_lagging = true;
+    assert_eq!(step(&now, &wanted), MembersStep::HandOver(ReplicaId(2)));
+    now[1].is_apply_lagging = true;
+    assert_eq!(step(&now, &wanted), MembersStep::Wait(MembersWait::CatchUp(vec![voter(3).node])));
 }

@@ -18,12 +18,18 @@ impl Leadership {
             replicas.filter(|replica| replica.shared.leads()).collect::<Vec<_>>()
         };
         let clocks = self.cluster.clocks.borrow().clone();
+        let statuses = self.requests.statuses().await.unwrap_or_default();
         for replica in led() {
             let shared = &replica.shared;
             let applied = shared.progress().applied.clone();
             let is_reachable = |node| self.cluster.is_reachable(node);
-            let successor =
-                successor_at_stop(&applied.configuration, self.cluster.node(), &clocks, is_reachable);
+            let progress = statuses.get(&shared.group).map_or(&[][..], |status| &status.progress);
+            let is_lagging = |node| progress.iter().any(|of| of.member.node == node && of.is_apply_lagging);
+            let is_ready = |node| is_reachable(node) && !is_lagging(node);
+            let (configuration, own) = (&applied.configuration, self.cluster.node());
+            // A lagging successor is still better than an election.
+            let successor = successor_at_stop(configuration, own, &clocks, is_ready)
+                .or_else(|| successor_at_stop(configuration, own, &clocks, is_reachable));
             if let Some(to) = successor {
                 let transfer = Input::request(
                     shared.group,

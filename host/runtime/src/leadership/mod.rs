@@ -101,10 +101,10 @@ impl Leadership {
             let status =
                 statuses.remove(&group).ok_or_else(|| still_leads(name, "its replica was closed"))?;
             let reachable = self.cluster.reachable();
-            let will_be_heard = status
-                .progress
-                .iter()
-                .any(|progress| !progress.recently_active && reachable.contains(&progress.member.node));
+            let will_be_heard = status.progress.iter().any(|progress| {
+                (!progress.recently_active || progress.is_apply_lagging)
+                    && reachable.contains(&progress.member.node)
+            });
             let members = member_facts(&status, &reachable, 0);
             let is_right = |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
             let right: Vec<MemberFacts> = members.iter().filter(is_right).copied().collect();
@@ -149,14 +149,23 @@ fn successor(
     let mut others = members
         .iter()
         .filter(|facts| facts.member.replica != leader && facts.member.role == MemberRole::Voter);
+    let ready = |member: Member| {
+        if members.iter().any(|facts| facts.member == member && facts.is_apply_lagging) {
+            let why = format!("node {} is still applying the log and cannot serve requests yet", member.node);
+            return Err(still_leads(name, why));
+        }
+        Ok(member)
+    };
     let Some(node) = to else {
-        return quorate_placement::successor(leader, members).ok_or_else(|| {
-            let none = match others.next() {
-                None => "it has no other voter",
-                Some(_) => "none of its other voters that may lead was heard of lately",
-            };
-            still_leads(name, none)
-        });
+        return quorate_placement::successor(leader, members)
+            .ok_or_else(|| {
+                let none = match others.next() {
+                    None => "it has no other voter",
+                    Some(_) => "none of its other voters that may lead was heard of lately",
+                };
+                still_leads(name, none)
+            })
+            .and_then(ready);
     };
     if members.iter().any(|facts| facts.member.node == node && facts.member.role.is_witness()) {
         return Err(still_leads(name, format!("node {node} holds a witness, which never leads")));
@@ -170,7 +179,7 @@ fn successor(
     if !wanted.is_live {
         return Err(still_leads(name, format!("node {node} was not heard of lately")));
     }
-    Ok(wanted.member)
+    ready(wanted.member)
 }
 
 #[cfg(test)]
@@ -184,6 +193,7 @@ mod tests {
             is_live: *is_live,
             matched: *matched,
             is_caught_up: true,
+            is_apply_lagging: false,
             may_lead: *may_lead,
         });
         let (name, facts) = ("acme/a".parse().expect("a name"), facts.collect::<Vec<_>>());
@@ -208,5 +218,22 @@ mod tests {
         assert_eq!(chosen(&members, Some(5)), Err("MEMBER_NOT_FOUND".to_owned()), "learners do not lead");
         assert_eq!(chosen(&members, Some(7)), Err("MEMBER_NOT_FOUND".to_owned()));
         assert_eq!(chosen(&members[..1], None), Err("TRANSFER_FAILED".to_owned()), "it is alone");
+    }
+
+    #[test]
+    fn a_transfer_to_a_voter_that_is_still_applying_is_refused() {
+        let facts = [1, 2].map(|id| MemberFacts {
+            member: Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter },
+            is_live: true,
+            matched: 9,
+            is_caught_up: true,
+            is_apply_lagging: id == 2,
+            may_lead: true,
+        });
+        for to in [None, Some(NodeId(2))] {
+            let refused = successor(&"acme/a".parse().expect("a name"), ReplicaId(1), &facts, to)
+                .expect_err("node 2 lags");
+            assert!(refused.to_string().contains("node 2 is still applying"), "{refused}");
+        }
     }
 }

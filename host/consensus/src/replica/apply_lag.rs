@@ -1,0 +1,78 @@
+//! Tracks members whose state machine lags behind the leader's.
+//!
+//! A member can hold the whole log and still be unable to serve requests, because it is restoring a snapshot or
+//! applying a backlog. Lag is measured in time, since the cost of an entry varies widely, and relative to the leader, so
+//! that a group under heavy load can still change its members.
+
+use super::{Replica, by_replica::ByReplica};
+use quorate_types::ReplicaId;
+use raft::eraftpb::MessageType;
+
+#[derive(Default)]
+pub(super) struct ApplyLag {
+    /// This replica's applied index one to two election timeouts ago. A member below it is lagging.
+    required: u64,
+    /// The next value of `required`, and its age.
+    sampled: u64,
+    sampled_ticks_ago: usize,
+    lagging: ByReplica<()>,
+}
+
+impl ApplyLag {
+    pub(super) fn tick(&mut self, ticks: usize, election_ticks: usize, applied: u64) {
+        self.sampled_ticks_ago = self.sampled_ticks_ago.saturating_add(ticks);
+        if self.sampled_ticks_ago >= election_ticks {
+            (self.required, self.sampled, self.sampled_ticks_ago) = (self.sampled, applied, 0);
+        }
+    }
+
+    /// Forgets the reports of an earlier term.
+    pub(super) fn restart(&mut self) {
+        self.lagging.clear();
+    }
+
+    /// Whether the member's latest report showed lag. A member that reports nothing is judged by its log alone.
+    pub(super) fn is_lagging(&self, member: ReplicaId) -> bool {
+        self.lagging.contains(member)
+    }
+}
+
+fn carries_report(kind: MessageType) -> bool {
+    matches!(kind, MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse)
+}
+
+impl Replica {
+    /// The applied index to attach to an outgoing message.
+    pub(super) fn applied_to_report(&self, kind: MessageType) -> Option<u64> {
+        let applied = if self.restoring.is_some() { 0 } else { self.applying.applied };
+        (carries_report(kind) && !self.is_witness).then_some(applied)
+    }
+
+    /// Records the applied index of an incoming message.
+    pub(super) fn note_applied(
+        &mut self,
+        kind: MessageType,
+        from: ReplicaId,
+        term: u64,
+        applied: Option<u64>,
+    ) {
+        if !carries_report(kind) || !self.is_leader() || term != self.raw.raft.term {
+            return;
+        }
+        let is_lagging = applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required);
+        if is_lagging && self.configuration.member(from).is_some() {
+            self.apply_lag.lagging.insert(from, ());
+        } else {
+            self.apply_lag.lagging.remove(from);
+        }
+    }
+
+    /// Whether a voter with a higher priority is still applying. A hibernating leader would not see it catch up.
+    pub(super) fn awaits_preferred_voter(&self) -> bool {
+        self.configuration.voters().any(|voter| {
+            self.apply_lag.is_lagging(voter)
+                && self.priority_now(voter) > self.own_priority()
+                && self.answers(voter)
+        })
+    }
+}
