@@ -1,7 +1,7 @@
 //! Configurations as raft has them, and the changes that lead from one to another.
 
 use crate::Configuration;
-use quorate_types::{Member, MemberRole, ReplicaId};
+use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,11 +34,16 @@ pub(crate) fn is_in(state: &ConfState, configuration: &Configuration) -> bool {
     sorted(state) == sorted(&conf_state(configuration))
 }
 
-/// The next configuration on the way from `current`, which is not joint, to these members.
+/// The next configuration on the way from `current`, which is not joint, to these members. `replacing` is
+/// the node whose priority is reserved if it has no replica among them.
 ///
 /// # Errors
 /// When no group can have these members, or they are the members already.
-pub(crate) fn next(current: &Configuration, members: &[Member]) -> Result<Configuration, String> {
+pub(crate) fn next(
+    current: &Configuration,
+    members: &[Member],
+    replacing: Option<NodeId>,
+) -> Result<Configuration, String> {
     let mut known: BTreeMap<ReplicaId, Member> = BTreeMap::new();
     for member in members {
         if member.replica.0 == 0 {
@@ -74,6 +79,8 @@ pub(crate) fn next(current: &Configuration, members: &[Member]) -> Result<Config
     target.epoch = current.epoch;
     target.priorities = current.priorities.clone();
     target.priorities.retain(|replica, _| known.contains_key(replica));
+    keep_node_priorities(current, &mut target, replacing);
+    keep_moved_priority(current, &mut target);
     check_priorities(&target)?;
     match changes(current, &target).len() {
         0 => return Err("these are the members".into()),
@@ -84,6 +91,40 @@ pub(crate) fn next(current: &Configuration, members: &[Member]) -> Result<Config
         }
     }
     Ok(target)
+}
+
+/// A new replica inherits the priority of its predecessor on the same node.
+fn keep_node_priorities(current: &Configuration, target: &mut Configuration, replacing: Option<NodeId>) {
+    let priority_on = |node: NodeId| {
+        let mut on_node = current.members.iter().filter(|member| member.node == node);
+        let reserved = current.reserved_priority.filter(|(reserved, _)| *reserved == node);
+        on_node
+            .find_map(|member| current.priorities.get(&member.replica).copied())
+            .or(reserved.map(|(_, priority)| priority))
+    };
+    let added = target
+        .members
+        .iter()
+        .filter(|member| current.member(member.replica).is_none() && !member.role.is_witness());
+    target.priorities.extend(added.filter_map(|member| Some((member.replica, priority_on(member.node)?))));
+    let vacant = replacing.filter(|node| target.members.iter().all(|member| member.node != *node));
+    target.reserved_priority = vacant.and_then(|node| Some((node, priority_on(node)?)));
+}
+
+/// When exactly one voter replaces another, as in a drain, it inherits the priority unless it has its own.
+fn keep_moved_priority(current: &Configuration, target: &mut Configuration) {
+    let voters_only_in = |one: &Configuration, other: &Configuration| -> Vec<ReplicaId> {
+        let voters = one.members.iter().filter(|member| member.role == MemberRole::Voter);
+        voters.filter(|voter| !other.members.contains(voter)).map(|voter| voter.replica).collect()
+    };
+    if let [old] = voters_only_in(current, target)[..]
+        && let [new] = voters_only_in(target, current)[..]
+        && let Some(removed) = current.member(old).filter(|_| target.member(old).is_none())
+        && target.reserved_priority.is_none_or(|(node, _)| node != removed.node)
+        && let Some(priority) = current.priorities.get(&old)
+    {
+        target.priorities.entry(new).or_insert(*priority);
+    }
 }
 
 /// The configuration after `current`, which is not joint, in which these members have these priorities.
@@ -165,7 +206,6 @@ fn changes(current: &Configuration, next: &Configuration) -> Vec<ConfChangeSingl
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::NodeId;
 
     fn member(replica: u64, role: MemberRole) -> Member {
         Member { replica: ReplicaId(replica), node: NodeId(replica), role }
@@ -179,11 +219,11 @@ mod tests {
     fn one_change_needs_no_joint_configuration() {
         let current = Configuration::new(voters(&[1, 2, 3]));
         for members in [voters(&[1, 2]), voters(&[1, 2, 3, 4])] {
-            assert!(!next(&current, &members).expect("members").is_joint());
+            assert!(!next(&current, &members, None).expect("members").is_joint());
         }
         let mut demoted = voters(&[1, 2]);
         demoted.push(member(3, MemberRole::Learner));
-        assert!(!next(&current, &demoted).expect("members").is_joint());
+        assert!(!next(&current, &demoted, None).expect("members").is_joint());
     }
 
     #[test]
@@ -191,7 +231,7 @@ mod tests {
         let current = Configuration::new(voters(&[1, 2, 3]));
         let mut members = voters(&[1, 4]);
         members.push(member(2, MemberRole::Learner));
-        let joint = next(&current, &members).expect("members");
+        let joint = next(&current, &members, None).expect("members");
         let state = conf_state(&joint);
         assert_eq!(state.voters, [1, 4]);
         assert_eq!(state.voters_outgoing, [1, 2, 3]);
@@ -214,8 +254,44 @@ mod tests {
             (vec![member(1, MemberRole::Voter), member(2, MemberRole::Witness)], "cannot become a witness"),
             (vec![member(3, MemberRole::Witness)], "are witnesses"),
         ] {
-            let refused = next(&current, &members).expect_err(cause);
+            let refused = next(&current, &members, None).expect_err(cause);
             assert!(refused.contains(cause), "{refused}");
+        }
+    }
+
+    fn with_priority_of_third(priority: u32) -> Configuration {
+        Configuration {
+            priorities: [(ReplicaId(3), priority)].into(),
+            ..Configuration::new(voters(&[1, 2, 3]))
+        }
+    }
+
+    #[test]
+    fn a_replacement_on_the_same_node_keeps_the_priority() {
+        let replacement = |replica| Member { node: NodeId(3), ..member(replica, MemberRole::Learner) };
+        for (replacing, expected) in [(Some(NodeId(3)), 0), (None, Configuration::DEFAULT_PRIORITY)] {
+            let mut members = voters(&[1, 2]);
+            let mut current = next(&with_priority_of_third(0), &members, replacing).expect("members");
+            // The first replacement breaks before it is promoted.
+            for replica in [7, 8] {
+                members.push(replacement(replica));
+                current = next(&current, &members, None).expect("members");
+                assert_eq!(
+                    (current.priority(ReplicaId(replica)), current.reserved_priority),
+                    (expected, None)
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_voter_that_moves_to_another_node_keeps_its_priority() {
+        for priority in [0, 200] {
+            let after = |replicas| {
+                next(&with_priority_of_third(priority), &voters(replicas), None).expect("members").priorities
+            };
+            assert_eq!(after(&[1, 2, 4]), [(ReplicaId(4), priority)].into());
+            assert_eq!(after(&[1, 4, 5]), [].into(), "the successor is ambiguous");
         }
     }
 }

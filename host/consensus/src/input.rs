@@ -139,6 +139,9 @@ pub enum Request {
         /// no members yet are learners until then. Given up when they come no further for thirty election
         /// timeouts, and when the leadership is lost; they stay learners then.
         promote_when_caught_up: bool,
+        /// The node whose replica is removed now and replaced by a later change. Its priority is reserved for the
+        /// replacement. Earlier releases drop the reservation, so this requires `Level::SAFEGUARDS`.
+        replacing: Option<NodeId>,
     },
     /// Change how much the group prefers these members as its leader: see
     /// [`Configuration::priorities`](crate::Configuration::priorities). Of members that are not named it

@@ -16,6 +16,8 @@ pub struct Configuration {
     /// The priorities by which voters lead: the one with the highest that lives should, and one with 0 never.
     /// Members that are not named here have [`DEFAULT_PRIORITY`](Self::DEFAULT_PRIORITY).
     pub priorities: BTreeMap<ReplicaId, u32>,
+    /// The node and priority of a broken replica that was removed, until its replacement is added.
+    pub reserved_priority: Option<(NodeId, u32)>,
     /// The number of times that the group has been recovered after it had lost a majority of its voters.
     pub epoch: u64,
 }
@@ -89,6 +91,9 @@ impl From<&Configuration> for wire::Configuration {
             members: configuration.members.iter().map(member).collect(),
             outgoing: configuration.outgoing.iter().map(Into::into).collect(),
             epoch: configuration.epoch,
+            reserved_priority: configuration
+                .reserved_priority
+                .map(|(node, priority)| wire::ReservedPriority { node: node.0, priority }),
         }
     }
 }
@@ -104,7 +109,15 @@ impl TryFrom<wire::Configuration> for Configuration {
         let priorities =
             of_members.filter_map(|member| Some((ReplicaId(member.replica), member.priority?))).collect();
         let epoch = message.epoch;
-        Ok(Self { members: read(message.members)?, outgoing: read(message.outgoing)?, priorities, epoch })
+        let reserved_priority =
+            message.reserved_priority.map(|reserved| (NodeId(reserved.node), reserved.priority));
+        Ok(Self {
+            members: read(message.members)?,
+            outgoing: read(message.outgoing)?,
+            priorities,
+            reserved_priority,
+            epoch,
+        })
     }
 }
 

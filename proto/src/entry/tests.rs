@@ -64,6 +64,7 @@ fn bodies() -> Vec<EntryBody> {
             members,
             outgoing: vec![member(3, MemberRole::Voter)],
             priorities: [(ReplicaId(1), 0), (ReplicaId(2), 7)].into(),
+            reserved_priority: Some((NodeId(9), 0)),
             epoch: 3,
         }),
     ]

@@ -2,7 +2,7 @@
 
 use super::{Replica, ReplicaFault};
 use crate::{Configuration, Effect, EntryBody, Refusal, RequestId, configuration};
-use quorate_types::{Member, ReplicaId};
+use quorate_types::{Member, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
 impl Replica {
@@ -43,8 +43,13 @@ impl Replica {
         self.append_configuration(&next, Some(request))
     }
 
-    pub(super) fn next_configuration(&self, members: &[Member]) -> Result<Configuration, Refusal> {
-        configuration::next(&self.configuration, members).map_err(|cause| Refusal::Configuration { cause })
+    pub(super) fn next_configuration(
+        &self,
+        members: &[Member],
+        replacing: Option<NodeId>,
+    ) -> Result<Configuration, Refusal> {
+        configuration::next(&self.configuration, members, replacing)
+            .map_err(|cause| Refusal::Configuration { cause })
     }
 
     pub(super) fn propose_configuration(

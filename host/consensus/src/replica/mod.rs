@@ -183,9 +183,9 @@ impl Replica {
             Request::ProposeOrder(order) => {
                 self.leading().and_then(|()| self.proposals.push_order(id, order))
             }
-            Request::ChangeMembers { members, promote_when_caught_up } => {
-                self.leading().and_then(|()| self.change_members(id, &members, promote_when_caught_up))
-            }
+            Request::ChangeMembers { members, promote_when_caught_up, replacing } => self
+                .leading()
+                .and_then(|()| self.change_members(id, &members, promote_when_caught_up, replacing)),
             Request::ChangePriorities(priorities) => {
                 self.leading().and_then(|()| self.propose_priorities(id, &priorities))
             }

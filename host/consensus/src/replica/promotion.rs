@@ -3,13 +3,14 @@
 
 use super::{Replica, election_ticks, proposals::refuse};
 use crate::{Configuration, Effect, Refusal, RequestId};
-use quorate_types::{Member, ReplicaId};
+use quorate_types::{Member, NodeId, ReplicaId};
 use raft::ProgressState;
 
 /// A change of members that waits for some of them to catch up.
 pub(super) struct Promotion {
     request: RequestId,
     members: Vec<Member>,
+    replacing: Option<NodeId>,
     /// The sum of what the members it waits for had, and the ticks since it rose.
     matched: u64,
     stalled_ticks: usize,
@@ -26,9 +27,10 @@ impl Replica {
         request: RequestId,
         members: &[Member],
         promote_when_caught_up: bool,
+        replacing: Option<NodeId>,
     ) -> Result<(), Refusal> {
         self.may_change()?;
-        let next = self.next_configuration(members)?;
+        let next = self.next_configuration(members, replacing)?;
         let behind = self.behind(&next, promote_when_caught_up);
         let Some(first) = behind.first() else { return self.propose_configuration(request, &next) };
         if !promote_when_caught_up {
@@ -41,11 +43,11 @@ impl Replica {
         let current = self.configuration.members.iter().copied();
         let before: Vec<Member> = current.chain(learners).collect();
         if before.len() > self.configuration.members.len() {
-            let step = self.next_configuration(&before)?;
+            let step = self.next_configuration(&before, replacing)?;
             self.append_configuration(&step, None)?;
         }
         let members = members.to_vec();
-        self.promotion = Some(Promotion { request, members, matched: 0, stalled_ticks: 0 });
+        self.promotion = Some(Promotion { request, members, replacing, matched: 0, stalled_ticks: 0 });
         Ok(())
     }
 
@@ -79,7 +81,7 @@ impl Replica {
             return false;
         }
         let Some(promotion) = &self.promotion else { return false };
-        let next = self.next_configuration(&promotion.members);
+        let next = self.next_configuration(&promotion.members, promotion.replacing);
         if next.as_ref().is_ok_and(|next| !self.behind(next, true).is_empty()) {
             return false;
         }

@@ -314,7 +314,11 @@ impl Cluster {
         let request = self.request(NodeId(node), GROUP);
         self.input(
             NodeId(node),
-            Input::request(GROUP, request, Request::ChangeMembers { members, promote_when_caught_up }),
+            Input::request(
+                GROUP,
+                request,
+                Request::ChangeMembers { members, promote_when_caught_up, replacing: None },
+            ),
         );
         request
     }

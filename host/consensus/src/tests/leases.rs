@@ -160,7 +160,7 @@ fn a_leader_has_no_lease_while_its_members_change() {
     lone.step(vec![Input::request(
         GROUP,
         request,
-        Request::ChangeMembers { members, promote_when_caught_up: false },
+        Request::ChangeMembers { members, promote_when_caught_up: false, replacing: None },
     )]);
     assert!(!is_read(&mut lone, 2));
 }

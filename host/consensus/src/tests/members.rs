@@ -123,7 +123,7 @@ fn a_change_that_its_leader_does_not_finish_is_refused_as_lost() {
     lone.step(vec![Input::request(
         GROUP,
         request,
-        Request::ChangeMembers { members, promote_when_caught_up: false },
+        Request::ChangeMembers { members, promote_when_caught_up: false, replacing: None },
     )]);
     let heartbeat = super::lone::message(crate::RaftMessageType::Heartbeat, 2, 9);
     assert_eq!(refusals(&lone.receive(heartbeat)), [(1, Refusal::Lost)]);
@@ -155,7 +155,7 @@ fn one_change_at_a_time() {
         Input::request(
             GROUP,
             RequestId(request),
-            Request::ChangeMembers { members, promote_when_caught_up: false },
+            Request::ChangeMembers { members, promote_when_caught_up: false, replacing: None },
         )
     };
     let effects = lone.step(vec![propose(1, voters(1..=4)), propose(2, voters(1..=2))]);
@@ -170,7 +170,7 @@ fn a_new_leader_takes_no_change_before_its_first_commit() {
     let effects = lone.step(vec![Input::request(
         GROUP,
         RequestId(1),
-        Request::ChangeMembers { members: voters(1..=2), promote_when_caught_up: false },
+        Request::ChangeMembers { members: voters(1..=2), promote_when_caught_up: false, replacing: None },
     )]);
     let cause = "its leader is new and has not committed anything yet";
     assert_eq!(refusals(&effects), [(1, Refusal::Unavailable { cause })]);

@@ -36,6 +36,8 @@ pub enum ControlEffect {
         number: u64,
         /// The members from then on.
         members: Vec<Member>,
+        /// The node whose replica is being replaced, and whose priority the group must keep.
+        replacing: Option<NodeId>,
     },
     /// The cluster has this id: it is to be on disk, and in what the node says to others. Answered by
     /// [`ClusterKept`](super::ControlInput::ClusterKept).

@@ -7,7 +7,7 @@ use crate::planted::planted;
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::{MemberProgress, ReadMode, ReplicaStatus, Request, Role};
 use quorate_placement::{MemberFacts, MembersStep, MembersWait, members_step, same_members};
-use quorate_types::{GroupId, Member, NodeId, ReplicaId};
+use quorate_types::{GroupId, Level, Member, NodeId, ReplicaId};
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
@@ -143,7 +143,8 @@ impl Members {
                 if under_way.waits_for != Some(ChangeWait::Committed) {
                     look.notice(Notice::ChangesMembers { group, members: members.clone() });
                 }
-                look.push(ControlEffect::ProposeMembers { group, number, members });
+                let replacing = node_being_replaced(view.catalog, group);
+                look.push(ControlEffect::ProposeMembers { group, number, members, replacing });
                 ChangeWait::Committed
             }
             MembersStep::HandOver(to) => {
@@ -172,6 +173,12 @@ impl UnderWay {
             keep_awake(group, look);
         }
     }
+}
+
+/// The node whose broken replica is being replaced, provided that all nodes can read a reserved priority.
+fn node_being_replaced(catalog: &CatalogState, group: GroupId) -> Option<NodeId> {
+    let (node, _) = catalog.group(group)?.change.as_ref()?.renews?;
+    (catalog.level() >= Level::SAFEGUARDS).then_some(node)
 }
 
 /// Whether the members of a group are not known to be those that are wanted.

@@ -11,7 +11,7 @@ use quorate_node::{
     control::{ChangeId, ControlEffect, ControlInput},
     requests::Unanswered,
 };
-use quorate_types::{ClusterId, ClusterIdentity, GroupId, Level, Member};
+use quorate_types::{ClusterId, ClusterIdentity, GroupId, Level, Member, NodeId};
 use std::{collections::BTreeMap, time::Instant};
 use tokio::{sync::oneshot, time::timeout};
 
@@ -24,8 +24,8 @@ impl ControlTask {
                 tasks.spawn(async move { task.change_catalog(id, change).await });
             }
             ControlEffect::Request { group, request } => self.request(group, request),
-            ControlEffect::ProposeMembers { group, number, members } => {
-                tasks.spawn(async move { task.propose_members(group, number, members).await });
+            ControlEffect::ProposeMembers { group, number, members, replacing } => {
+                tasks.spawn(async move { task.propose_members(group, number, members, replacing).await });
             }
             ControlEffect::KeepCluster(id) => {
                 tasks.spawn(async move { task.keep_cluster(id).await });
@@ -102,11 +102,17 @@ impl ControlTask {
     }
 
     /// Has raft make a step. Whoever asks what the change waits for is told why the step was refused.
-    async fn propose_members(&self, group: GroupId, number: u64, members: Vec<Member>) {
+    async fn propose_members(
+        &self,
+        group: GroupId,
+        number: u64,
+        members: Vec<Member>,
+        replacing: Option<NodeId>,
+    ) {
         let services = &self.services;
         let (reply, answer) = oneshot::channel();
         let waiting = services.waiters.wait(Waiter::Answer(reply));
-        let request = Request::ChangeMembers { members, promote_when_caught_up: false };
+        let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
         services.inbox.feedback([Input::request(group, waiting.request(), request)]);
         let refused = match timeout(ANSWER_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),

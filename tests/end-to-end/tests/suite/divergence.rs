@@ -91,6 +91,8 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
 async fn a_follower_with_a_wrong_state_is_stopped_and_replaced() {
     let mut cluster = cluster_with("kv").await;
     cluster.reply("group", "put key right").await;
+    let priority = cluster.quorate(&["group", "priority", "test/group", "--node", "3", "--priority", "0"]);
+    assert_eq!(priority.code, 0, "{priority:?}");
     let before = spoil_store(&mut cluster).await;
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
@@ -98,6 +100,14 @@ async fn a_follower_with_a_wrong_state_is_stopped_and_replaced() {
     is_replaced(&cluster, &before, "put other value").await;
     let answered = cluster.query_at(VICTIM, "group", "get key", Consistency::Local).await.expect("it runs");
     assert_eq!(quorate_end_to_end::ask::reply(answered.outcome.as_ref()), "right");
+    let priority = wait::until("the leader lists the replacement", || async {
+        let leader = cluster.replica(cluster.leader("group").await, "group").await?;
+        let replacement =
+            leader.members.iter().find(|status| status.member.is_some_and(|member| member.node == VICTIM));
+        replacement.map(|status| status.priority).ok_or_else(|| format!("{leader:?}"))
+    })
+    .await;
+    assert_eq!(priority, 0, "the replacement inherits the priority");
 }
 
 #[tokio::test]

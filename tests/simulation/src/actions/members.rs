@@ -41,8 +41,11 @@ impl Simulation {
         }
         self.coverage.member_changes += 1;
         let request = self.request(leader);
-        let change =
-            Input::request(group, request, Request::ChangeMembers { members, promote_when_caught_up });
+        let change = Input::request(
+            group,
+            request,
+            Request::ChangeMembers { members, promote_when_caught_up, replacing: None },
+        );
         self.tell(leader, [change]);
     }
 

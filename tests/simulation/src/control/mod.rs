@@ -102,11 +102,11 @@ impl Simulation {
                 let request = self.request(id);
                 self.tell(id, [Input::request(group, request, asked)]);
             }
-            ControlEffect::ProposeMembers { group, number, members } => {
+            ControlEffect::ProposeMembers { group, number, members, replacing } => {
                 self.coverage.member_steps += 1;
                 self.check_promotion(id, group, &members);
                 let request = self.request(id);
-                let change = Request::ChangeMembers { members, promote_when_caught_up: false };
+                let change = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
                 self.tell(id, [Input::request(group, request, change)]);
                 self.expect_answer(id, Some(request), Question::Members { group, number });
             }

@@ -93,15 +93,19 @@ async fn led_groups(client: &Client, nodes: &[Node], tenant: Option<&str>) -> (V
     (led.into_values().collect(), silent)
 }
 
-/// A node whose wall clock is wrong would give back what it is handed.
+/// Only voters with the highest priority and a correct clock are candidates: others would hand the leadership back.
 fn facts(leader: &ReplicaStatus, nodes: &[Node]) -> LeaderFacts {
     let is_right = |id: u64| !nodes.iter().any(|node| node.id == id && node.clock_wrong);
-    let candidates = leader.members.iter().filter(|status| status.alive).filter_map(|status| status.member);
-    let voters = candidates.filter(|member| member.role() == MemberRole::Voter && is_right(member.node));
+    let alive = leader.members.iter().filter(|status| status.alive && status.priority > 0);
+    let voters = alive
+        .filter_map(|status| Some((status.member?, status.priority)))
+        .filter(|(member, _)| member.role() == MemberRole::Voter && is_right(member.node));
+    let highest = voters.clone().map(|(_, priority)| priority).max();
+    let preferred = voters.filter(|(_, priority)| Some(*priority) == highest);
     LeaderFacts {
         group: GroupId(leader.group),
         leader: NodeId(leader.node),
-        candidates: voters.map(|member| NodeId(member.node)).collect(),
+        candidates: preferred.map(|(member, _)| NodeId(member.node)).collect(),
     }
 }
 
@@ -208,7 +212,7 @@ mod tests {
     fn a_node_whose_clock_is_wrong_is_handed_nothing() {
         let member = |node| {
             let member = Member { node, replica: node, role: MemberRole::Voter.into() };
-            MemberStatus { member: Some(member), alive: true, ..MemberStatus::default() }
+            MemberStatus { member: Some(member), alive: true, priority: 100, ..MemberStatus::default() }
         };
         let leader = ReplicaStatus { node: 1, members: [1, 2, 3].map(member).to_vec(), ..Default::default() };
         let nodes = [1, 2, 3].map(|id| Node { id, clock_wrong: id == 2, ..Node::default() });
@@ -237,5 +241,20 @@ mod tests {
         for part in ["handed over", "node 2 lags", "node 3 did not answer"] {
             assert!(text.contains(part), "{part}: {text}");
         }
+    }
+
+    #[test]
+    fn only_live_voters_with_the_highest_priority_are_candidates() {
+        let candidates = |members: [(u32, bool); 3]| {
+            let members = (1..).zip(members).map(|(node, (priority, alive))| {
+                let member = Some(Member { node, replica: node, role: MemberRole::Voter.into() });
+                MemberStatus { member, alive, priority, ..MemberStatus::default() }
+            });
+            facts(&ReplicaStatus { node: 1, members: members.collect(), ..Default::default() }, &[])
+                .candidates
+        };
+        assert_eq!(candidates([(100, true), (0, true), (100, true)]), [NodeId(1), NodeId(3)]);
+        assert_eq!(candidates([(200, true), (100, true), (100, true)]), [NodeId(1)]);
+        assert_eq!(candidates([(100, true), (100, true), (200, false)]), [NodeId(1), NodeId(2)]);
     }
 }
