@@ -7,7 +7,6 @@ use super::{
 };
 use quorate_proto::v1;
 use quorate_runtime::{ActNote, KeyChange, NodeHandle, RequestError};
-use tokio::task::spawn_blocking;
 
 impl Asks for v1::ReloadNodeRequest {
     const ACT: Act = Act::ReloadNode;
@@ -24,7 +23,7 @@ impl Asks for v1::ReloadNodeRequest {
 
 pub(super) async fn reload(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
     let reloading = node.clone();
-    let reloaded = spawn_blocking(move || reloading.reloader.reload()).await;
+    let reloaded = quorate_runtime::spawn_blocking(move || reloading.reloader.reload()).await;
     let reloaded = reloaded.map_err(|error| RequestError::Internal { why: error.to_string() })?;
     let changes = reloaded.inspect_err(|error| tracing::warn!("{error}"))?;
     let change = |KeyChange { key, old, new }| v1::ConfigChange { key, old_value: old, new_value: new };

@@ -57,7 +57,7 @@ pub(super) async fn receive<T>(
         let hashed = bytes.clone();
         // Takes a while for large ones, and other calls and nodes wait for this thread.
         let arrived =
-            tokio::task::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
+            quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
                 ApiError::from(RequestError::Internal { why: format!("hashing the plugin failed: {error}") })
             })?;
         if arrived != announced {

@@ -44,6 +44,7 @@ mod traces;
 mod versions;
 mod view;
 
+pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use error::{LeaderHint, RequestError};

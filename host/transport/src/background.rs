@@ -1,5 +1,8 @@
 use std::sync::OnceLock;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::{
+    runtime::{Builder, Handle, Runtime},
+    task::JoinError,
+};
 
 /// The lower priority of the threads: where a core is free they have it, and beside one that wants the same
 /// core a quarter, which is enough for no transfer to pass for dead.
@@ -56,6 +59,22 @@ impl Drop for Background {
             runtime.shutdown_background();
         }
     }
+}
+
+/// Runs `work` on the blocking pool of `runtime`, even if the returned future is dropped.
+///
+/// Use this instead of `spawn_blocking` wherever the calling thread may have a lowered priority. tokio starts pool
+/// threads from the caller, so they would inherit its nice value and keep it for the work of all tenants.
+pub fn spawn_blocking_on<T, F>(
+    runtime: &Handle,
+    work: F,
+) -> impl Future<Output = Result<T, JoinError>> + use<T, F>
+where
+    T: Send + 'static,
+    F: FnOnce() -> T + Send + 'static,
+{
+    let task = runtime.spawn(async move { tokio::task::spawn_blocking(work).await });
+    async move { task.await? }
 }
 
 /// Lowers the priority of its threads, and of those that they start. What cannot be lowered stays as it is.

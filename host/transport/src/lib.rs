@@ -33,7 +33,7 @@ mod snapshot;
 mod strangers;
 mod troubles;
 
-pub use background::Background;
+pub use background::{Background, spawn_blocking_on};
 pub use config::{PROTOCOL_VERSION, PeerIdentity, PeersConfig};
 pub use connection::check_address;
 pub use error::{AddressError, CallError, PluginSendError};

@@ -24,7 +24,7 @@ use quorate_replica::{
     BackgroundCheckpoint, Replica, ReplicaFault,
     ports::{HostFault, Outcome},
 };
-use quorate_transport::{INLINE_BYTES_MAX, run_woken};
+use quorate_transport::{INLINE_BYTES_MAX, run_woken, spawn_blocking_on};
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, atomic::Ordering},
@@ -216,7 +216,7 @@ fn remove_snapshot(shared: &ReplicaShared, index: u64) {
 fn prepare_checkpoint(shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
     let (index, shared) = (work.index(), Arc::downgrade(shared));
     let Some(runtime) = shared.upgrade().map(|shared| shared.services.runtime.clone()) else { return };
-    runtime.spawn_blocking(move || {
+    drop(spawn_blocking_on(&runtime, move || {
         let prepared =
             catch_unwind(AssertUnwindSafe(|| on_plugin_stack(|| work.run()))).unwrap_or_else(|panic| {
                 let fault = HostFault::because(panic_message(panic.as_ref()));
@@ -225,17 +225,17 @@ fn prepare_checkpoint(shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
         if let Some(shared) = shared.upgrade() {
             shared.tell_apply(ApplyWork::from(ApplyInput::CheckpointPrepared { index, prepared }));
         }
-    });
+    }));
 }
 
 /// Keeps what the replica had, and has it replaced.
 fn give_up(shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
     let number = Some(shared.replica);
     let broken = BrokenReplica { group: shared.group, replica: number, why, has_evidence: true };
-    shared.services.runtime.clone().spawn_blocking(move || {
+    drop(spawn_blocking_on(&shared.services.runtime.clone(), move || {
         if let Err(fault) = replica.write_evidence() {
             tracing::warn!(group = %shared.info.name, %fault, "the state of a replica that is given up cannot be kept");
         }
         shared.services.control.tell(ControlInput::GivenUp(broken));
-    });
+    }));
 }

@@ -11,6 +11,7 @@ use crate::{
 use quorate_machine::Engine;
 use quorate_proto::errors;
 use quorate_tls::Certificates;
+use quorate_transport::spawn_blocking_on;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -47,7 +48,7 @@ impl Node {
     ) -> Option<T> {
         let survey = timeout(SURVEY_TIMEOUT, self.metrics.services.inbox.survey()).await;
         let (node, survey) = (self.clone(), survey.ok().and_then(Result::ok));
-        let written = self.metrics.services.background.handle().spawn_blocking(move || {
+        let written = spawn_blocking_on(&self.metrics.services.background.handle(), move || {
             let mut families = node.metrics.families(survey.as_ref());
             families.extend(node.metrics.tenants(&node.quotas));
             families.push(node.metrics.giving_way());

@@ -169,7 +169,7 @@ impl PluginCache {
         work: impl FnOnce(&dyn PluginLoader, &[u8]) -> Result<T, String> + Send + 'static,
     ) -> Result<T, PluginFailure> {
         let (loader, store) = (self.loader.clone(), self.store.clone());
-        let loaded = tokio::task::spawn_blocking(move || {
+        let loaded = crate::spawn_blocking(move || {
             let bytes = store
                 .plugin(digest)
                 .map_err(|error| PluginFailure::Storage(error.to_string()))?

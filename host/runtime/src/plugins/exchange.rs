@@ -22,7 +22,7 @@ impl PluginBytes {
     /// Stores a plugin's bytes on this node's disk.
     pub(crate) async fn put(&self, digest: PluginDigest, bytes: Bytes) -> Result<(), RequestError> {
         let (stored, node) = (self.stored.clone(), self.cluster.node());
-        let put = tokio::task::spawn_blocking(move || stored.put(digest, &bytes)).await;
+        let put = crate::spawn_blocking(move || stored.put(digest, &bytes)).await;
         match put {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(StorageFailure::from(&error).of(node)),

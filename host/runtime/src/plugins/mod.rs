@@ -54,7 +54,7 @@ impl PublishedPlugins {
         };
         // Hashing takes a while for large ones, and other calls and nodes wait for this thread.
         let hashed = bytes.clone();
-        let digest = tokio::task::spawn_blocking(move || PluginDigest::of(&hashed)).await;
+        let digest = crate::spawn_blocking(move || PluginDigest::of(&hashed)).await;
         let digest = digest
             .map_err(|error| RequestError::Internal { why: format!("hashing the plugin failed: {error}") })?;
         // What was once published is not held to what is asked of plugins now.

@@ -10,6 +10,7 @@ use quorate_replica::{
     ports::{AppliedPoint, NoLogSink, Plugin, Poison, Snapshots},
     shadow::{ShadowLimits, ShadowReport, ShadowRun},
 };
+use quorate_transport::spawn_blocking_on;
 use quorate_types::{CodeId, GroupName, PluginDigest, PluginReference};
 use std::{
     sync::Arc,
@@ -83,7 +84,7 @@ impl Versions {
             .map_err(refused)?;
         let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
-        let ran = self.background.handle().spawn_blocking(move || {
+        let ran = spawn_blocking_on(&self.background.handle(), move || {
             // Held for as long as it runs, whoever still waits for it.
             let _turn = turn;
             let mut began: Option<Instant> = None;

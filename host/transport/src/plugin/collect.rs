@@ -54,7 +54,7 @@ impl Collect {
 
     /// Like [`Self::verify`], off the network threads.
     pub(super) async fn verified(self) -> Result<Bytes, UploadRefusal> {
-        match tokio::task::spawn_blocking(move || self.verify()).await {
+        match crate::spawn_blocking_on(&tokio::runtime::Handle::current(), move || self.verify()).await {
             Ok(verified) => verified,
             Err(error) => Err(UploadRefusal::Storage(format!("the thread that verified it failed: {error}"))),
         }
