@@ -71,6 +71,11 @@ impl MemoryLimiter {
         }
     }
 
+    /// The total size of the instance's linear memories.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.memory_bytes
+    }
+
     /// Applies other limits to future growth.
     pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
         (self.memory_bytes_max, self.table_elements_max) =

@@ -94,6 +94,10 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
         self.instance.start_trap()
     }
 
+    fn memory_bytes(&self) -> u64 {
+        self.instance.memory_bytes()
+    }
+
     fn set_limits(&mut self, limits: &GroupLimits) {
         self.instance.set_limits(limits);
     }

@@ -407,6 +407,10 @@ impl Instance for WasmInstance {
         self.tell(at, event, store)
     }
 
+    fn memory_bytes(&self) -> u64 {
+        self.store.data().memory.bytes()
+    }
+
     fn set_limits(&mut self, limits: &GroupLimits) {
         self.store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
         let state = self.store.data_mut();

@@ -4,7 +4,6 @@
 use super::{ApplyEffect, effect::Effects};
 use quorate_consensus::{EntryBody, GroupInput, Order};
 use quorate_replica::{Replica, ReplicaFault};
-use quorate_types::MachineKind;
 
 /// The leader lets the log say whether the group is full, unless it does already.
 pub(super) fn propose<W>(
@@ -14,7 +13,7 @@ pub(super) fn propose<W>(
     effects: &mut Effects<W>,
 ) -> Result<(), ReplicaFault> {
     let is_said = replica.applied().full.is_some() == is_full;
-    if !leads || is_said || replica.kind() == MachineKind::Memory {
+    if !leads || is_said {
         return Ok(());
     }
     let order = if is_full {

@@ -1,4 +1,4 @@
-use quorate_types::StoredBytes;
+use quorate_types::{Level, MachineKind, StoredBytes};
 
 /// A tenant has too much once so many looks in a row say so: while a group's lead moves, two nodes may count
 /// it.
@@ -14,6 +14,30 @@ pub struct StoredStep {
     pub is_full: Option<bool>,
     /// Whether they are to be measured: there may be more than is known, or less.
     pub measures: bool,
+}
+
+impl StoredStep {
+    /// The step for a memory machine, which is subject to both this quota and the plugin memory quota.
+    #[must_use]
+    pub fn with_memory(self, memory: Self) -> Self {
+        let is_full = match (self.is_full, memory.is_full) {
+            (Some(true), _) | (_, Some(true)) => Some(true),
+            (Some(false), Some(false)) => Some(false),
+            _ => None,
+        };
+        // Linear memory shrinks only at a checkpoint.
+        Self { is_full, measures: self.measures || memory.measures }
+    }
+}
+
+/// Whether a group of this kind may be marked as full. Earlier releases ignore the mark on a memory machine, so their
+/// replicas would diverge.
+#[must_use]
+pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
+    match kind {
+        MachineKind::Store => level >= Level::FULL,
+        MachineKind::Memory => level >= Level::SAFEGUARDS,
+    }
 }
 
 /// Decides whether the groups of a tenant are full.
@@ -65,5 +89,16 @@ mod tests {
     fn without_a_quota_there_is_room() {
         let step = Fullness::default().look(stored(u64::MAX, u64::MAX), None);
         assert_eq!(step, StoredStep { is_full: Some(false), measures: false });
+    }
+
+    #[test]
+    fn either_quota_limits_a_memory_machine_after_finalization() {
+        assert!(!can_be_full(MachineKind::Memory, Level::EXECUTION));
+        assert!(can_be_full(MachineKind::Memory, Level::SAFEGUARDS));
+        let step = |is_full| StoredStep { is_full, measures: false };
+        for is_full in [Some(true), None, Some(false)] {
+            assert_eq!(step(is_full).with_memory(step(Some(false))), step(is_full));
+            assert_eq!(step(Some(false)).with_memory(step(is_full)), step(is_full));
+        }
     }
 }

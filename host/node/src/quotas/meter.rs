@@ -3,7 +3,7 @@ use quorate_types::{RateUse, Rates};
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -28,6 +28,7 @@ pub struct Meter {
     /// What the instances of its plugins have, which the engine counts.
     memory_bytes: Arc<AtomicU64>,
     memory_bytes_max: AtomicU64,
+    is_memory_full: AtomicBool,
     load: Arc<Load>,
 }
 
@@ -46,6 +47,7 @@ impl Meter {
             max: Rates::default(),
             memory_bytes,
             memory_bytes_max: AtomicU64::new(u64::MAX),
+            is_memory_full: AtomicBool::new(false),
             load: Arc::default(),
         }
     }
@@ -79,6 +81,17 @@ impl Meter {
     #[must_use]
     pub fn exceeds_memory(&self) -> bool {
         self.memory_bytes() > self.memory_bytes_max.load(Relaxed)
+    }
+
+    /// Records whether the plugin memory quota, on any node, keeps the tenant's memory machines from growing.
+    pub fn set_memory_full(&self, is_full: bool) {
+        self.is_memory_full.store(is_full, Relaxed);
+    }
+
+    /// The value of [`set_memory_full`](Self::set_memory_full). It selects the quota that an error names.
+    #[must_use]
+    pub fn is_memory_full(&self) -> bool {
+        self.is_memory_full.load(Relaxed)
     }
 
     /// Takes a command that a client submits from what is left. `now`: the monotonic clock, which is

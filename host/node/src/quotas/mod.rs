@@ -14,7 +14,7 @@ mod meter;
 mod parts;
 
 pub use division::Division;
-pub use fullness::{Fullness, StoredStep};
+pub use fullness::{Fullness, StoredStep, can_be_full};
 pub use giving_way::{Load, decide_who_gives_way};
 pub use measuring::Measuring;
 pub use meter::{Meter, RateExceeded};

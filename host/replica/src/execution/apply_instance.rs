@@ -63,6 +63,11 @@ impl ApplyInstance {
         self.instance.set_limits(limits);
     }
 
+    /// As [`Instance::memory_bytes`].
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.instance.memory_bytes()
+    }
+
     /// As [`Instance::load`].
     pub(crate) fn load(
         &mut self,

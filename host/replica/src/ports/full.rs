@@ -16,6 +16,7 @@ const RESERVE_BYTES_MIN: i64 = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full {
     /// The bytes of the state when it began, as the leader had measured them.
+    /// For a memory machine: its linear memory before the first call since then, and 0 until that call.
     pub bytes: u64,
     /// How many more they are at most by now.
     pub grown: i64,
@@ -56,6 +57,26 @@ impl Full {
             self.grown = self.grown.saturating_add(growth.bytes);
         }
         is_taken
+    }
+
+    /// Whether to keep a call that took a memory machine's linear memory from `before` to `after` bytes.
+    ///
+    /// The host cannot see inside the heap, so a command may use any memory that the machine has, or had when the
+    /// group became full. Timers may also use the reserve.
+    pub(crate) fn takes_memory(&mut self, before: u64, after: u64, is_timer: bool) -> bool {
+        if self.bytes == 0 {
+            self.bytes = before;
+        }
+        let is_taken = is_timer || after <= before.max(self.bytes);
+        let kept = if is_taken { after } else { before };
+        self.grown = kept.cast_signed().saturating_sub(self.bytes.cast_signed());
+        is_taken
+    }
+
+    /// The size of the state after the latest call, in bytes.
+    #[must_use]
+    pub fn current_bytes(&self) -> u64 {
+        self.bytes.saturating_add_signed(self.grown)
     }
 }
 

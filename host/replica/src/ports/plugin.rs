@@ -66,6 +66,11 @@ pub trait Instance: Send {
         None
     }
 
+    /// The size of the instance's linear memory. Like fuel, it must be the same on every replica.
+    fn memory_bytes(&self) -> u64 {
+        0
+    }
+
     /// Replaces the limits for all later calls. Used only to save the state when a group is reconfigured.
     fn set_limits(&mut self, _limits: &GroupLimits) {}
 

@@ -99,10 +99,9 @@ impl Replica {
                 self.ordered(point, digest)
             }
             Order::Full { bytes } => {
-                // Nobody sees what a command frees in the memory of a machine.
-                if matches!(self.machine, Machine::Store(_)) {
-                    point.full.get_or_insert(Full::of(*bytes));
-                }
+                // A memory machine may have no instance now, so its next call measures it.
+                let bytes = if matches!(self.machine, Machine::Store(_)) { *bytes } else { 0 };
+                point.full.get_or_insert(Full::of(bytes));
                 self.ordered(point, digest)
             }
             Order::Room => {
@@ -167,6 +166,10 @@ impl Replica {
                 let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
                 after.active = Some(ActivePlugin { plugin, state_version: next.state_version() });
                 after.poison.unfreeze();
+                if matches!(self.machine, Machine::Memory(_)) {
+                    // The new plugin needs a different amount of memory for the same state.
+                    after.full = after.full.map(|_| Full::of(0));
+                }
                 migration(self.start.plugin.as_ref(), next.as_ref(), whole)
             }
             Requested::Settings { edit, .. } => {

@@ -358,6 +358,11 @@ impl NativeInstance {
 }
 
 impl Instance for NativeInstance {
+    fn memory_bytes(&self) -> u64 {
+        // One WebAssembly page for the plugin, and one for each number.
+        (1 + u64::try_from(self.numbers.len()).unwrap_or_default()) << 16
+    }
+
     fn set_limits(&mut self, limits: &GroupLimits) {
         self.limits = limits.clone();
     }

@@ -63,10 +63,33 @@ fn timers_fire_in_a_full_group() {
 }
 
 #[test]
-fn what_is_in_the_memory_of_a_machine_is_never_full() {
+fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
     let mut host = Host::new(MachineKind::Memory);
+    host.apply(&["add a 1", "add b 1"]);
+    order(&mut host, Order::Full { bytes: 100 });
+    let calls = host.apply(&["add c 1", "add a 1", "remove b", "add d 1", "add e 1"]);
+    assert_eq!(calls.iter().map(is_full).collect::<Vec<_>>(), [true, false, false, false, true]);
+    // First from the log, then from a checkpoint.
+    for _ in 0..2 {
+        let before = host.replica.applied().clone();
+        host.restart();
+        assert_eq!(*host.replica.applied(), before);
+        assert!(is_full(&host.apply_one("add c 1")));
+        assert_eq!(["a", "b", "c", "d", "e"].map(|name| host.get(name)), ["2", "0", "0", "1", "0"]);
+        host.checkpoint();
+    }
+    order(&mut host, Order::Room);
+    assert_eq!(text(&host.apply_one("add c 1")), "1");
+}
+
+#[test]
+fn timers_of_a_full_memory_machine_wait_once_the_reserve_is_used() {
+    let mut host = Host::new(MachineKind::Memory);
+    for id in 20..37 {
+        host.apply_one(&format!("timer {id} 50"));
+    }
     order(&mut host, Order::Full { bytes: 0 });
-    assert_eq!(text(&host.apply_one("add a 1")), "1");
-    host.restart();
-    assert_eq!(host.replica.applied().full, None);
+    assert_eq!(host.fire(1_000).len(), 16, "each timer adds 64 KiB");
+    order(&mut host, Order::Room);
+    assert_eq!(host.fire(2_000).len(), 1);
 }

@@ -5,7 +5,7 @@ use crate::{Deadline, applying::Caller, clock, replicas::LocalReplica};
 use quorate_catalog::{CatalogState, Tenant, catalog_group};
 use quorate_node::{
     applying::ApplyInput,
-    quotas::{Fullness, Measuring, Meter, Parts},
+    quotas::{Fullness, Measuring, Meter, Parts, can_be_full},
 };
 use quorate_types::{
     MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
@@ -22,7 +22,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 struct Known {
     looked: Duration,
     parts: Parts,
-    fullness: BTreeMap<TenantName, Fullness>,
+    /// For the quotas on stored bytes and on plugin memory.
+    fullness: BTreeMap<TenantName, (Fullness, Fullness)>,
     measuring: Measuring,
 }
 
@@ -48,6 +49,7 @@ impl TenantQuotas {
         let (meters, leading) = (self.services.meters.all(), self.leading(&state));
         let mut uses = uses(&state, &meters, &leading, elapsed);
         self.add_held(&state, &mut uses);
+        self.add_full_memory(&state, &mut uses);
         if known.parts.are_due(now, &uses)
             && let Some(shares) = self.ask(Some(uses), Deadline::after(TELL_TIMEOUT)).await
         {
@@ -71,6 +73,26 @@ impl TenantQuotas {
             if watches > 0 || connections > 0 {
                 let held = &mut uses.entry(tenant.name.clone()).or_default().held;
                 *held = PerNode { watches, connections, ..*held };
+            }
+        }
+    }
+
+    /// Counts full memory machines even while they have no instance. A refused command discards the instance, which
+    /// would otherwise lift the quota.
+    fn add_full_memory(&self, state: &CatalogState, uses: &mut TenantUses) {
+        if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
+            return;
+        }
+        let replicas = self.registry.all_that(|replica| replica.shared.kind == MachineKind::Memory);
+        let mut sums = BTreeMap::<&str, u64>::new();
+        for replica in &replicas {
+            let full = replica.shared.progress().applied.full;
+            *sums.entry(replica.shared.info.name.tenant()).or_default() +=
+                full.map_or(0, |full| full.current_bytes());
+        }
+        for (tenant, bytes) in sums {
+            if let Some(used) = uses.get_mut(tenant) {
+                used.held.memory_bytes = used.held.memory_bytes.max(bytes);
             }
         }
     }
@@ -145,18 +167,25 @@ fn limit(state: &CatalogState, parts: &Parts, now: Duration, meters: &[(String, 
     }
 }
 
-/// Tells the groups of tenants that have stored all that they may that they are full, and the others that
-/// there is room.
+/// Marks groups as full while their tenant exceeds its quota on stored bytes or, for memory machines, on plugin memory.
 fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leading) {
     known.fullness.retain(|tenant, _| leading.contains_key(tenant));
     let Some(shares) = known.parts.shares(now) else { return };
     for (tenant, groups) in leading {
         let record = state.access().tenant(tenant.as_str());
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
-        let fullness = known.fullness.entry(tenant.clone()).or_default();
-        let step = fullness.look(share.stored, record.quotas.stored_bytes_max);
-        // What is in the memory of a machine has a limit of its own, and is saved often.
-        for group in groups.iter().filter(|group| group.shared.kind == MachineKind::Store) {
+        let (of_storage, of_memory) = known.fullness.entry(tenant.clone()).or_default();
+        let storage = of_storage.look(share.stored, record.quotas.stored_bytes_max);
+        let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
+        let memory = of_memory.look(in_memory, record.quotas.per_node_max.memory_bytes);
+        for group in groups.iter().filter(|group| can_be_full(group.shared.kind, state.level())) {
+            let step = match group.shared.kind {
+                MachineKind::Store => storage,
+                MachineKind::Memory => storage.with_memory(memory),
+            };
+            if let Some(is_full) = memory.is_full {
+                group.shared.meter.set_memory_full(is_full);
+            }
             let is_full = group.shared.progress().applied.full.is_some();
             if let Some(wanted) = step.is_full.filter(|wanted| *wanted != is_full) {
                 group.apply(ApplyInput::Full(wanted));

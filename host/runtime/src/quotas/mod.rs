@@ -139,8 +139,7 @@ impl TenantQuotas {
         connection.hold(|| self.connections.take(tenant, self.per_node_max(tenant).connections))
     }
 
-    /// Refuses a tenant another group of a memory machine. Those that it has may go on growing, as far as the limits
-    /// of each allow: what comes of a command must not depend on a node.
+    /// Refuses a tenant another group of a memory machine.
     ///
     /// # Errors
     /// When its instances have as much memory as they may on any node.

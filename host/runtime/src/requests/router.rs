@@ -9,7 +9,7 @@ use crate::{
 };
 use quorate_consensus::Refusal;
 use quorate_node::requests::Unanswered;
-use quorate_types::{GroupId, Member};
+use quorate_types::{GroupId, MachineKind, Member};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -116,14 +116,20 @@ impl Router {
         let Some(replica) = self.registry.get(group) else { return self.not_here(group) };
         let (name, state) = (&replica.shared.info.name, self.cluster.catalog_state());
         let tenant = name.tenant();
-        let max = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max);
-        // It may have been raised just now.
-        let allowed = max.map_or_else(|| "no more".to_owned(), |max| max.to_string());
+        let quotas = state.access().tenant(tenant).map(|tenant| &tenant.quotas);
+        let stored_max = quotas.and_then(|quotas| quotas.stored_bytes_max);
+        let memory_max = quotas.and_then(|quotas| quotas.per_node_max.memory_bytes);
+        let is_for_memory = replica.shared.kind == MachineKind::Memory
+            && (replica.shared.meter.is_memory_full() || (stored_max.is_none() && memory_max.is_some()));
+        let (quota, max) =
+            if is_for_memory { ("plugin_memory_bytes", memory_max) } else { ("stored_bytes", stored_max) };
+        // The quota may have been removed just now.
+        let amount = max.map(|max| format!(" of {max}")).unwrap_or_default();
         let why = format!(
-            "the tenant {tenant} may have {allowed} for stored_bytes, and has that: group {name} takes only \
-             commands that leave it no fuller"
+            "tenant {tenant} has reached its quota{amount} for {quota}: group {name} accepts only commands that \
+             do not grow its state"
         );
-        RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max, why }
+        RequestError::QuotaExceeded { quota: quota.to_owned(), max, why }
     }
 
     /// What it means for whoever made a request of so many bytes that there is no answer.

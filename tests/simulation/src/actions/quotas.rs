@@ -4,7 +4,8 @@ use crate::{
     cluster::Simulation,
     node::{ApplyInput, Local},
 };
-use quorate_types::{GroupId, Level};
+use quorate_node::quotas::can_be_full;
+use quorate_types::GroupId;
 
 /// So often somebody looks at what a group stores.
 const LOOKS_PER_MILLE: u64 = 40;
@@ -22,10 +23,12 @@ impl Simulation {
 
     /// Tells the leader of a group whether it is full, once all nodes read that.
     pub(crate) fn say_full(&mut self, group: GroupId, is_full: bool) {
-        let Some(leader) = self.leader_of(group).filter(|_| self.catalog().level() >= Level::FULL) else {
+        let Some(leader) = self.leader_of(group) else {
             return;
         };
-        let differs = |local: &mut Local| local.applied().full.is_some() != is_full;
+        let level = self.catalog().level();
+        let differs =
+            |local: &mut Local| can_be_full(local.kind, level) && local.applied().full.is_some() != is_full;
         if !group.is_catalog() && self.local(leader, group).is_some_and(differs) {
             self.coverage.groups_full += u64::from(is_full);
             self.work(leader, group, ApplyInput::Full(is_full));

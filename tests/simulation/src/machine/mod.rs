@@ -147,6 +147,10 @@ fn broken(name: &str) -> CallFailure {
 }
 
 impl Instance for HeldInstance {
+    fn memory_bytes(&self) -> u64 {
+        lock(&self.shared).memory_bytes()
+    }
+
     fn set_limits(&mut self, limits: &GroupLimits) {
         lock(&self.shared).set_limits(limits);
     }

@@ -12,7 +12,7 @@ use crate::{
         self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntrySessions, EntryTasks, Replay, Skipped,
         Task,
     },
-    ports::{AppliedPoint, Call, CallFailure, Outcome, PendingTimers},
+    ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers},
 };
 use quorate_types::Position;
 use std::sync::Arc;
@@ -136,8 +136,10 @@ impl MemoryMachine {
         growth: &mut Growth,
     ) -> Result<Vec<Call>, ReplicaFault> {
         let tasks = EntryTasks::of(entry, &point.timers);
-        let mut machine = MemoryEntry { machine: self, start, entry, growth, store: None };
-        EntryExecutor::run(start, &tasks, point, sessions, &mut machine)
+        let mut machine = MemoryEntry { machine: self, start, entry, growth, store: None, full: point.full };
+        let calls = EntryExecutor::run(start, &tasks, point, sessions, &mut machine)?;
+        point.full = machine.full;
+        Ok(calls)
     }
 
     /// Has a successor that follows apply this entry too, all of which is done.
@@ -201,6 +203,7 @@ struct MemoryEntry<'a> {
     growth: &'a mut Growth,
     /// Lent to each call, none of which has a use for it.
     store: Option<Overlay>,
+    full: Option<Full>,
 }
 
 impl EntryMachine for MemoryEntry<'_> {
@@ -212,10 +215,17 @@ impl EntryMachine for MemoryEntry<'_> {
     ) -> Result<(Call, u64), ReplicaFault> {
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
+        let bytes_before = instance.memory_bytes();
         let called = task.perform(self.start, instance, position, store, timers);
-        let (call, store) = called.map_err(ReplicaFault::while_doing("applying a command"))?;
+        let (mut call, store) = called.map_err(ReplicaFault::while_doing("applying a command"))?;
         self.store = Some(store);
-        if matches!(call.outcome, Outcome::Trapped(_)) {
+        if let Some(full) = &mut self.full
+            && !matches!(call.outcome, Outcome::Trapped(_))
+            && !full.takes_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
+        {
+            call = Call { fuel: call.fuel, logs: call.logs, ..Call::of(Outcome::Full) };
+        }
+        if matches!(call.outcome, Outcome::Trapped(_) | Outcome::Full) {
             self.machine.instance = None;
             self.skip(position);
         } else {
@@ -230,6 +240,10 @@ impl EntryMachine for MemoryEntry<'_> {
 
     fn skip_from(&mut self, position: Position) {
         Arc::make_mut(&mut self.machine.skipped).add_from(position);
+    }
+
+    fn holds_timers(&self) -> bool {
+        self.full.is_some_and(|full| full.is_exhausted())
     }
 }
 
