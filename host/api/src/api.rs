@@ -1,9 +1,16 @@
 //! What all services of the API are made of, and how each of them answers a call.
 
-use super::{ApiError, asker::Asker, asks::Asks, deadline, gate::Gate, trace};
+use super::{
+    ApiError,
+    asker::Asker,
+    asks::{Act, Asks},
+    deadline,
+    gate::Gate,
+    trace,
+};
 use futures::future::BoxFuture;
-use quorate_catalog::Needs;
-use quorate_runtime::{Deadline, NodeHandle, in_trace, on_behalf_of};
+use quorate_catalog::{Anything, Needs};
+use quorate_runtime::{Deadline, ManagementPermit, NodeHandle, in_trace, on_behalf_of};
 use std::{future::Future, time::Instant};
 use tonic::{Request, Response, Status};
 
@@ -76,6 +83,7 @@ impl Api {
             Asker::find(&self.node, request.metadata(), request.extensions(), Asked::ACT, deadline).await?;
         let mut asked = request.into_inner();
         asked.check(&asker)?;
+        let _permit = self.pace(Asked::ACT, asked.subject(), &asker, deadline).await?;
         let note = asked.note(&asker);
         // Operators make no other calls.
         let is_of_operators = matches!(Asked::ACT.needs(), Needs::Operator | Needs::RoleOrOperator(_));
@@ -89,6 +97,26 @@ impl Api {
             None => error,
         });
         Ok(Response::new(answered?))
+    }
+
+    /// Waits until the node admits a tenant's management call. Other calls pass at once.
+    async fn pace(
+        &self,
+        act: Act,
+        subject: &str,
+        asker: &Asker,
+        deadline: Deadline,
+    ) -> Result<Option<ManagementPermit<'_>>, ApiError> {
+        let Some(kind) = act.management_kind() else { return Ok(None) };
+        let Some(tenant) = asker.charged_tenant(subject) else { return Ok(None) };
+        let permit = tokio::select! {
+            biased;
+            permit = self.node.quotas.admit_management(tenant.as_str(), kind, deadline) => permit?,
+            error = self.gate.closed() => return Err(error),
+        };
+        // The token may have been revoked during the wait.
+        asker.may(Anything)?;
+        Ok(Some(permit))
     }
 
     /// How many uploads and watches there are.

@@ -1,7 +1,7 @@
 //! Who makes a call, and what that one may do.
 
 use super::{ApiError, tenancy, validate};
-use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named};
+use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named, Who};
 use quorate_runtime::{ActNote, Deadline, NodeHandle, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
@@ -68,6 +68,16 @@ impl Asker {
     /// The tenant of which alone it is shown anything; none: it is shown all.
     pub(super) fn only(&self) -> Option<&TenantName> {
         self.only.as_ref()
+    }
+
+    /// The tenant that is charged for a management call: that of the token or, without a token, that of `subject`.
+    /// Cluster-wide tokens are not charged, so that operators never wait behind a tenant.
+    pub(super) fn charged_tenant(&self, subject: &str) -> Option<TenantName> {
+        if self.caller.who == Who::Anyone {
+            subject.split('/').next()?.parse().ok()
+        } else {
+            self.only.clone()
+        }
     }
 
     /// Whether it may do everything.

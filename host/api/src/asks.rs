@@ -14,6 +14,11 @@ pub(super) trait Asks {
     /// Whether whoever asks may do it to what the message names.
     fn check(&mut self, asker: &Asker) -> Result<(), ApiError>;
 
+    /// The group, plugin or tenant that the message changes or lists. Empty if there is none.
+    fn subject(&self) -> &str {
+        ""
+    }
+
     /// Has it written down that this is done, unless an entry of the catalog tells that; none: it changes nothing.
     fn note(&self, _asker: &Asker) -> Option<ActNote> {
         None
@@ -36,6 +41,11 @@ macro_rules! asks {
                 $(_asker.$check(stringify!($field), &self.$field)?;)*
                 Ok(())
             }
+
+            $(fn subject(&self) -> &str { &self.$untold })?
+            $(fn subject(&self) -> &str { &self.$group })?
+            $(fn subject(&self) -> &str { &self.$tenant })?
+            $(fn subject(&self) -> &str { &self.$plugin })?
 
             $(fn note(&self, asker: &$crate::asker::Asker) -> Option<quorate_runtime::ActNote> {
                 asker.note_group(&self.$untold)
@@ -70,6 +80,10 @@ macro_rules! lists {
 
             fn check(&mut self, asker: &$crate::asker::Asker) -> Result<(), $crate::ApiError> {
                 asker.confine(&mut self.$field)
+            }
+
+            fn subject(&self) -> &str {
+                &self.$field
             }
         })+
     };

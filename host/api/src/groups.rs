@@ -54,8 +54,7 @@ impl v1::groups_server::Groups for Api {
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let tenant = validate::tenant(&request.tenant)?;
-            let mut groups = self.node.groups.list_all(deadline).await?;
-            groups.retain(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
+            let groups = self.node.groups.list_all(tenant, deadline).await?;
             let (groups, next_page_token) = validate::page(
                 groups,
                 |group| group.name.to_string(),

@@ -17,8 +17,8 @@ mod tests;
 mod wire;
 
 pub use access::{
-    Access, AccessChange, Act, Allowed, Anything, At, Caller, Denied, Grant, Named, Needs, NewToken, Of,
-    Quotas, Requester, Tenant, TenantRole, Token, Who,
+    Access, AccessChange, Act, Allowed, Anything, At, Caller, Denied, Grant, ManagementKind, Named, Needs,
+    NewToken, Of, Quotas, Requester, Tenant, TenantRole, Token, Who,
 };
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, PluginToPublish};
 pub use error::CatalogError;

@@ -59,7 +59,7 @@ pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
 pub use quorate_storage::FOLDER_FORMAT;
-pub use quotas::{ConnectionTasks, Held, TenantQuotas};
+pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, EventsSince};
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};

@@ -39,6 +39,15 @@ impl fmt::Display for Needs {
     }
 }
 
+/// How a tenant's management call is charged when it is paced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ManagementKind {
+    /// The node that receives the call does the work before it responds.
+    Read,
+    /// The call causes work on other nodes, or after the response.
+    Change,
+}
+
 macro_rules! acts {
     ($($act:ident = $method:literal, $needs:expr;)+) => {
         /// Something that can be asked of a cluster: one method of gRPC, or what only HTTP has.
@@ -137,6 +146,36 @@ impl Act {
     pub fn of_path(path: &str) -> Option<Self> {
         let method = path.strip_prefix('/')?;
         Self::ALL.iter().copied().find(|act| act.method() == method)
+    }
+
+    /// Classifies the calls that are paced. Returns `None` for calls that are never delayed.
+    #[must_use]
+    pub fn management_kind(self) -> Option<ManagementKind> {
+        match self {
+            // These have their own queues.
+            Self::Submit
+            | Self::SubmitStream
+            | Self::Batch
+            | Self::OpenSession
+            | Self::KeepSession
+            | Self::CloseSession
+            | Self::Query
+            | Self::Watch
+            | Self::UploadPlugin => None,
+            // A flood from a leaked token must not delay its revocation.
+            Self::RevokeToken => None,
+            Self::ListGroups
+            | Self::DescribeGroup
+            | Self::ListPlugins
+            | Self::NodeStatus
+            | Self::ListTenants
+            | Self::ListTokens
+            | Self::ListAudit
+            | Self::ListRefusals
+            | Self::WatchAudit => Some(ManagementKind::Read),
+            _ => matches!(self.needs(), Needs::Role(_) | Needs::RoleOrOperator(_))
+                .then_some(ManagementKind::Change),
+        }
     }
 
     /// Whether a group that is paused refuses it. Its sessions live on.

@@ -9,7 +9,7 @@ mod change;
 mod passed_on;
 mod record;
 
-pub use act::{Act, Needs};
+pub use act::{Act, ManagementKind, Needs};
 pub use allow::{Allowed, Anything, At, Caller, Denied, Named, Of, Who};
 pub use change::{AccessChange, NewToken, Requester};
 pub use record::{Access, Grant, Quotas, Tenant, TenantRole, Token};

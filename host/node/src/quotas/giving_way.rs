@@ -41,6 +41,12 @@ impl Load {
         self.is_asked.store(true, Relaxed);
     }
 
+    /// Whether the tenant has received a command or a query within the last second.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.asked_for_ns.load(Relaxed) > 0
+    }
+
     /// Whether it gives way.
     #[must_use]
     pub fn gives_way(&self) -> bool {
@@ -75,7 +81,7 @@ pub fn decide_who_gives_way(tenants: &[(&Load, u32)], elapsed: Duration) -> bool
     let used = |load: &Load| load.used_ns_per_second.load(Relaxed);
     let by_weight = |(load, weight): &(&Load, u32)| used(load) / u64::from((*weight).max(1));
     let most = tenants.iter().map(by_weight).max().unwrap_or_default();
-    let asked = tenants.iter().filter(|(load, _)| load.asked_for_ns.load(Relaxed) > 0);
+    let asked = tenants.iter().filter(|(load, _)| load.is_active());
     let least = asked.map(by_weight).min().unwrap_or(u64::MAX);
     let mut any_does = false;
     for tenant @ (load, _) in tenants {

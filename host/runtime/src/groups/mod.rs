@@ -257,14 +257,20 @@ impl Groups {
         self.cluster.catalog_state().group(group).map(|group| group.name.clone())
     }
 
-    /// Every group. A node that has just started first hears what the catalog holds, if there is a majority
+    /// The groups of `tenant`, or of all tenants. A node that has just started first hears what the catalog holds, if there is a majority
     /// to tell.
     ///
     /// # Errors
     /// When the node belongs to no cluster.
-    pub async fn list_all(&self, deadline: Deadline) -> Result<Vec<GroupView>, RequestError> {
+    pub async fn list_all(
+        &self,
+        tenant: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Vec<GroupView>, RequestError> {
         self.hear_catalog(deadline).await?;
-        Ok(self.list())
+        let state = self.cluster.catalog_state();
+        let groups = state.groups().filter(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
+        Ok(self.catalog.group_views(groups))
     }
 
     /// Has a node that has just started hear what the catalog holds, if there is a majority to tell. Lists

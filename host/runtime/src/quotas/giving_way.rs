@@ -39,7 +39,10 @@ impl TenantQuotas {
         let mut meters = self.services.meters.all();
         meters.retain(|(tenant, _)| tenant != catalog.tenant());
         let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
-        if !decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed) {
+        let any_gives_way = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);
+        let active = meters.iter().filter(|(_, meter)| meter.load().is_active());
+        self.management.note_active(active.map(|(tenant, _)| tenant.as_str()));
+        if !any_gives_way {
             return GivingWay::new();
         }
         let tenants = meters.iter().filter(|(_, meter)| meter.load().gives_way());

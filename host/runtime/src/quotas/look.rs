@@ -63,6 +63,7 @@ impl TenantQuotas {
         self.services.inbox.set_weights(weights);
         limit(&state, &known.parts, now, &meters);
         fill(&state, known, now, &leading);
+        self.note_remote_activity().await;
     }
 
     /// Adds the watches and connections of tenants that have a record, also if none of their groups is here.

@@ -4,10 +4,12 @@
 mod giving_way;
 mod held;
 mod look;
+mod management;
 mod meters;
 mod tasks;
 
 pub use held::Held;
+pub use management::ManagementPermit;
 pub(crate) use meters::Meters;
 pub use tasks::ConnectionTasks;
 
@@ -15,6 +17,7 @@ use crate::{
     Deadline, RequestError, catalog::Catalog, clock, nodes::Cluster, replicas::Registry, services::Services,
 };
 use held::Holdings;
+use management::Management;
 use quorate_catalog::CatalogState;
 use quorate_node::quotas::Division;
 use quorate_tls::ConnectionInfo;
@@ -48,6 +51,7 @@ pub struct TenantQuotas {
     watches: Arc<Holdings>,
     uploads: Arc<Holdings>,
     connections: Arc<Holdings>,
+    management: Management,
     /// Serves the connections of further watches while their tenant gives way.
     lowest: Arc<Background>,
 }
@@ -65,7 +69,19 @@ impl TenantQuotas {
         // How many there may be of all tenants is decided where they are accepted.
         let connections = Holdings::new("connections", "the number of connections", usize::MAX);
         let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
-        Self { cluster, catalog, registry, services, division, watches, uploads, connections, lowest }
+        let management = Management::new(services.config.clone());
+        Self {
+            cluster,
+            catalog,
+            registry,
+            services,
+            division,
+            watches,
+            uploads,
+            connections,
+            management,
+            lowest,
+        }
     }
 
     /// Changes how many watches and uploads this node allows in all.

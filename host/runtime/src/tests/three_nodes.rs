@@ -267,7 +267,7 @@ async fn lists_are_whole_though_their_node_has_just_started() {
     }
     cluster.run(2).await;
     let node = cluster.node(2);
-    let (listed, ()) = tokio::join!(told_in_time(|| node.groups.list_all(soon())), cluster.run(1));
+    let (listed, ()) = tokio::join!(told_in_time(|| node.groups.list_all(None, soon())), cluster.run(1));
     drop(node);
     assert_eq!(listed.into_iter().map(|group| group.id).collect::<Vec<_>>(), groups);
     // The same is waited for before plugins are listed.

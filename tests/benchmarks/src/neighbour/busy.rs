@@ -28,6 +28,7 @@ const CALLERS: usize = 4;
 const VALUE_BYTES: usize = 32 << 10;
 const VALUES: usize = 64;
 const WATCHES: usize = 1_000;
+const MANAGEMENT_CONNECTIONS: usize = 32;
 /// Timers that a group has at a time.
 const TIMERS: u64 = 64;
 
@@ -35,6 +36,7 @@ const TIMERS: u64 = 64;
 pub(super) struct BusyTenant {
     runtime: Runtime,
     client: Client,
+    addresses: Vec<String>,
     /// Store machines, and those that trap, burn and have timers.
     pairs: Arc<[String]>,
     faulty: Arc<[String]>,
@@ -70,10 +72,16 @@ impl BusyTenant {
         });
         let runtime = builder.build().expect("threads");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-        let client = Client::lazy(addresses, config).expect("addresses");
+        let client = Client::lazy(addresses.clone(), config).expect("addresses");
         let named = |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
-        let busy =
-            Self { runtime, client, pairs: named("pairs"), faulty: named("faulty"), uploads: Arc::default() };
+        let busy = Self {
+            runtime,
+            client,
+            addresses,
+            pairs: named("pairs"),
+            faulty: named("faulty"),
+            uploads: Arc::default(),
+        };
         let mut creating = JoinSet::new();
         for (groups, plugin) in [(&busy.pairs, "test/kv@1"), (&busy.faulty, "test/faulty@1")] {
             let (client, groups) = (busy.client.clone(), groups.clone());
@@ -116,6 +124,7 @@ impl BusyTenant {
                 });
             }
             Load::Uploads => self.upload(&mut work),
+            Load::Management => self.manage(&mut work),
             Load::Timers => {
                 self.settle_with("on-timer allocate 1000").await;
                 self.submit(&mut work, &self.faulty, |number| {
@@ -192,6 +201,29 @@ impl BusyTenant {
                     let bytes = [&plugin, &section(number)[..]].concat();
                     drop(client.upload_plugin(&format!("busy/copy@{number}"), bytes, |_| {}).await);
                     ended.fetch_add(1, Ordering::Relaxed);
+                }
+            };
+            work.calls.spawn_on(calls, self.runtime.handle());
+        }
+    }
+
+    /// Creates, lists and deletes groups in a loop. The connections are spread over the nodes.
+    fn manage(&self, work: &mut Work) {
+        for (number, address) in self.addresses.iter().cycle().take(MANAGEMENT_CONNECTIONS).enumerate() {
+            let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
+            let client = Client::lazy([address.clone()], config).expect("an address");
+            let (name, ended) = (format!("busy/temporary-{number}"), work.ended.clone());
+            let request = CreateGroupRequest {
+                name: name.clone(),
+                plugin: "test/kv@1".to_owned(),
+                ..CreateGroupRequest::default()
+            };
+            let calls = async move {
+                let count = |succeeded: bool| ended.fetch_add(succeeded.into(), Ordering::Relaxed);
+                loop {
+                    count(client.create_group(request.clone()).await.is_ok());
+                    count(client.list_groups(Some("busy")).await.is_ok());
+                    count(client.delete_group(&name).await.is_ok());
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());

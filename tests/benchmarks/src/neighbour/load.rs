@@ -18,10 +18,12 @@ pub(super) enum Load {
     Timers,
     /// Events, each for many watches
     Watches,
+    /// Groups that are created, listed and deleted over 32 connections
+    Management,
 }
 
 impl Load {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Commands,
         Self::Traps,
         Self::Fuel,
@@ -29,6 +31,7 @@ impl Load {
         Self::Uploads,
         Self::Timers,
         Self::Watches,
+        Self::Management,
     ];
 }
 

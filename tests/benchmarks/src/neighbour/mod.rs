@@ -11,7 +11,7 @@ use busy::{BusyTenant, Work};
 use clap::Args;
 use load::Load;
 use program::{Rate, Used};
-use quorate_end_to_end::Cluster;
+use quorate_end_to_end::{Cluster, Settings};
 use std::time::{Duration, Instant};
 use steady::{Pace, Round, SteadyTenant};
 use tokio::time::sleep;
@@ -41,10 +41,17 @@ pub(crate) struct Arguments {
     /// The most seconds that a round goes on in place of those in which the host of a virtual machine took its cores
     #[arg(long, default_value_t = 20)]
     spare_seconds: u16,
+    /// Overrides `limits.management_time_percent` on the nodes
+    #[arg(long)]
+    management_time_percent: Option<u32>,
 }
 
 pub(crate) async fn run(arguments: &Arguments) {
-    let cluster = Cluster::start().await;
+    let mut settings = Settings::default();
+    if let Some(percent) = arguments.management_time_percent {
+        settings.configuration = format!("[limits]\nmanagement_time_percent = {percent}\n");
+    }
+    let cluster = Cluster::start_with(settings).await;
     for plugin in ["kv", "faulty"] {
         cluster.upload(plugin).await;
     }
@@ -109,6 +116,9 @@ fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) 
         over(alone),
         over(program)
     ));
+    let medians = all
+        .map(|rounds| spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1));
+    line(&format!("    median latency in ms, in the same order: {}", medians.join(", ")));
     let seconds = |of: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(of).sum::<usize>());
     let (left_out, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
     if [left_out, disturbed] != [[0; 3]; 2] {

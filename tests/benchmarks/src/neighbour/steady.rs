@@ -33,6 +33,7 @@ pub(super) struct Pace {
 /// What came of one round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Round {
+    pub(super) median: Duration,
     pub(super) p99: Duration,
     /// Disturbed seconds that do not count.
     pub(super) left_out: usize,
@@ -114,7 +115,7 @@ fn least_disturbed(mut seconds: Vec<Second>, count: usize) -> Round {
     seconds.truncate(count);
     let disturbed = seconds.iter().filter(|second| second.stolen > STOLEN_MAX).count();
     let times: Vec<_> = seconds.into_iter().flat_map(|second| second.times).collect();
-    Round { p99: percentile(&times, 99), left_out, disturbed }
+    Round { median: percentile(&times, 50), p99: percentile(&times, 99), left_out, disturbed }
 }
 
 #[cfg(test)]
@@ -131,7 +132,13 @@ mod tests {
             });
             least_disturbed(seconds.into(), count)
         };
-        assert_eq!(round(2), Round { p99: milliseconds(40), left_out: 2, disturbed: 0 });
-        assert_eq!(round(4), Round { p99: milliseconds(90), left_out: 0, disturbed: 2 });
+        assert_eq!(
+            round(2),
+            Round { p99: milliseconds(40), left_out: 2, disturbed: 0, median: milliseconds(3) }
+        );
+        assert_eq!(
+            round(4),
+            Round { p99: milliseconds(90), left_out: 0, disturbed: 2, median: milliseconds(3) }
+        );
     }
 }

@@ -3,10 +3,17 @@
 use crate::load::patient;
 use futures::future::join_all;
 use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
-use quorate_end_to_end::{Cluster, plain_http::ask, wait};
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use quorate_end_to_end::{Cluster, Settings, ask::reason_of, plain_http::ask, wait};
+use quorate_proto::{
+    reason,
+    v1::{DeleteGroupRequest, groups_client::GroupsClient},
+};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
 
 const GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
@@ -72,4 +79,31 @@ async fn a_busy_tenant_gives_way_while_another_is_asked_and_loses_nothing_by_it(
             assert!(matches!(&told, Some(Ok(Watched::Event(event))) if event.payload == payload), "{told:?}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn management_calls_are_paced_only_while_another_tenant_is_active() {
+    /// Far more than the burst plus what is admitted within the timeout.
+    const CALLS: usize = 60;
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    cluster.upload("counter").await;
+    cluster.create("steady", "counter").await;
+    let groups = GroupsClient::new(cluster.channel(1).await);
+    let refused_of_flood = async |name: &str| {
+        cluster.reply("steady", "add 1").await;
+        let calls = (0..CALLS).map(|_| async {
+            let mut request = tonic::Request::new(DeleteGroupRequest { name: name.to_owned() });
+            request.set_timeout(Duration::from_secs(1));
+            groups.clone().delete(request).await.expect_err("there is no such group")
+        });
+        let errors = join_all(calls).await;
+        let refused = errors.into_iter().filter(|error| error.message().contains("management calls"));
+        refused.map(|error| reason_of(&error)).next()
+    };
+    let refused = wait::until("another tenant is paced", || async {
+        refused_of_flood("busy/absent").await.ok_or_else(|| "all calls were admitted".to_owned())
+    })
+    .await;
+    assert_eq!(refused, reason::OVERLOADED);
+    assert_eq!(refused_of_flood("test/absent").await, None, "the only active tenant is not paced");
 }
