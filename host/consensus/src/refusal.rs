@@ -31,7 +31,7 @@ pub enum Refusal {
     /// Nothing was appended, or only that newcomers are learners: a replica that is to vote lacks too much of
     /// the log.
     #[error(
-        "replica {replica} is to vote and has not caught up: {}, and {lag_entries_max} may",
+        "replica {replica} is to vote and has not caught up: {} (the allowed lag is {lag_entries_max} entries)",
         lacks(*lag_entries)
     )]
     NotCaughtUp {
@@ -66,6 +66,6 @@ pub enum Refusal {
 fn lacks(lag_entries: Option<u64>) -> String {
     match lag_entries {
         Some(lag_entries) => format!("it lacks {lag_entries} entries"),
-        None => "it is not known how many entries it lacks".to_owned(),
+        None => "it is not responding, or is still receiving or applying entries".to_owned(),
     }
 }

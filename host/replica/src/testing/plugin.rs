@@ -38,6 +38,12 @@ pub struct NativePlugin {
 }
 
 impl NativePlugin {
+    /// The linear memory that a memory machine reports: one WebAssembly page, and one more for each number.
+    #[must_use]
+    pub fn memory_bytes(numbers: usize) -> u64 {
+        (1 + u64::try_from(numbers).unwrap_or_default()) << 16
+    }
+
     /// Makes a machine of this kind.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
@@ -359,8 +365,7 @@ impl NativeInstance {
 
 impl Instance for NativeInstance {
     fn memory_bytes(&self) -> u64 {
-        // One WebAssembly page for the plugin, and one for each number.
-        (1 + u64::try_from(self.numbers.len()).unwrap_or_default()) << 16
+        NativePlugin::memory_bytes(self.numbers.len())
     }
 
     fn set_limits(&mut self, limits: &GroupLimits) {

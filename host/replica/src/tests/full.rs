@@ -85,11 +85,11 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
 #[test]
 fn timers_of_a_full_memory_machine_wait_once_the_reserve_is_used() {
     let mut host = Host::new(MachineKind::Memory);
-    for id in 20..37 {
-        host.apply_one(&format!("timer {id} 50"));
-    }
     order(&mut host, Order::Full { bytes: 0 });
-    assert_eq!(host.fire(1_000).len(), 16, "each timer adds 64 KiB");
+    for round in 1..=17 {
+        host.apply_one(&format!("timer {} 50", round * 10));
+        assert_eq!(host.fire(round * 1_000).len(), usize::from(round <= 16), "each timer adds 64 KiB");
+    }
     order(&mut host, Order::Room);
-    assert_eq!(host.fire(2_000).len(), 1);
+    assert_eq!(host.fire(20_000).len(), 1);
 }

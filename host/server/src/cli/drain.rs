@@ -215,3 +215,21 @@ async fn replaced(
     group::done(client, &leaving.group.name, &taken, wait, tells).await?;
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_target_runs_the_engine_of_the_group() {
+        let nodes = [(1, "new"), (2, "new"), (3, "old")].map(|(id, engine)| Node {
+            id,
+            engine: engine.to_owned(),
+            reachable: true,
+            ..Node::default()
+        });
+        let group = Group { execution: 1, engine: "old".to_owned(), ..Group::default() };
+        let leaving = Leaving { group, role: MemberRole::Voter, taken: vec![NodeId(1)], is_asked_for: false };
+        assert_eq!(chosen(&[leaving], &nodes[0], &nodes).remove(0).ok(), Some(3));
+    }
+}

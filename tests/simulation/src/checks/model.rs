@@ -107,7 +107,9 @@ impl Model {
             if let Some(command) = command.bytes().filter(|_| !is_spared) {
                 let held = self.numbers.len();
                 self.command(command, time_ms, call)?;
-                if point.full.is_some() && self.numbers.len() > held {
+                // A memory machine may reuse the memory that it had when it became full.
+                let memory_bytes = quorate_replica::testing::NativePlugin::memory_bytes(self.numbers.len());
+                if point.full.is_some_and(|full| memory_bytes > full.bytes) && self.numbers.len() > held {
                     return Err(format!("{command:?} has filled a group that is full"));
                 }
             }
