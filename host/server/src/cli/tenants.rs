@@ -1,17 +1,19 @@
 //! `quorate tenant`
 
+mod quota;
+
 use super::{
     arguments::ServerArguments,
     exit::Exit,
     failure::Failure,
-    limits,
     output::{Output, Report, size, table, table_text},
     server,
 };
 use clap::{Args, Subcommand};
-use quorate_client::{ChangeTenantRequest, Client, ClientConfig, ClientError, LimitMax, Quotas, Tenant};
+use quorate_client::{ChangeTenantRequest, Client, ClientConfig, ClientError, Quotas, Tenant};
 use quorate_proto::reason;
 use quorate_types::TenantName;
+use quota::TenantQuotaArguments;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -24,7 +26,7 @@ pub(crate) enum TenantCommand {
     List(TenantListArguments),
     /// Shows how much a tenant has and may have.
     Describe(TenantArguments),
-    /// Says how much a tenant may have. What it has stays.
+    /// Sets a tenant's quotas and rate limits. Existing groups and data are kept.
     Quota(TenantQuotaArguments),
     /// Lets groups of all tenants run the plugins of this one.
     Share(TenantShareArguments),
@@ -49,48 +51,6 @@ pub(crate) struct TenantArguments {
 /// `quorate tenant list`
 #[derive(Args, Debug)]
 pub(crate) struct TenantListArguments {
-    #[command(flatten)]
-    pub(crate) server: ServerArguments,
-}
-
-/// `quorate tenant quota`
-#[derive(Args, Debug)]
-#[command(after_help = "What is not said is not limited from then on.")]
-pub(crate) struct TenantQuotaArguments {
-    /// The tenant.
-    #[arg(value_name = "TENANT")]
-    pub(crate) name: TenantName,
-    /// So many groups. [default: as many as it wants]
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) groups: Option<u64>,
-    /// So many bytes of all versions of its plugins together. [default: as many as it wants]
-    #[arg(long, value_name = "BYTES")]
-    pub(crate) plugin_bytes: Option<u64>,
-    /// So many bytes that its groups store. [default: as many as it wants]
-    #[arg(long, value_name = "BYTES")]
-    pub(crate) stored_bytes: Option<u64>,
-    /// So many commands a second, on all nodes together. [default: as many as it wants]
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) commands_per_second: Option<u64>,
-    /// So much fuel a second, on all nodes together. [default: as much as it wants]
-    #[arg(long, value_name = "FUEL")]
-    pub(crate) fuel_per_second: Option<u64>,
-    /// So many watches of its groups on each node. [default: as many as it wants]
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) watches: Option<u64>,
-    /// So many connections with its tokens on each node. [default: as many as it wants]
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) connections: Option<u64>,
-    /// So much memory of the plugins in its groups on each node. [default: as much as it wants]
-    #[arg(long, value_name = "BYTES")]
-    pub(crate) plugin_memory_bytes: Option<u64>,
-    /// Its share of a busy node beside those of others: with twice as much it gets twice as much. [default: 100]
-    #[arg(long, value_name = "NUMBER")]
-    pub(crate) weight: Option<u32>,
-    /// The most that its groups may ask for of a limit, such as memory_bytes_max=67108864; may be given
-    /// several times.
-    #[arg(long = "limit", value_name = "NAME=NUMBER", value_parser = limits::parse)]
-    pub(crate) limits: Vec<(String, u64)>,
     #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
@@ -136,28 +96,12 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
         }
         TenantCommand::Describe(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
-            return output.print(&found(&client, &arguments.name).await?).map(|()| Exit::Done);
+            return output
+                .print(&TenantReport::from(found(&client, &arguments.name).await?))
+                .map(|()| Exit::Done);
         }
         TenantCommand::Delete(arguments) => return delete(&arguments, output).await,
-        TenantCommand::Quota(arguments) => {
-            let limits = arguments.limits.into_iter().map(|(name, max)| LimitMax { name, max });
-            let quotas = Quotas {
-                groups_max: arguments.groups,
-                plugin_bytes_max: arguments.plugin_bytes,
-                limits_max: limits.collect(),
-                commands_per_second_max: arguments.commands_per_second,
-                fuel_per_second_max: arguments.fuel_per_second,
-                stored_bytes_max: arguments.stored_bytes,
-                weight: arguments.weight,
-                watches_max: arguments.watches,
-                connections_max: arguments.connections,
-                plugin_memory_bytes_max: arguments.plugin_memory_bytes,
-            };
-            if quotas == Quotas::default() {
-                return Err(no_quota(&arguments.name));
-            }
-            (arguments.server, ChangeTenantRequest { quotas: Some(quotas), ..edit(&arguments.name) })
-        }
+        TenantCommand::Quota(arguments) => return quota::run(&arguments, output).await,
         TenantCommand::Share(arguments) => {
             let shares_plugins = Some(!arguments.stop);
             (arguments.server, ChangeTenantRequest { shares_plugins, ..edit(&arguments.name) })
@@ -173,23 +117,13 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
     output.print(&TenantReport::from(client.change_tenant(request).await?)).map(|()| Exit::Done)
 }
 
-/// Whoever names none most likely wants to see them, and would lift them all.
-fn no_quota(name: &TenantName) -> Failure {
-    let message = format!("no quota is named, and the tenant {name} would have none any more");
-    let cure = format!(
-        "see them with `quorate tenant describe {name}`; name all that are to hold, or lift them with `--weight 100` \
-         alone"
-    );
-    Failure::new(reason::INVALID_ARGUMENT, message).cure(cure).exit(Exit::Usage)
-}
-
 fn count(count: u64) -> String {
     count.to_string()
 }
 
-async fn found(client: &Client, name: &TenantName) -> Result<TenantReport, Failure> {
+async fn found(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
     let tenant = client.list_tenants(Some(name.as_str())).await?.into_iter().next();
-    tenant.map(TenantReport::from).ok_or_else(|| {
+    tenant.ok_or_else(|| {
         Failure::new(reason::TENANT_NOT_FOUND, format!("there is no tenant {name}"))
             .cure("list the tenants with `quorate tenant list`, or create it with `quorate tenant create`")
     })

@@ -8,7 +8,7 @@ use quorate_proto::{
     reason,
     v1::{Consistency, KeepSessionRequest, OpenSessionRequest, commands_client::CommandsClient},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::{
     fs,
     io::{BufRead, BufReader},
@@ -552,6 +552,8 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;
+    cluster.upload("faulty").await;
+    cluster.create("memory", "faulty").await;
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
     let enqueue = async || cluster.submit_to(1, "work", "enqueue mails hello").await;
     let mut waiting = 0;
@@ -570,6 +572,7 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     .await;
     assert_eq!(reason_of(&refused), reason::QUOTA_EXCEEDED, "{refused:?}");
     assert!(refused.message().contains("1 for stored_bytes"), "{refused:?}");
+    assert_eq!(quota_that_stops_growth(&cluster).await, "stored_bytes");
     // That is no reason to start the node again.
     let address = cluster.node(1).address();
     let alive = ask(address, "GET /healthz", "", b"").await;
@@ -588,4 +591,47 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     assert!(enqueue().await.is_err(), "it is full still: a byte is not much");
     assert_eq!(quota("100000000"), 0);
     wait::until("there is room", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
+}
+
+/// Makes the memory machine `test/memory` allocate more and more, and returns the quota that refuses it.
+async fn quota_that_stops_growth(cluster: &Cluster) -> String {
+    let bytes = std::cell::Cell::new(1 << 20);
+    wait::until("the memory machine may not grow", || async {
+        bytes.set(bytes.get() + (64 << 10));
+        let submitted = cluster.submit_to(1, "memory", &format!("allocate {}", bytes.get())).await;
+        submitted.as_ref().err().and_then(|refused| used_up(refused)).ok_or_else(|| format!("{submitted:?}"))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_memory_quota_stops_growth_and_quotas_change_one_at_a_time() {
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    cluster.upload("faulty").await;
+    cluster.create("memory", "faulty").await;
+    assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
+    let quota = |options: &str| {
+        let command = format!("tenant quota test {options}");
+        cluster.quorate(&command.split(' ').collect::<Vec<_>>())
+    };
+    cluster.reply("memory", "set before").await;
+    assert_eq!(quota("--plugin-memory-bytes 1 --groups 5 --weight 200 --limit timers_max=300").code, 0);
+    assert_eq!(quota_that_stops_growth(&cluster).await, "plugin_memory_bytes");
+    assert_eq!(cluster.answer("memory", "get").await, "before");
+    assert_eq!(cluster.reply("memory", "set after").await, "ok", "it needs no more memory");
+
+    let updated = quota("--update --groups 6 --output json").json();
+    assert_eq!((&updated["groups_max"], &updated["removed_quotas"]), (&json!(6), &json!({})));
+    let removed = quota("--remove plugin-memory-bytes --output json").json();
+    assert_eq!(removed["removed_quotas"], json!({"plugin_memory_bytes": 1}));
+    for invalid in ["--update", "--remove nothing", "--remove groups --groups 1"] {
+        assert_eq!(quota(invalid).code, 2, "{invalid}");
+    }
+    let replaced = quota("--watches 9").stdout;
+    let removed: Vec<_> = replaced.lines().filter_map(|line| line.strip_prefix("removed:  ")).collect();
+    assert_eq!(removed, ["groups (was 6)", "timers_max (was 300)", "weight (was 200)"]);
+    wait::until("the machine may grow again", || async {
+        cluster.submit_to(1, "memory", "allocate 30000000").await.map_err(|status| status.to_string())
+    })
+    .await;
 }
