@@ -593,12 +593,12 @@ async fn a_queue_of_a_tenant_that_has_stored_too_much_is_emptied_and_takes_messa
     wait::until("there is room", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
 }
 
-/// Makes the memory machine `test/memory` allocate more and more, and returns the quota that refuses it.
+/// Makes the memory machine `test/memory` grow until a quota refuses that, and returns the quota.
 async fn quota_that_stops_growth(cluster: &Cluster) -> String {
-    let bytes = std::cell::Cell::new(1 << 20);
     wait::until("the memory machine may not grow", || async {
-        bytes.set(bytes.get() + (64 << 10));
-        let submitted = cluster.submit_to(1, "memory", &format!("allocate {}", bytes.get())).await;
+        // A checkpoint releases the memory of the previous attempt.
+        drop(cluster.quorate(&["group", "snapshot", "test/memory"]));
+        let submitted = cluster.submit_to(1, "memory", "allocate 4000000").await;
         submitted.as_ref().err().and_then(|refused| used_up(refused)).ok_or_else(|| format!("{submitted:?}"))
     })
     .await
@@ -631,7 +631,7 @@ async fn the_memory_quota_stops_growth_and_quotas_change_one_at_a_time() {
     let removed: Vec<_> = replaced.lines().filter_map(|line| line.strip_prefix("removed:  ")).collect();
     assert_eq!(removed, ["groups (was 6)", "timers_max (was 300)", "weight (was 200)"]);
     wait::until("the machine may grow again", || async {
-        cluster.submit_to(1, "memory", "allocate 30000000").await.map_err(|status| status.to_string())
+        cluster.submit_to(1, "memory", "allocate 4000000").await.map_err(|status| status.to_string())
     })
     .await;
 }
