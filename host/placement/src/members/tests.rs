@@ -141,9 +141,9 @@ fn the_leadership_is_handed_to_one_that_may_have_it() {
 
 #[test]
 fn a_leaving_leader_waits_for_a_successor_that_has_applied_the_log() {
-    let (mut now, wanted) = (well(&[voter(1), voter(2), voter(3)]), [voter(2), voter(3)]);
+    let (mut now, wanted) = (well(&voters(&[1, 2, 3])), voters(&[2, 3]));
     now[2].is_apply_lagging = true;
     assert_eq!(step(&now, &wanted), MembersStep::HandOver(ReplicaId(2)));
     now[1].is_apply_lagging = true;
-    assert_eq!(step(&now, &wanted), MembersStep::Wait(MembersWait::CatchUp(vec![voter(3).node])));
+    assert_eq!(step(&now, &wanted), MembersStep::Wait(MembersWait::CatchUp(vec![wanted[1].node])));
 }
