@@ -174,7 +174,7 @@ node_config! {
     apply_threads = 2 in 1..=256 => apply_threads: usize, auto;
     /// What a busy tenant may add to the commits of one that wants little; 0: no limit.
     neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
-    /// Time budget for tenants' management calls while another tenant is active. 1 percent is one change per second.
+    /// Share of time for tenants' management calls while another tenant is active.
     management_time_percent = 5 in 1..=100 => management_time_percent: u32, reloadable;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
