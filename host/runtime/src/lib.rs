@@ -44,6 +44,7 @@ mod traces;
 mod versions;
 mod view;
 
+pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use error::{LeaderHint, RequestError};
@@ -59,7 +60,7 @@ pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
 pub use quorate_node::watching::{EventId, GroupEvent};
 pub use quorate_storage::FOLDER_FORMAT;
-pub use quotas::{ConnectionTasks, Held, TenantQuotas};
+pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, EventsSince, WatchItem};
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};

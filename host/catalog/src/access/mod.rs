@@ -10,7 +10,7 @@ mod change;
 mod passed_on;
 mod record;
 
-pub use act::{Act, Needs};
+pub use act::{Act, ManagementKind, Needs};
 pub use allow::{Allowed, Anything, At, Caller, Denied, Named, Of, Who};
 pub use audit_view::AuditView;
 pub(crate) use audit_view::tenant_created;

@@ -2,7 +2,7 @@
 
 use super::{Replica, ReplicaFault};
 use crate::{Configuration, Effect, EntryBody, Refusal, RequestId, configuration};
-use quorate_types::{Member, ReplicaId};
+use quorate_types::{Member, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
 impl Replica {
@@ -43,8 +43,13 @@ impl Replica {
         self.append_configuration(&next, Some(request))
     }
 
-    pub(super) fn next_configuration(&self, members: &[Member]) -> Result<Configuration, Refusal> {
-        configuration::next(&self.configuration, members).map_err(|cause| Refusal::Configuration { cause })
+    pub(super) fn next_configuration(
+        &self,
+        members: &[Member],
+        replacing: Option<NodeId>,
+    ) -> Result<Configuration, Refusal> {
+        configuration::next(&self.configuration, members, replacing)
+            .map_err(|cause| Refusal::Configuration { cause })
     }
 
     pub(super) fn propose_configuration(
@@ -139,7 +144,8 @@ impl Replica {
             |replica: &ReplicaId| self.raw.raft.prs().get(replica.0).map(|progress| progress.matched);
         let may_lead = |replica: &ReplicaId| self.priority_now(*replica) > 0;
         let voters = self.configuration.voters();
-        let successor = voters.max_by_key(|voter| (may_lead(voter), matched(voter)));
+        let successor =
+            voters.max_by_key(|voter| (may_lead(voter), !self.apply_lag.is_lagging(*voter), matched(voter)));
         let raft = &mut self.raw.raft;
         if let Some(successor) = successor {
             raft.send_timeout_now(successor.0);

@@ -1,6 +1,7 @@
 //! One replica: raft's core, and what waits for it.
 
 mod announce;
+mod apply_lag;
 mod applying;
 mod by_replica;
 mod commit_notices;
@@ -40,6 +41,7 @@ pub(crate) use recovery::TERMS_SKIPPED;
 pub use recovery::answer_for_stopped;
 pub use stall::STALL_ELECTION_TIMEOUTS;
 
+use apply_lag::ApplyLag;
 use applying::Applying;
 use commit_notices::CommitNotices;
 use disk::Disk;
@@ -107,6 +109,7 @@ pub(crate) struct Replica {
     contacts: Contacts,
     lease: Lease,
     preference: Preference,
+    apply_lag: ApplyLag,
     /// Whether the log's disk finishes nothing.
     is_disk_stalled: bool,
     /// The wall clocks of the cluster.
@@ -185,9 +188,9 @@ impl Replica {
             Request::ProposeOrder(order) => {
                 self.leading().and_then(|()| self.proposals.push_order(id, order))
             }
-            Request::ChangeMembers { members, promote_when_caught_up } => {
-                self.leading().and_then(|()| self.change_members(id, &members, promote_when_caught_up))
-            }
+            Request::ChangeMembers { members, promote_when_caught_up, replacing } => self
+                .leading()
+                .and_then(|()| self.change_members(id, &members, promote_when_caught_up, replacing)),
             Request::ChangePriorities(priorities) => {
                 self.leading().and_then(|()| self.propose_priorities(id, &priorities))
             }

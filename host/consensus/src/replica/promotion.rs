@@ -3,13 +3,14 @@
 
 use super::{Replica, election_ticks, proposals::refuse};
 use crate::{Configuration, Effect, Refusal, RequestId};
-use quorate_types::{Member, ReplicaId};
+use quorate_types::{Member, NodeId, ReplicaId};
 use raft::ProgressState;
 
 /// A change of members that waits for some of them to catch up.
 pub(super) struct Promotion {
     request: RequestId,
     members: Vec<Member>,
+    replacing: Option<NodeId>,
     /// The sum of what the members it waits for had, and the ticks since it rose.
     matched: u64,
     stalled_ticks: usize,
@@ -26,9 +27,10 @@ impl Replica {
         request: RequestId,
         members: &[Member],
         promote_when_caught_up: bool,
+        replacing: Option<NodeId>,
     ) -> Result<(), Refusal> {
         self.may_change()?;
-        let next = self.next_configuration(members)?;
+        let next = self.next_configuration(members, replacing)?;
         let behind = self.behind(&next, promote_when_caught_up);
         let Some(first) = behind.first() else { return self.propose_configuration(request, &next) };
         if !promote_when_caught_up {
@@ -41,11 +43,11 @@ impl Replica {
         let current = self.configuration.members.iter().copied();
         let before: Vec<Member> = current.chain(learners).collect();
         if before.len() > self.configuration.members.len() {
-            let step = self.next_configuration(&before)?;
+            let step = self.next_configuration(&before, replacing)?;
             self.append_configuration(&step, None)?;
         }
         let members = members.to_vec();
-        self.promotion = Some(Promotion { request, members, matched: 0, stalled_ticks: 0 });
+        self.promotion = Some(Promotion { request, members, replacing, matched: 0, stalled_ticks: 0 });
         Ok(())
     }
 
@@ -59,11 +61,13 @@ impl Replica {
         joining.filter(|replica| self.lag(*replica).is_none_or(|lag| lag > margin)).collect()
     }
 
-    /// How many entries this member lacks; none where that cannot be told, as before it has answered.
+    /// How many entries this member lacks; none where that cannot be told, as before it has answered, or
+    /// while its state machine lags.
     fn lag(&self, replica: ReplicaId) -> Option<u64> {
         let progress = self.follows(replica)?;
         let answers = progress.state == ProgressState::Replicate || progress.recent_active;
-        answers.then(|| self.raw.raft.raft_log.last_index().saturating_sub(progress.matched))
+        (answers && !self.apply_lag.is_lagging(replica))
+            .then(|| self.raw.raft.raft_log.last_index().saturating_sub(progress.matched))
     }
 
     fn not_caught_up(&self, replica: ReplicaId) -> Refusal {
@@ -77,7 +81,7 @@ impl Replica {
             return false;
         }
         let Some(promotion) = &self.promotion else { return false };
-        let next = self.next_configuration(&promotion.members);
+        let next = self.next_configuration(&promotion.members, promotion.replacing);
         if next.as_ref().is_ok_and(|next| !self.behind(next, true).is_empty()) {
             return false;
         }

@@ -9,13 +9,15 @@ mod allowance;
 mod division;
 mod fullness;
 mod giving_way;
+mod management;
 mod measuring;
 mod meter;
 mod parts;
 
 pub use division::Division;
-pub use fullness::{Fullness, StoredStep};
+pub use fullness::{Fullness, StoredStep, can_be_full};
 pub use giving_way::{Load, decide_who_gives_way};
+pub use management::{Admitted, ManagementQueue};
 pub use measuring::Measuring;
 pub use meter::{Meter, RateExceeded};
 pub use parts::Parts;

@@ -38,6 +38,12 @@ pub struct NativePlugin {
 }
 
 impl NativePlugin {
+    /// The linear memory that a memory machine reports: one WebAssembly page, and one more for each number.
+    #[must_use]
+    pub fn memory_bytes(numbers: usize) -> u64 {
+        (1 + u64::try_from(numbers).unwrap_or_default()) << 16
+    }
+
     /// Makes a machine of this kind.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
@@ -358,6 +364,10 @@ impl NativeInstance {
 }
 
 impl Instance for NativeInstance {
+    fn memory_bytes(&self) -> u64 {
+        NativePlugin::memory_bytes(self.numbers.len())
+    }
+
     fn set_limits(&mut self, limits: &GroupLimits) {
         self.limits = limits.clone();
     }
