@@ -2,6 +2,9 @@
 
 use crate::keys;
 
+/// Tokens reserved for each millisecond. They stay below 2^53, and so exact in JavaScript, until the year 2255.
+const TOKENS_PER_MS: u64 = 1_000;
+
 /// Kept as the key, the time and the token, numbers in 8 bytes, the highest first. A former version has the token
 /// alone, and reads what stands last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +33,13 @@ impl Clock {
     pub(crate) fn write(&self) -> Vec<u8> {
         let timer_ms = self.timer_ms.unwrap_or_default();
         [&self.ended[..], &timer_ms.to_be_bytes(), &self.token.to_be_bytes()].concat()
+    }
+
+    /// Issues a fencing token. A recovery or a re-created group loses the counter, but time still advances, so the token
+    /// exceeds those of the lost history too.
+    pub(crate) fn next_token(&mut self, now_ms: u64) -> u64 {
+        self.token = (self.token + 1).max(now_ms.saturating_mul(TOKENS_PER_MS));
+        self.token
     }
 
     /// Where what ends begins.

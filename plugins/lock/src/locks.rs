@@ -13,6 +13,9 @@ const TIMER: u64 = 0;
 /// they stay within the fuel and the events of a command.
 pub(crate) const ENDS_PER_CALL_MAX: usize = 100;
 
+/// A call expires no further leases once it has scanned past this many timed-out waiters, which bounds its fuel.
+const SKIPPED_WAITERS_PER_CALL_MAX: usize = 1000;
+
 /// So many may wait for one lock.
 pub(crate) const WAITERS_MAX: usize = 1000;
 
@@ -22,12 +25,13 @@ pub(crate) struct Locks<'call> {
     store: &'call mut Store,
     clock: Clock,
     clock_before: Clock,
+    skipped_waiters: usize,
 }
 
 impl<'call> Locks<'call> {
     pub(crate) fn new(context: &'call Context, store: &'call mut Store) -> Self {
         let clock = store.get(keys::CLOCK).map_or_else(Clock::default, |bytes| Clock::read(&bytes));
-        Self { context, store, clock_before: clock.clone(), clock }
+        Self { context, store, clock_before: clock.clone(), clock, skipped_waiters: 0 }
     }
 
     /// Writes what counts for all locks.
@@ -55,14 +59,13 @@ impl<'call> Locks<'call> {
 
     /// Those who wait for a lock and have not given up, the first one first.
     pub(crate) fn waiters(&self, name: &[u8]) -> Vec<(u64, Waiter)> {
-        self.waiting(name).collect()
+        self.queued(name).filter(|(_, waiter)| waiter.until_ms > self.now_ms()).collect()
     }
 
-    fn waiting(&self, name: &[u8]) -> impl Iterator<Item = (u64, Waiter)> + '_ {
-        let now_ms = self.now_ms();
+    /// The stored waiters of a lock, including those that have timed out.
+    fn queued(&self, name: &[u8]) -> impl Iterator<Item = (u64, Waiter)> + '_ {
         let pairs = self.store.prefix(keys::waiters(name));
-        let waiters = pairs.filter_map(|pair| Some((keys::number(&pair.key), Waiter::read(&pair.value)?)));
-        waiters.filter(move |(_, waiter)| waiter.until_ms > now_ms)
+        pairs.filter_map(|pair| Some((keys::number(&pair.key), Waiter::read(&pair.value)?)))
     }
 
     /// Keeps that something ends, and has the timer fire then or earlier. A timer that is set is left alone, since one
@@ -81,8 +84,7 @@ impl<'call> Locks<'call> {
 
     /// Gives a lock that nobody holds.
     pub(crate) fn grant(&mut self, name: &[u8], owner: &[u8], lease_ms: u64) -> Holder {
-        self.clock.token += 1;
-        let token = self.clock.token;
+        let token = self.clock.next_token(self.now_ms());
         let until_ms = self.now_ms().saturating_add(lease_ms);
         let holder = Holder { token, until_ms, owner: owner.to_vec() };
         self.put_holder(name, &holder);
@@ -112,7 +114,13 @@ impl<'call> Locks<'call> {
         self.store.delete(key);
         self.emit(how, name, holder);
         // One whose patience has ended, and who has not been told yet, is passed over.
-        let next = self.waiting(name).next();
+        let mut skipped = 0;
+        let next = self.queued(name).find(|(_, waiter)| {
+            let is_waiting = waiter.until_ms > self.now_ms();
+            skipped += usize::from(!is_waiting);
+            is_waiting
+        });
+        self.skipped_waiters += skipped;
         if let Some((number, waiter)) = next {
             self.remove_waiter(name, number, &waiter);
             self.grant(name, &waiter.owner, waiter.lease_ms);
@@ -150,15 +158,16 @@ impl<'call> Locks<'call> {
         let later = keys::end(now_ms.saturating_add(1), &[]);
         let due = self.store.range(self.clock.first_end(), Some(&later)).take(ENDS_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
-        for key in &due {
-            let Some((_, what, name)) = keys::read_end(key) else { continue };
+        for key in due {
+            let Some((_, what, name)) = keys::read_end(&key) else { continue };
             match self.store.get(what).as_deref().and_then(Waiter::read) {
                 Some(waiter) if keys::is_waiter(what) => self.give_up(name, keys::number(what), &waiter),
                 _ => drop(self.holder(name)),
             }
-        }
-        if let Some(last) = due.into_iter().next_back() {
-            self.clock.ended = last;
+            self.clock.ended = key;
+            if self.skipped_waiters >= SKIPPED_WAITERS_PER_CALL_MAX {
+                break;
+            }
         }
         let first = self.store.range(self.clock.first_end(), Some(keys::BEHIND_ENDS)).page(1).next();
         match first.as_ref().and_then(|pair| keys::read_end(&pair.key)) {

@@ -5,6 +5,14 @@ mod model;
 
 type Harness = StoreHarness<Lock>;
 
+/// The first token at the time when a harness starts.
+const FIRST: u64 = 1_720_000_000_000_000;
+const SECOND: u64 = FIRST + 1;
+const THIRD: u64 = FIRST + 2;
+const AFTER_500_MS: u64 = FIRST + 500_000;
+const AFTER_1000_MS: u64 = FIRST + 1_000_000;
+const AFTER_1500_MS: u64 = FIRST + 1_500_000;
+
 fn lock() -> Harness {
     StoreHarness::new()
 }
@@ -16,7 +24,7 @@ fn events(lock: &Harness) -> Vec<String> {
 /// What is answered, with times as they stand behind the first command's.
 fn relative(start_ms: u64, answer: &str) -> String {
     let words = answer.split(' ').map(|word| match word.parse::<u64>() {
-        Ok(number) if number >= start_ms => format!("+{}", number - start_ms),
+        Ok(number) if (start_ms..FIRST).contains(&number) => format!("+{}", number - start_ms),
         _ => word.to_owned(),
     });
     words.collect::<Vec<_>>().join(" ")
@@ -27,15 +35,18 @@ fn a_free_lock_is_held_and_its_tokens_rise() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let answer = lock.apply("acquire a ada 1000").reply_text();
-    assert_eq!(relative(start, &answer), "held 1 +1000");
+    assert_eq!(relative(start, &answer), format!("held {FIRST} +1000"));
     assert_eq!(lock.apply("acquire a ada 5000").reply_text(), answer, "asked again");
     assert!(lock.apply("acquire a ben 1000").rejection_text().starts_with("a is held by ada until "));
-    assert!(lock.apply("acquire b ben 1000").reply_text().starts_with("held 2 "));
-    assert_eq!(lock.apply("release a 1").reply_text(), "ok");
+    assert!(lock.apply("acquire b ben 1000").reply_text().starts_with(&format!("held {SECOND} ")));
+    assert_eq!(lock.apply(format!("release a {FIRST}")).reply_text(), "ok");
     assert_eq!(lock.query("holder a").rejection_text(), "a is free");
-    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with("held 3 "));
-    assert_eq!(lock.query("check a 3").reply_text(), "ok");
-    assert_eq!(lock.query("check a 1").rejection_text(), "a is held with the token 3, not 1");
+    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {THIRD} ")));
+    assert_eq!(lock.query(format!("check a {THIRD}")).reply_text(), "ok");
+    assert_eq!(
+        lock.query(format!("check a {FIRST}")).rejection_text(),
+        format!("a is held with the token {THIRD}, not {FIRST}")
+    );
 }
 
 #[test]
@@ -52,11 +63,11 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     lock.advance_ms(1);
     assert_eq!(lock.fire_timers().len(), 1);
     let holder = lock.query("holder a").reply_text();
-    assert_eq!(relative(start, &holder), "ben 2 +1500");
+    assert_eq!(relative(start, &holder), format!("ben {AFTER_1000_MS} +1500"));
     lock.advance_ms(500);
     let _ = lock.fire_timers();
     let list = lock.query("list").reply_text();
-    assert_eq!(relative(start, &list), "a \"c d\" 3 +2000");
+    assert_eq!(relative(start, &list), format!("a \"c d\" {AFTER_1500_MS} +2000"));
     lock.advance_ms(500);
     let _ = lock.fire_timers();
     assert_eq!(lock.query("list").reply_text(), "");
@@ -65,12 +76,12 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_who_has_waited_longest() {
     assert_eq!(
         events(&lock),
         [
-            "granted a ada 1",
-            "expired a ada 1",
-            "granted a ben 2",
-            "expired a ben 2",
-            "granted a \\\"c d\\\" 3",
-            "expired a \\\"c d\\\" 3",
+            format!("granted a ada {FIRST}"),
+            format!("expired a ada {FIRST}"),
+            format!("granted a ben {AFTER_1000_MS}"),
+            format!("expired a ben {AFTER_1000_MS}"),
+            format!("granted a \\\"c d\\\" {AFTER_1500_MS}"),
+            format!("expired a \\\"c d\\\" {AFTER_1500_MS}"),
         ]
     );
 }
@@ -81,10 +92,13 @@ fn a_command_sees_that_a_lease_has_ended_also_before_the_timer() {
     let _ = lock.apply("acquire a ada 1000");
     let _ = lock.apply("acquire a ben 1000 9000");
     lock.advance_ms(1000);
-    assert_eq!(lock.apply("renew a 1 1000").rejection_text(), "a is held with the token 2, not 1");
+    assert_eq!(
+        lock.apply(format!("renew a {FIRST} 1000")).rejection_text(),
+        format!("a is held with the token {AFTER_1000_MS}, not {FIRST}")
+    );
     assert_eq!(lock.query("waiters a").reply_text().lines().count(), 1, "a rejection changes nothing");
     assert!(lock.apply("acquire a cid 1000").rejection_text().starts_with("a is held by ben"));
-    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with("held 2 "));
+    assert!(lock.apply("acquire a ben 1000").reply_text().starts_with(&format!("held {AFTER_1000_MS} ")));
     assert!(lock.fire_timers().is_empty(), "the timer was set anew");
 }
 
@@ -94,17 +108,17 @@ fn renewing_puts_the_end_of_a_lease_off_and_ends_with_the_lease() {
     let start = lock.position().time_ms;
     let _ = lock.apply("acquire a ada 1000");
     lock.advance_ms(900);
-    let renewed = lock.apply("renew a 1 1000").reply_text();
-    assert_eq!(relative(start, &renewed), "held 1 +1900");
+    let renewed = lock.apply(format!("renew a {FIRST} 1000")).reply_text();
+    assert_eq!(relative(start, &renewed), format!("held {FIRST} +1900"));
     lock.advance_ms(999);
     let _ = lock.fire_timers();
-    assert_eq!(lock.query("check a 1").reply_text(), "ok");
+    assert_eq!(lock.query(format!("check a {FIRST}")).reply_text(), "ok");
     lock.advance_ms(1);
-    let rejection = lock.apply("renew a 1 1000").rejection_text();
-    assert_eq!(rejection, "a is free: the lease of the token 1 has ended");
+    let rejection = lock.apply(format!("renew a {FIRST} 1000")).rejection_text();
+    assert_eq!(rejection, format!("a is free: the lease of the token {FIRST} has ended"));
     lock.advance_ms(10);
     assert_eq!(lock.fire_timers().len(), 1);
-    assert_eq!(lock.apply("release a 1").rejection_text(), rejection);
+    assert_eq!(lock.apply(format!("release a {FIRST}")).rejection_text(), rejection);
 }
 
 #[test]
@@ -119,8 +133,8 @@ fn who_waits_gives_up_when_patience_ends_or_by_command() {
     lock.advance_ms(500);
     assert_eq!(lock.fire_timers().len(), 1);
     assert_eq!(events(&lock).last().unwrap(), "gave-up a ben");
-    assert_eq!(lock.apply("release a 1").reply_text(), "ok");
-    assert!(lock.query("holder a").reply_text().starts_with("dan 2 "));
+    assert_eq!(lock.apply(format!("release a {FIRST}")).reply_text(), "ok");
+    assert!(lock.query("holder a").reply_text().starts_with(&format!("dan {AFTER_500_MS} ")));
 }
 
 #[test]
@@ -177,4 +191,32 @@ fn what_cannot_be_is_rejected_with_the_reason() {
         assert_eq!(rejection, format!("a time is from 10 to 86400000 milliseconds, not {time}"));
     }
     assert!(lock.query("owner a").rejection_text().starts_with("unknown query `owner`"));
+}
+
+#[test]
+fn tokens_that_earlier_versions_counted_stay_valid() {
+    let mut lock = lock();
+    let until_ms = lock.position().time_ms + 1000;
+    lock.put(keys::CLOCK, 7_u64.to_be_bytes());
+    lock.put(keys::holder(b"a"), record::Holder { token: 7, until_ms, owner: b"ada".to_vec() }.write());
+    assert_eq!(lock.apply("renew a 7 1000").reply_text(), format!("held 7 {until_ms}"));
+    assert_eq!(lock.apply("release a 7").reply_text(), "ok");
+    assert_eq!(lock.apply("acquire a ben 1000").reply_text(), format!("held {FIRST} {until_ms}"));
+}
+
+#[test]
+fn one_firing_scans_a_bounded_number_of_timed_out_waiters() {
+    let mut lock = lock();
+    for name in 0..12 {
+        let _ = lock.apply(format!("acquire n{name} ada 1000"));
+        let _ = lock.apply_entry((0..100).map(|owner| format!("acquire n{name} w{owner} 1000 2000")));
+    }
+    lock.advance_ms(2000);
+    let _ = lock.fire_timers();
+    assert_eq!(lock.query("list").reply_text().lines().count(), 2);
+    for _ in 0..13 {
+        lock.advance_ms(10);
+        let _ = lock.fire_timers();
+    }
+    assert_eq!(lock.pairs().len(), 1, "later firings do the rest");
 }

@@ -74,9 +74,8 @@ impl<'text> Command<'text> {
             }
             Action::Dequeue { visibility_ms } => {
                 let delivered = queues.dequeue(name, *visibility_ms);
-                let line = delivered.map(|(id, message)| {
-                    format!("{id} {} {}", message.deliveries, written(&message.payload))
-                });
+                let line = delivered
+                    .map(|(id, receipt, message)| format!("{id} {receipt} {}", written(&message.payload)));
                 return Ok(line.unwrap_or_default());
             }
             Action::Acknowledge { id, delivery } => queues.acknowledge(name, *id, *delivery)?,

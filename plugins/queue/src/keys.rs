@@ -7,7 +7,7 @@
 //! | `m`, a message | the message: see `record` |
 //! | `r`, a message | nothing: it waits to be delivered |
 //! | `d`, a message | nothing: it is a dead letter |
-//! | `e`, a time, a message | nothing: it comes back at that time |
+//! | `e`, a time, a message | the receipt of its delivery, which ends at that time; 0 for a delay |
 //! | `t` | what counts for all queues: see `clock` |
 
 /// Before the name of every queue.

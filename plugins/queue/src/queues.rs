@@ -13,6 +13,13 @@ const TIMER: u64 = 0;
 /// within the fuel and the events of a command.
 pub(crate) const BACK_PER_CALL_MAX: usize = 100;
 
+/// A call returns no further messages once it has rewritten this many payload bytes. A hundred of the largest would exceed
+/// the default of `changed_bytes_per_command_max`.
+const BACK_BYTES_PER_CALL_MAX: usize = 4 << 20;
+
+/// Message IDs and receipts reserved for each millisecond. They stay below 2^53 until the year 2255.
+const IDS_PER_MS: u64 = 1_000;
+
 /// The queues at the time of a command.
 pub(crate) struct Queues<'call> {
     context: &'call Context,
@@ -39,6 +46,12 @@ impl<'call> Queues<'call> {
         self.context.time_ms().saturating_add(milliseconds)
     }
 
+    /// The lowest message ID or receipt that may be issued now. A recovery or a re-created group loses counters, but time
+    /// still advances, so numbers from the lost history are not issued again.
+    fn id_floor(&self) -> u64 {
+        self.context.time_ms().saturating_mul(IDS_PER_MS)
+    }
+
     pub(crate) fn record(&self, name: &[u8]) -> Record {
         self.store.get(keys::queue(name)).and_then(|bytes| Record::read(&bytes)).unwrap_or_default()
     }
@@ -58,20 +71,20 @@ impl<'call> Queues<'call> {
     /// Takes in a message, to be delivered after a while.
     pub(crate) fn enqueue(&mut self, name: &[u8], payload: &[u8], delay_ms: u64) -> u64 {
         let mut record = self.record(name);
-        record.last_id += 1;
+        record.last_id = (record.last_id + 1).max(self.id_floor());
         let id = record.last_id;
         let message = Message { deliveries: 0, back_ms: 0, payload: payload.to_vec() };
         if delay_ms == 0 {
             self.make_ready(name, id, message, &mut record);
         } else {
-            self.hide(name, id, message, delay_ms, &mut record);
+            self.hide(name, id, message, 0, delay_ms, &mut record);
         }
         self.put_record(name, &record);
         id
     }
 
-    /// Delivers the message that waits longest, if one does.
-    pub(crate) fn dequeue(&mut self, name: &[u8], visibility_ms: Option<u64>) -> Option<(u64, Message)> {
+    /// Delivers the message that has waited longest. Returns its ID, the receipt, and the message.
+    pub(crate) fn dequeue(&mut self, name: &[u8], visibility_ms: Option<u64>) -> Option<(u64, u64, Message)> {
         let ready = self.store.prefix(keys::all(READY, name)).page(1).next()?.key;
         let id = keys::number(&ready);
         let mut message = self.message(name, id)?;
@@ -80,16 +93,25 @@ impl<'call> Queues<'call> {
         record.ready -= 1;
         message.deliveries += 1;
         let visibility_ms = visibility_ms.unwrap_or(record.visibility_ms);
-        let message = self.hide(name, id, message, visibility_ms, &mut record);
+        let receipt = self.id_floor().saturating_add(message.deliveries);
+        let message = self.hide(name, id, message, receipt, visibility_ms, &mut record);
         self.put_record(name, &record);
-        Some((id, message))
+        Some((id, receipt, message))
+    }
+
+    /// The receipt of a hidden message. Earlier versions stored none, and issued the delivery count.
+    fn receipt(&self, name: &[u8], id: u64, message: &Message) -> u64 {
+        let stored = self.store.get(keys::back(message.back_ms, name, id));
+        stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::number(&bytes))
     }
 
     /// The message of a delivery that has not ended.
     fn delivered(&self, name: &[u8], id: u64, delivery: u64) -> Result<Message, String> {
         let message = self.message(name, id);
         message
-            .filter(|message| message.deliveries == delivery && message.back_ms > self.context.time_ms())
+            .filter(|message| {
+                message.back_ms > self.context.time_ms() && self.receipt(name, id, message) == delivery
+            })
             .ok_or_else(|| {
                 format!("delivery {delivery} of message {id} of {} has ended, or never began", written(name))
             })
@@ -116,7 +138,7 @@ impl<'call> Queues<'call> {
         let message = self.delivered(name, id, delivery)?;
         let mut record = self.record(name);
         self.show(name, id, &message, &mut record);
-        Ok(self.hide(name, id, message, visibility_ms, &mut record).back_ms)
+        Ok(self.hide(name, id, message, delivery, visibility_ms, &mut record).back_ms)
     }
 
     /// The message comes back now.
@@ -155,14 +177,17 @@ impl<'call> Queues<'call> {
         let later = keys::back_at(now_ms.saturating_add(1));
         let due = self.store.range(self.clock.first_back(), Some(&later)).take(BACK_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
-        for key in &due {
-            let Some((_, name, id)) = keys::read_back(key) else { continue };
+        let mut bytes = 0;
+        for key in due {
+            let Some((_, name, id)) = keys::read_back(&key) else { continue };
             if let Some(message) = self.message(name, id) {
+                bytes += message.payload.len();
                 self.come_back(name, id, message);
             }
-        }
-        if let Some(last) = due.into_iter().next_back() {
-            self.clock.came_back = last;
+            self.clock.came_back = key;
+            if bytes >= BACK_BYTES_PER_CALL_MAX {
+                break;
+            }
         }
         let first = self.store.range(self.clock.first_back(), Some(keys::BEHIND_BACK)).page(1).next();
         match first.as_ref().and_then(|pair| keys::read_back(&pair.key)) {
@@ -201,10 +226,18 @@ impl<'call> Queues<'call> {
         self.context.emit("ready", written(name));
     }
 
-    fn hide(&mut self, name: &[u8], id: u64, message: Message, for_ms: u64, record: &mut Record) -> Message {
+    fn hide(
+        &mut self,
+        name: &[u8],
+        id: u64,
+        message: Message,
+        receipt: u64,
+        for_ms: u64,
+        record: &mut Record,
+    ) -> Message {
         record.hidden += 1;
         let message = Message { back_ms: self.after(for_ms), ..message };
-        self.store.put(keys::back(message.back_ms, name, id), []);
+        self.store.put(keys::back(message.back_ms, name, id), receipt.to_be_bytes());
         self.wake_at(message.back_ms);
         self.put_message(name, id, &message);
         message

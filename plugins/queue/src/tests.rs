@@ -5,6 +5,18 @@ mod model;
 
 type Harness = StoreHarness<Queue>;
 
+/// The first message ID at the time when a harness starts.
+const FIRST: u64 = 1_720_000_000_000_000;
+const SECOND: u64 = FIRST + 1;
+const RECEIPT: u64 = receipt(0, 1);
+const SECOND_RECEIPT: u64 = receipt(1000, 2);
+const DELAYED_RECEIPT: u64 = receipt(500, 1);
+const REVIVED_RECEIPT: u64 = receipt(2000, 1);
+
+const fn receipt(elapsed_ms: u64, deliveries: u64) -> u64 {
+    FIRST + elapsed_ms * 1000 + deliveries
+}
+
 fn queue() -> Harness {
     StoreHarness::new()
 }
@@ -18,16 +30,21 @@ fn topics(queue: &Harness) -> Vec<String> {
 fn messages_come_in_the_order_in_which_they_went_in_and_once_when_acknowledged() {
     let mut queue = queue();
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "", "there is none");
-    assert_eq!(queue.apply("enqueue jobs \"first job\"").reply_text(), "1");
-    assert_eq!(queue.apply("enqueue jobs second").reply_text(), "2");
-    assert_eq!(queue.apply("enqueue other third").reply_text(), "1");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "1 1 \"first job\"");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "2 1 second");
+    assert_eq!(queue.apply("enqueue jobs \"first job\"").reply_text(), FIRST.to_string());
+    assert_eq!(queue.apply("enqueue jobs second").reply_text(), SECOND.to_string());
+    assert_eq!(queue.apply("enqueue other third").reply_text(), FIRST.to_string());
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {RECEIPT} \"first job\""));
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND} {RECEIPT} second"));
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 2 dead 0");
-    assert_eq!(queue.apply("ack jobs 1 1").reply_text(), "ok");
-    assert_eq!(queue.apply("ack jobs 2 1").reply_text(), "ok");
-    assert!(queue.apply("ack jobs 1 1").rejection_text().contains("has ended, or never began"));
+    assert_eq!(queue.apply(format!("ack jobs {FIRST} {RECEIPT}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("ack jobs {SECOND} {RECEIPT}")).reply_text(), "ok");
+    assert!(
+        queue
+            .apply(format!("ack jobs {FIRST} {RECEIPT}"))
+            .rejection_text()
+            .contains("has ended, or never began")
+    );
     assert_eq!(
         queue.query("queues").reply_text(),
         "jobs ready 0 hidden 0 dead 0\nother ready 1 hidden 0 dead 0"
@@ -50,10 +67,10 @@ fn a_message_that_is_not_acknowledged_comes_back_by_a_timer() {
     assert_eq!(queue.fire_timers().len(), 1);
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 1 hidden 0 dead 0");
     assert_eq!(topics(&queue), ["ready jobs", "ready jobs"], "those who wait are told");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "1 2 a");
-    let late = queue.apply("ack jobs 1 1").rejection_text();
-    assert_eq!(late, "delivery 1 of message 1 of jobs has ended, or never began");
-    assert_eq!(queue.apply("ack jobs 1 2").reply_text(), "ok");
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {SECOND_RECEIPT} a"));
+    let late = queue.apply(format!("ack jobs {FIRST} {RECEIPT}")).rejection_text();
+    assert_eq!(late, format!("delivery {RECEIPT} of message {FIRST} of jobs has ended, or never began"));
+    assert_eq!(queue.apply(format!("ack jobs {FIRST} {SECOND_RECEIPT}")).reply_text(), "ok");
 }
 
 #[test]
@@ -62,10 +79,14 @@ fn a_delivery_that_is_over_is_over_also_before_the_timer() {
     let _ = queue.apply("enqueue jobs a");
     let _ = queue.apply("dequeue jobs 1000");
     queue.advance_ms(1000);
-    for command in ["ack jobs 1 1", "extend jobs 1 1 1000", "return jobs 1 1"] {
-        assert!(queue.apply(command).rejection_text().contains("has ended"), "{command}");
+    for command in [
+        format!("ack jobs {FIRST} {RECEIPT}"),
+        format!("extend jobs {FIRST} {RECEIPT} 1000"),
+        format!("return jobs {FIRST} {RECEIPT}"),
+    ] {
+        assert!(queue.apply(&command).rejection_text().contains("has ended"), "{command}");
     }
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "1 2 a");
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {SECOND_RECEIPT} a"));
     assert!(queue.fire_timers().is_empty());
 }
 
@@ -76,24 +97,31 @@ fn who_needs_longer_extends_and_who_gives_up_returns() {
     let _ = (queue.apply("enqueue jobs a"), queue.apply("enqueue jobs b"));
     let _ = queue.apply("dequeue jobs 1000");
     queue.advance_ms(900);
-    assert_eq!(queue.apply("extend jobs 1 1 1000").reply_text(), (start + 1900).to_string());
+    assert_eq!(
+        queue.apply(format!("extend jobs {FIRST} {RECEIPT} 1000")).reply_text(),
+        (start + 1900).to_string()
+    );
     queue.advance_ms(900);
     let _ = queue.fire_timers();
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 1 hidden 1 dead 0");
-    assert_eq!(queue.apply("return jobs 1 1").reply_text(), "ok");
-    assert_eq!(queue.query("peek jobs").reply_text(), "1 1 a\n2 0 b", "it is older than the others still");
+    assert_eq!(queue.apply(format!("return jobs {FIRST} {RECEIPT}")).reply_text(), "ok");
+    assert_eq!(
+        queue.query("peek jobs").reply_text(),
+        format!("{FIRST} 1 a\n{SECOND} 0 b"),
+        "it is older than the others still"
+    );
 }
 
 #[test]
 fn a_delayed_message_is_delivered_later() {
     let mut queue = queue();
-    assert_eq!(queue.apply("enqueue jobs later 500").reply_text(), "1");
-    assert_eq!(queue.apply("enqueue jobs now").reply_text(), "2");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "2 1 now");
+    assert_eq!(queue.apply("enqueue jobs later 500").reply_text(), FIRST.to_string());
+    assert_eq!(queue.apply("enqueue jobs now").reply_text(), SECOND.to_string());
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{SECOND} {RECEIPT} now"));
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
     queue.advance_ms(500);
     let _ = queue.fire_timers();
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "1 1 later");
+    assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST} {DELAYED_RECEIPT} later"));
 }
 
 #[test]
@@ -107,14 +135,21 @@ fn a_message_delivered_too_often_becomes_a_dead_letter_that_can_be_revived_or_fo
         let _ = queue.fire_timers();
     }
     assert_eq!(queue.query("depth jobs").reply_text(), "ready 0 hidden 0 dead 2");
-    assert_eq!(queue.query("dead jobs").reply_text(), "1 2 a\n2 2 b");
-    assert_eq!(topics(&queue)[4..], ["dead jobs 1", "dead jobs 2"]);
+    assert_eq!(queue.query("dead jobs").reply_text(), format!("{FIRST} 2 a\n{SECOND} 2 b"));
+    assert_eq!(topics(&queue)[4..], [format!("dead jobs {FIRST}"), format!("dead jobs {SECOND}")]);
     assert_eq!(queue.apply("dequeue jobs").reply_text(), "");
-    assert_eq!(queue.apply("revive jobs 1").reply_text(), "ok");
-    assert_eq!(queue.apply("forget jobs 2").reply_text(), "ok");
-    assert_eq!(queue.apply("forget jobs 2").rejection_text(), "message 2 of jobs is no dead letter");
-    assert_eq!(queue.apply("dequeue jobs").reply_text(), "1 1 a", "it begins anew");
-    assert_eq!(queue.apply("ack jobs 1 1").reply_text(), "ok");
+    assert_eq!(queue.apply(format!("revive jobs {FIRST}")).reply_text(), "ok");
+    assert_eq!(queue.apply(format!("forget jobs {SECOND}")).reply_text(), "ok");
+    assert_eq!(
+        queue.apply(format!("forget jobs {SECOND}")).rejection_text(),
+        format!("message {SECOND} of jobs is no dead letter")
+    );
+    assert_eq!(
+        queue.apply("dequeue jobs").reply_text(),
+        format!("{FIRST} {REVIVED_RECEIPT} a"),
+        "it begins anew"
+    );
+    assert_eq!(queue.apply(format!("ack jobs {FIRST} {REVIVED_RECEIPT}")).reply_text(), "ok");
     assert_eq!(queue.pairs().len(), 2, "only the queue itself is left, and what came back last");
 }
 
@@ -160,4 +195,35 @@ fn what_cannot_be_is_rejected_with_the_reason() {
     assert!(queue.apply("configure jobs 0 1000").rejection_text().contains("from 1 to 1000 times"));
     assert!(queue.query("peek jobs 0").rejection_text().contains("from 1 to 1000"));
     assert!(queue.query("list").rejection_text().starts_with("unknown query `list`"));
+}
+
+#[test]
+fn ids_and_receipts_from_a_lost_history_are_refused() {
+    let take = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
+    // Both histories share the first message, and then deliver it and a second one.
+    let [(_, lost), (mut recovered, current)] = [1, 2].map(|elapsed_ms| {
+        let mut queue = queue();
+        let _ = queue.apply("enqueue jobs x");
+        queue.advance_ms(elapsed_ms);
+        let _ = queue.apply("enqueue jobs x");
+        let deliveries = [take(&mut queue), take(&mut queue)];
+        (queue, deliveries)
+    });
+    assert_ne!(lost[1].split(' ').next(), current[1].split(' ').next());
+    for (lost, current) in lost.iter().zip(current) {
+        assert!(recovered.apply(format!("ack jobs {lost}")).rejection_text().contains("has ended"));
+        assert_eq!(recovered.apply(format!("ack jobs {current}")).reply_text(), "ok");
+    }
+}
+
+#[test]
+fn a_delivery_by_an_earlier_version_can_be_extended_and_acknowledged() {
+    let mut queue = queue();
+    let back_ms = queue.position().time_ms + 1000;
+    queue.put(keys::queue(b"jobs"), record::Record { last_id: 7, hidden: 1, ..Default::default() }.write());
+    let message = record::Message { deliveries: 2, back_ms, payload: Vec::new() };
+    queue.put(keys::one(keys::MESSAGE, b"jobs", 7), message.write());
+    queue.put(keys::back(back_ms, b"jobs", 7), []);
+    assert_eq!(queue.apply("extend jobs 7 2 2000").reply_text(), (back_ms + 1000).to_string());
+    assert_eq!(queue.apply("ack jobs 7 2").reply_text(), "ok");
 }

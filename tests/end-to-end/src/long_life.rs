@@ -10,6 +10,8 @@ use tokio::task::JoinSet;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Sessions that clients use at a time.
 const SESSIONS_AT_A_TIME: usize = 128;
+/// Rounds that are pipelined together. Their later commands need the tokens or receipts from the earlier replies.
+const ROUNDS_PER_BATCH: usize = 500;
 /// One of so many sessions is left open.
 const ABANDONED_ONE_IN: u64 = 10;
 /// A session that is left open ends after this; none can end sooner.
@@ -71,47 +73,45 @@ impl LongLife {
     /// # Panics
     /// When a command is not applied.
     pub async fn work_off(&mut self, rounds: u64) {
-        let numbers = self.rounds + 1..=self.rounds + rounds;
+        let numbers: Vec<u64> = (self.rounds + 1..=self.rounds + rounds).collect();
         self.rounds += rounds;
         match self.life {
             Life::Queue => {
-                let commands = |number: u64| {
-                    [
-                        "enqueue jobs work".to_owned(),
-                        "dequeue jobs".to_owned(),
-                        format!("ack jobs {number} 1"),
-                    ]
-                };
-                self.submit(numbers.flat_map(commands)).await;
+                for batch in numbers.chunks(ROUNDS_PER_BATCH) {
+                    self.submit(batch.iter().map(|_| "enqueue jobs work".to_owned())).await;
+                    let delivered = self.submit(batch.iter().map(|_| "dequeue jobs 600000".to_owned())).await;
+                    self.submit(delivered.iter().map(|reply| format!("ack jobs {} {}", reply[0], reply[1])))
+                        .await;
+                }
             }
             Life::Lock => {
-                // Each lock that is acquired takes the next token.
-                let commands = |number: u64| {
-                    let token = 2 * number - 1;
-                    [
-                        "acquire door me 60000".to_owned(),
-                        format!("release door {token}"),
-                        format!("acquire left-{number} me 10"),
-                    ]
-                };
-                self.submit(numbers.flat_map(commands)).await;
+                for batch in numbers.chunks(ROUNDS_PER_BATCH) {
+                    let doors = 0..batch.len();
+                    let held =
+                        self.submit(doors.clone().map(|door| format!("acquire door-{door} me 60000"))).await;
+                    self.submit(doors.map(|door| format!("release door-{door} {}", held[door][1]))).await;
+                    self.submit(batch.iter().map(|number| format!("acquire left-{number} me 10"))).await;
+                }
             }
             Life::Sessions => self.use_sessions(rounds).await,
         }
     }
 
-    /// Submits commands in order, as many at a time as the node takes.
-    async fn submit(&self, commands: impl Iterator<Item = String>) {
+    /// Pipelines commands in order, and returns the words of each reply.
+    async fn submit(&self, commands: impl Iterator<Item = String>) -> Vec<Vec<String>> {
         let mut pipeline = self.client.pipeline("test/long");
         let mut answers = Vec::new();
         for command in commands {
             answers.push(pipeline.submit(command).await.expect("it goes on"));
         }
         pipeline.finish().await;
+        let mut replies = Vec::new();
         for answer in answers {
             let outcome = answer.await.expect("applied").outcome;
-            assert!(matches!(outcome, Outcome::Reply(_)), "{outcome:?}");
+            let Outcome::Reply(reply) = outcome else { panic!("{outcome:?}") };
+            replies.push(String::from_utf8_lossy(&reply).split(' ').map(str::to_owned).collect());
         }
+        replies
     }
 
     async fn use_sessions(&self, rounds: u64) {

@@ -182,8 +182,9 @@ impl Walk {
 /// Whether a command printed what its page shows. `TIME` there stands for any number.
 fn is_said(said: &str, expected: &str) -> bool {
     let words = |text: &str| text.split(' ').count();
-    let is_shown =
-        |(word, shown): (&str, &str)| word == shown || shown == "TIME" && word.parse::<u64>().is_ok();
+    let is_shown = |(word, shown): (&str, &str)| {
+        word == shown || ["TIME", "TOKEN", "ID"].contains(&shown) && word.parse::<u64>().is_ok()
+    };
     words(said) == words(expected) && said.split(' ').zip(expected.split(' ')).all(is_shown)
 }
 

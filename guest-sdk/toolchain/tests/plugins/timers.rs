@@ -12,7 +12,7 @@ fn timers(running: &Running) -> Vec<(u64, u64)> {
 fn a_lease_ends_by_a_timer_and_the_lock_goes_to_the_next() {
     let mut lock = Running::start("plugins/lock");
     let calls = lock.entry(["acquire a ada 1000", "acquire a ben 1000 60000", "acquire a cid 1000"]);
-    assert_eq!(reply(&calls[0]), "held 1 2001");
+    assert_eq!(reply(&calls[0]), "held 1001000 2001");
     assert_eq!(reply(&calls[1]), "waiting 1");
     assert_eq!(rejection(&calls[2]), "a is held by ada until 2001");
     assert_eq!(timers(&lock), [(0, 2001)]);
@@ -22,9 +22,9 @@ fn a_lease_ends_by_a_timer_and_the_lock_goes_to_the_next() {
     assert_eq!(events, ["expired", "granted"]);
     assert!(calls[0].fuel > 0);
     let mut lock = lock.restart();
-    assert_eq!(reply(&lock.query("holder a")), "ben 2 3001");
+    assert_eq!(reply(&lock.query("holder a")), "ben 2001000 3001");
     assert_eq!(timers(&lock), [(0, 3001)]);
-    assert_eq!(reply(&lock.apply("release a 2")), "ok");
+    assert_eq!(reply(&lock.apply("release a 2001000")), "ok");
     assert_eq!(timers(&lock), [(0, 3001)], "a timer that is set is left alone");
     assert!(lock.pass(1000).iter().all(|call| call.events.is_empty()));
     assert!(timers(&lock).is_empty());
@@ -45,8 +45,20 @@ fn messages_come_back_by_a_timer_and_as_many_as_may_at_once_fit_the_default_limi
     assert_eq!(queue.pass(9).len(), 0);
     assert_eq!(queue.pass(1).len(), 1);
     assert_eq!(reply(&queue.query("depth jobs")), "ready 150 hidden 0 dead 0");
-    assert_eq!(reply(&queue.apply("dequeue jobs 1000")), "1 1 0");
-    assert_eq!(reply(&queue.apply("ack jobs 1 1")), "ok");
+    assert_eq!(reply(&queue.apply("dequeue jobs 1000")), "1001000 6014001 0");
+    assert_eq!(reply(&queue.apply("ack jobs 1001000 6014001")), "ok");
+}
+
+#[test]
+fn the_largest_messages_come_back_within_the_default_limits() {
+    let mut queue = Running::start("plugins/queue");
+    // Together they exceed `changed_bytes_per_command_max`.
+    let command = format!("enqueue jobs {} 5000", "x".repeat(256 * 1024));
+    queue.entry(vec![command; 70]);
+    let events: Vec<_> =
+        (0..5).map(|_| queue.pass(5000).first().map_or(0, |call| call.events.len())).collect();
+    assert_eq!(events, [16, 16, 16, 16, 6]);
+    assert_eq!(reply(&queue.query("depth jobs")), "ready 70 hidden 0 dead 0");
 }
 
 #[test]

@@ -33,7 +33,7 @@ struct Waiting {
 #[derive(Default)]
 struct Model {
     now_ms: u64,
-    last_token: u64,
+    tokens: Vec<u64>,
     held: BTreeMap<u8, Held>,
     waiting: BTreeMap<u8, VecDeque<Waiting>>,
 }
@@ -57,8 +57,9 @@ fn step() -> impl Strategy<Value = Step> {
 
 impl Model {
     fn grant(&mut self, name: u8, owner: u8, lease_ms: u64) -> String {
-        self.last_token += 1;
-        let held = Held { owner, token: self.last_token, until_ms: self.now_ms + lease_ms };
+        let token = self.tokens.last().map_or(0, |last| last + 1).max(self.now_ms * 1000);
+        self.tokens.push(token);
+        let held = Held { owner, token, until_ms: self.now_ms + lease_ms };
         let answer = format!("held {} {}", held.token, held.until_ms);
         self.held.insert(name, held);
         answer
@@ -102,12 +103,12 @@ impl Model {
         else {
             return None;
         };
-        let before = (self.last_token, self.held.clone(), self.waiting.clone());
+        let before = (self.tokens.clone(), self.held.clone(), self.waiting.clone());
         self.settle_all();
         self.settle(*name);
         let reply = self.apply_settled(step);
         if reply.is_none() {
-            (self.last_token, self.held, self.waiting) = before;
+            (self.tokens, self.held, self.waiting) = before;
         }
         reply
     }
@@ -169,8 +170,12 @@ proptest! {
     fn locks_do_what_plain_lists_would(steps in vec(step(), 0..60)) {
         let mut lock = Harness::new();
         let mut model = Model { now_ms: lock.position().time_ms, ..Model::default() };
-        for step in &steps {
-            match step {
+        for mut step in steps {
+            // A generated token is an index into those that were granted.
+            if let Step::Renew { token, .. } | Step::Release { token, .. } = &mut step {
+                *token = model.tokens.get(usize::try_from(*token).unwrap()).copied().unwrap_or(0);
+            }
+            match &step {
                 Step::Pass(milliseconds) => {
                     lock.advance_ms(*milliseconds);
                     model.now_ms += milliseconds;
@@ -196,7 +201,8 @@ proptest! {
             .filter(|event| event.topic == "granted")
             .map(|event| String::from_utf8_lossy(&event.payload).rsplit(' ').next().unwrap().parse().unwrap())
             .collect();
-        prop_assert!(tokens.is_sorted() && tokens.len() == tokens.iter().max().map_or(0, |last| usize::try_from(*last).unwrap()));
+        prop_assert!(tokens.is_sorted_by(|earlier, later| earlier < later));
+        prop_assert_eq!(tokens, model.tokens);
         // With time enough, all ends, and nothing is left behind.
         for _ in 0..20 {
             lock.advance_ms(1_000);

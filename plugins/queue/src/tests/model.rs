@@ -31,7 +31,9 @@ enum MessageState {
 #[derive(Clone, Default)]
 struct Model {
     now_ms: u64,
-    last_id: u64,
+    ids: Vec<u64>,
+    /// The receipts that were issued, by message ID.
+    receipts: BTreeMap<u64, Vec<u64>>,
     /// Deliveries and state, by number.
     messages: BTreeMap<u64, (u64, MessageState)>,
 }
@@ -54,6 +56,23 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Model {
+    /// Replaces the generated numbers of a step, which count from 1, with the IDs and receipts that were issued.
+    fn resolve(&self, step: &mut Step) {
+        let nth = |issued: &[u64], number: u64| {
+            issued.get(usize::try_from(number - 1).unwrap()).copied().unwrap_or(number)
+        };
+        match step {
+            Step::Acknowledge { id, delivery }
+            | Step::Extend { id, delivery, .. }
+            | Step::Return { id, delivery } => {
+                *id = nth(&self.ids, *id);
+                *delivery = nth(self.receipts.get(id).map_or(&[], Vec::as_slice), *delivery);
+            }
+            Step::Revive { id } | Step::Forget { id } => *id = nth(&self.ids, *id),
+            _ => {}
+        }
+    }
+
     fn settle(&mut self) {
         let now_ms = self.now_ms;
         for (deliveries, state) in self.messages.values_mut() {
@@ -65,8 +84,9 @@ impl Model {
 
     fn delivered(&mut self, id: u64, delivery: u64) -> Option<&mut MessageState> {
         let now_ms = self.now_ms;
+        let receipt = *self.receipts.get(&id)?.last()?;
         match self.messages.get_mut(&id)? {
-            (deliveries, state @ MessageState::Hidden { .. }) if *deliveries == delivery => {
+            (_, state @ MessageState::Hidden { .. }) if receipt == delivery => {
                 matches!(state, MessageState::Hidden { until_ms } if *until_ms > now_ms).then_some(state)
             }
             _ => None,
@@ -86,18 +106,21 @@ impl Model {
         let now_ms = self.now_ms;
         match *step {
             Step::Enqueue { delay_ms } => {
-                self.last_id += 1;
+                let id = self.ids.last().map_or(0, |last| last + 1).max(now_ms * 1000);
+                self.ids.push(id);
                 let state = delay_ms
                     .map_or(MessageState::Ready, |delay| MessageState::Hidden { until_ms: now_ms + delay });
-                self.messages.insert(self.last_id, (0, state));
-                return Some(self.last_id.to_string());
+                self.messages.insert(id, (0, state));
+                return Some(id.to_string());
             }
             Step::Dequeue { visibility_ms } => {
                 let ready = self.messages.iter_mut().find(|(_, (_, state))| *state == MessageState::Ready);
                 let line = ready.map(|(id, (deliveries, state))| {
                     *deliveries += 1;
                     *state = MessageState::Hidden { until_ms: now_ms + visibility_ms };
-                    format!("{id} {deliveries} x")
+                    let receipt = now_ms * 1000 + *deliveries;
+                    self.receipts.entry(*id).or_default().push(receipt);
+                    format!("{id} {receipt} x")
                 });
                 return Some(line.unwrap_or_default());
             }
@@ -111,7 +134,8 @@ impl Model {
                 return Some(until_ms.to_string());
             }
             Step::Return { id, delivery } => {
-                let state = if delivery < DELIVERIES_MAX { MessageState::Ready } else { MessageState::Dead };
+                let state =
+                    if delivery % 1000 < DELIVERIES_MAX { MessageState::Ready } else { MessageState::Dead };
                 *self.delivered(id, delivery)? = state;
             }
             Step::Revive { id } => {
@@ -159,8 +183,9 @@ proptest! {
         let mut queue = Harness::new();
         let _ = queue.apply(format!("configure q {DELIVERIES_MAX} 1000"));
         let mut model = Model { now_ms: queue.position().time_ms, ..Model::default() };
-        for step in &steps {
-            match step {
+        for mut step in steps {
+            model.resolve(&mut step);
+            match &step {
                 Step::Pass(milliseconds) => {
                     queue.advance_ms(*milliseconds);
                     model.now_ms += milliseconds;

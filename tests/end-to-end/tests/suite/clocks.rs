@@ -31,7 +31,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
     let before = cluster.submit("locks", "acquire backup ada 3000000").await;
-    assert!(reply(before.outcome.as_ref()).starts_with("held 1 "), "{before:?}");
+    assert!(reply(before.outcome.as_ref()).starts_with("held "), "{before:?}");
     let before_ms = before.position.expect("a position").time_ms;
 
     let wrong = cluster.leader("locks").await;
@@ -45,7 +45,7 @@ async fn a_node_whose_clock_is_wrong_changes_no_time_leads_nothing_and_is_shown(
     .await;
     let after_ms = after.position.expect("a position").time_ms;
     assert!((before_ms..before_ms + ELAPSED_MS_MAX).contains(&after_ms), "{before_ms}, then {after_ms}");
-    assert!(cluster.answer("locks", "list").await.starts_with("backup ada 1 "), "the lock is held still");
+    assert!(cluster.answer("locks", "list").await.starts_with("backup ada "), "the lock is held still");
 
     wait::until("the node with the wrong clock is shown, and leads no more", async || {
         let alarmed = alarmed(&cluster);

@@ -368,7 +368,7 @@ async fn the_timers_of_a_paused_group_wait_until_it_goes_on() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
-    assert!(cluster.reply("locks", "acquire backup ada 15000").await.starts_with("held 1 "));
+    assert!(cluster.reply("locks", "acquire backup ada 15000").await.starts_with("held "));
     assert_eq!(cluster.quorate(&["group", "pause", "test/locks"]).code, 0);
     let due = cluster.replica(1, "locks").await.expect("a replica").timer_next_ms.expect("it is set");
     let pending = wait::until("the lock would have been let go", || async {
@@ -460,7 +460,7 @@ async fn who_uses_up_a_rate_is_told_when_to_come_again_and_keeps_its_sessions_an
     assert!(told.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
 
     // What a tenant may use in a second goes to a lock, whose lease ends by a timer, and to a session.
-    assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held 1 "));
+    assert!(cluster.reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
     let (leader, client, mut kept, session) = wait::until("there is a session", || async {
         let leader = cluster.leader("group").await;
