@@ -5,6 +5,7 @@ use bytes::Bytes;
 use quorate_catalog::{Alarm, NodeStatus, PublishedPlugin};
 use quorate_proto::v1;
 use quorate_replica::{
+    TrappedTimer,
     ports::{GroupLimits, OpenedSession, Outcome, SessionAnswer, TrapKind},
     shadow::{ShadowDifference, ShadowReport},
 };
@@ -268,6 +269,10 @@ fn alarm(alarm: &Alarm) -> v1::Alarm {
     }
 }
 
+fn trapped_timer(TrappedTimer { id, traps, retry_ms, message }: TrappedTimer) -> v1::TrappedTimer {
+    v1::TrappedTimer { id, traps, retry_ms, message }
+}
+
 /// Why a node takes no part.
 pub(super) fn failure(error: Option<RequestError>) -> Option<v1::Failure> {
     error.map(|error| ApiError::from(error).to_failure())
@@ -337,6 +342,7 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         sessions_reply_bytes: replica.sessions_reply_bytes,
         timers_pending: replica.timers_pending,
         timer_next_ms: replica.timer_next_ms,
+        trapped_timers: replica.trapped_timers.into_iter().map(trapped_timer).collect(),
         plugin_digest: replica
             .plugin
             .map(|code| Bytes::copy_from_slice(code.plugin.as_bytes()))

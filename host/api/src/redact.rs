@@ -40,6 +40,7 @@ impl Asker {
         // The catalog's own has no name here.
         if self.is_operator() && !replica.group_name.is_empty() {
             hide(&mut replica.state_reason);
+            replica.trapped_timers.iter_mut().for_each(|timer| hide(&mut timer.message));
         }
         replica
     }

@@ -192,6 +192,7 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
         witnesses,
         witness_nodes,
         limits,
+        plugin_chooses_timer_retries: request.limits.is_none_or(|limits| limits.timer_retry_ms_max.is_none()),
         checkpoints,
         freeze_after_traps,
     })

@@ -163,8 +163,9 @@ impl Change {
         match self {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::NAMED,
-            Self::ReconfigureGroup { .. }
-            | Self::CreateGroup { execution: ExecutionVersion::V2, .. }
+            Self::ReconfigureGroup { edit, .. } => edit.level(),
+            Self::CreateGroup { limits, .. } if limits.timer_retry_ms_max > 0 => Level::SAFEGUARDS,
+            Self::CreateGroup { execution: ExecutionVersion::V2, .. }
             | Self::NoteActivation { settings: Some(_), .. }
             | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
             Self::Access(change) => change.level(),

@@ -35,7 +35,7 @@ mod text;
 #[cfg(test)]
 mod tests;
 
-pub use check::{CheckedPlugin, PluginLimits, newest_execution_version};
+pub use check::{CheckedPlugin, PluginLimits, newest_execution_version, requests_timer_retries};
 pub use code_cache::CodeCacheConfig;
 pub use config::EngineConfig;
 pub use engine::{Engine, EngineError};

@@ -28,6 +28,7 @@ mod tail;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod timer_traps;
 
 pub use attestations::{Attestations, Finding};
 pub use checkpoint_policy::CheckpointPolicy;
@@ -43,3 +44,4 @@ pub use replica::{
 };
 
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamMark};
+pub use timer_traps::{TimerTraps, TrappedTimer};

@@ -10,7 +10,10 @@ pub use quorate_node::{
     control::ReplicaState,
     requests::Consistency,
 };
-use quorate_replica::ports::{GroupLimits, Outcome, Poison};
+use quorate_replica::{
+    TrappedTimer,
+    ports::{GroupLimits, Outcome, Poison},
+};
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, MachineKind, Member, NodeId, PluginDigest,
     PluginReference, Position, ReplicaId,
@@ -45,6 +48,8 @@ pub struct CreateGroup {
     pub witness_nodes: Vec<NodeId>,
     /// What the plugin may use in it.
     pub limits: GroupLimits,
+    /// Whether the request omits `timer_retry_ms_max`, so that the plugin's preference applies.
+    pub plugin_chooses_timer_retries: bool,
     /// It freezes once so many commands have trapped in a row; 0: never.
     pub freeze_after_traps: u32,
     /// How its checkpoints are taken.
@@ -184,6 +189,8 @@ pub struct ReplicaView {
     pub timers_pending: u64,
     /// When the first of them is due, in milliseconds since the Unix epoch.
     pub timer_next_ms: Option<u64>,
+    /// Timers whose last firing trapped.
+    pub trapped_timers: Vec<TrappedTimer>,
     /// How far every member is; only a leader knows.
     pub members: Vec<MemberView>,
     /// What a change of the members waits for; empty when none is under way, or this replica does not lead.

@@ -1,3 +1,4 @@
+use crate::Level;
 use std::ops::RangeInclusive;
 
 /// A limit outside of what a cluster allows.
@@ -148,6 +149,8 @@ limits! {
     timers_max: 0, 256, 4_096;
     /// How soon a timer may be due after the command that sets it.
     timer_delay_ms_min: 1, 10, 60_000;
+    /// The longest backoff before a trapped timer is retried; 0 disables retries.
+    timer_retry_ms_max: 0, 0, 86_400_000;
     /// Sessions that are open at once.
     sessions_max: 0, 1_024, 65_536;
     /// Commands of one session from `answered_below` on.
@@ -158,6 +161,17 @@ limits! {
     sessions_reply_bytes_max: 1, 64 * MIB, GIB;
     /// The longest time-out of a session; the shortest is a second.
     session_timeout_ms_max: 1_000, 86_400_000, 2_592_000_000;
+}
+
+impl GroupLimits {
+    /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
+    pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
+
+    /// The level that a node needs to understand the limit with this name.
+    #[must_use]
+    pub fn level_of(name: &str) -> Level {
+        if name == "timer_retry_ms_max" { Level::SAFEGUARDS } else { Level::FIRST }
+    }
 }
 
 #[cfg(test)]

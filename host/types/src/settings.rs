@@ -1,6 +1,6 @@
 //! The settings of a group that a reconfiguration changes.
 
-use crate::{ExecutionVersion, GroupLimits};
+use crate::{ExecutionVersion, GroupLimits, Level};
 use std::{collections::BTreeMap, fmt};
 
 /// The replicated settings of a group that outcomes depend on. Only an entry in the group's log changes them.
@@ -47,6 +47,12 @@ impl SettingsEdit {
     #[must_use]
     pub fn limits(&self) -> &BTreeMap<&'static str, u64> {
         &self.limits
+    }
+
+    /// The level that a node needs to apply the edit.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.limits.keys().map(|name| GroupLimits::level_of(name)).fold(Level::EXECUTION, Level::max)
     }
 
     /// Whether it changes nothing.

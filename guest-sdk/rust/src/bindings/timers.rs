@@ -80,6 +80,9 @@ pub mod exports {
                     /// fuel, traps and rejections as well. Called once for each time a timer was set and not cancelled or set anew;
                     /// survives restarts and changes of leader; never early, and late by about what a command takes, or as long as the
                     /// group has no leader. The timers of one entry fire in the order of their times, and then of their numbers.
+                    ///
+                    /// Retries are an opt-in exception: if the group's `timer_retry_ms_max` is not 0, a timer whose call traps fires
+                    /// again after a backoff. A component requests that for new groups with a custom section `quorate:retry-timers`.
                     #[allow(async_fn_in_trait)]
                     fn fired(
                         index: u64,

@@ -1,6 +1,6 @@
 use super::{Grant, Quotas, Who};
 use quorate_types::{
-    GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
+    GroupLimits, GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
 };
 
 /// By whose right a change is asked for.
@@ -62,7 +62,9 @@ impl AccessChange {
             Self::ChangeToken { .. } | Self::NoteSecurityKept { .. } => return Level::NOTED,
             _ => return Level::TENANTS,
         };
-        if quotas.per_node_max.memory_bytes.is_some() {
+        if quotas.limits_max.keys().any(|name| GroupLimits::level_of(name) == Level::SAFEGUARDS) {
+            Level::SAFEGUARDS
+        } else if quotas.per_node_max.memory_bytes.is_some() {
             Level::MEMORY
         } else if quotas.per_node_max != PerNode::default() {
             Level::PER_NODE

@@ -155,3 +155,21 @@ fn no_new_field_is_written_before_it_is_used() {
     let written = v1::State::decode(&state.encode()[..]).unwrap().groups.remove(0);
     assert_eq!((written.execution, written.initial_settings, &written.upgrades[0].edit), (0, None, &None));
 }
+
+#[test]
+fn timer_retries_need_a_finalized_cluster() {
+    const RETRY: &str = "timer_retry_ms_max";
+    // An older node cannot decode the name, whatever the value is.
+    assert_eq!(reconfigure(None, &[(RETRY, 0)]).level(), Level::SAFEGUARDS);
+    let create = |timer_retry_ms_max| Change::CreateGroup {
+        name: "acme/a".parse().unwrap(),
+        plugin: "acme/kv@1".parse().unwrap(),
+        nodes: Vec::new(),
+        witnesses: Vec::new(),
+        execution: ExecutionVersion::V1,
+        limits: quorate_types::GroupLimits { timer_retry_ms_max, ..Default::default() },
+        checkpoints: quorate_types::CheckpointMode::Inline,
+        freeze_after_traps: 0,
+    };
+    assert_eq!((create(0).level(), create(1).level()), (Level::FIRST, Level::SAFEGUARDS));
+}

@@ -6,6 +6,7 @@ mod effort;
 mod features;
 mod limits;
 mod structure;
+mod timer_retries;
 mod type_text;
 
 #[cfg(test)]
@@ -15,6 +16,7 @@ pub use composition::newest_execution_version;
 pub(crate) use contract::{HOST, LIFECYCLE, MACHINE, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE};
 pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
+pub use timer_retries::requests_timer_retries;
 
 use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::shown};
 use contract::{EXPORTS, IMPORTS, Interface, PACKAGE};

@@ -115,6 +115,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             Ok(position.ordinal),
             "a call has another ordinal than its answer"
         );
+        task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
         timers.change(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
         self.poison.note(position.index, &call.outcome);

@@ -135,6 +135,8 @@ impl Execution for RepeatedEntry<'_> {
         timers: &mut PendingTimers,
     ) -> Result<(), ReplicaFault> {
         if matches!(task, Task::Session(_)) || self.skipped.has(position) {
+            // A timer is skipped only because it trapped, and later entries must find its retry.
+            task.finish(self.start, timers, position.time_ms, true);
             return Ok(());
         }
         let called = task.perform(self.start, self.instance, position, Overlay::empty(), timers);
@@ -143,6 +145,7 @@ impl Execution for RepeatedEntry<'_> {
             self.has_trapped = true;
             return Ok(());
         }
+        task.finish(self.start, timers, position.time_ms, false);
         timers.change(&call.timers, position.time_ms, &self.start.limits);
         (self.observe)(position, &call);
         Ok(())

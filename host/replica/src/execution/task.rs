@@ -70,11 +70,27 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Whether the call is to be made. A timer that fires is pending no more, whatever comes of the call.
+    /// Whether the call is to be made. A timer that fires is no longer pending.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
             Self::Command(_) | Self::Once(..) | Self::Session(_) => true,
             Self::Timer(id) => timers.fire(*id, time_ms),
+        }
+    }
+
+    /// Ends a call. A timer that trapped becomes pending again if the group retries timers.
+    pub(super) fn finish(
+        &self,
+        start: &ReplicaStart,
+        timers: &mut PendingTimers,
+        time_ms: u64,
+        has_trapped: bool,
+    ) {
+        let Self::Timer(id) = self else { return };
+        if has_trapped && start.limits.timer_retry_ms_max > 0 && start.plugin.has_timers() {
+            timers.retry(*id, time_ms, &start.limits);
+        } else {
+            timers.reset_backoff(*id);
         }
     }
 

@@ -120,7 +120,11 @@ impl AppliedPoint {
             time_ms: self.time_ms,
             digest: self.digest.0.to_vec(),
             configuration: Some((&self.configuration).into()),
-            timers: self.timers.iter().map(|(id, at_ms)| StoredTimer { id, at_ms }).collect(),
+            timers: self
+                .timers
+                .iter()
+                .map(|(id, at_ms)| StoredTimer { id, at_ms, traps: self.timers.traps(id) })
+                .collect(),
             active: self.active.map(|active| StoredActive {
                 plugin: active.plugin.as_bytes().to_vec(),
                 state_version: active.state_version,
@@ -163,6 +167,7 @@ impl AppliedPoint {
             }),
             None => None,
         };
+        let timers: PendingTimers = stored.timers.iter().map(|timer| (timer.id, timer.at_ms)).collect();
         let activation = stored.activation.map(ActivationRecord::try_from).transpose()?;
         Ok(Self {
             index: stored.index,
@@ -172,7 +177,7 @@ impl AppliedPoint {
             configuration,
             attested: attested.transpose()?,
             sessions: Sessions::none_of(stored.sessions_opened),
-            timers: stored.timers.into_iter().map(|timer| (timer.id, timer.at_ms)).collect(),
+            timers: timers.with_traps(stored.timers.iter().map(|timer| (timer.id, timer.traps))),
             active,
             settings: stored
                 .settings
@@ -315,6 +320,9 @@ struct StoredTimer {
     id: u64,
     #[prost(uint64, tag = "2")]
     at_ms: u64,
+    /// Always 0 below level 10 of the catalog.
+    #[prost(uint32, tag = "3")]
+    traps: u32,
 }
 
 #[cfg(test)]
@@ -334,7 +342,8 @@ mod tests {
                 outgoing: vec![member(3, MemberRole::Voter)],
                 ..Configuration::default()
             },
-            timers: [(0, 1_700_000_000_500), (u64::MAX, u64::MAX)].into_iter().collect(),
+            timers: PendingTimers::from_iter([(0, 1_700_000_000_500), (u64::MAX, u64::MAX)])
+                .with_traps([(0, 3)].into_iter()),
             active: Some(ActivePlugin { plugin: PluginDigest::of(b"second"), state_version: 2 }),
             settings: Some(Arc::new(GroupSettings {
                 execution: ExecutionVersion::V2,

@@ -1,6 +1,9 @@
 use super::GroupLimits;
 use std::{collections::BTreeMap, sync::Arc};
 
+/// The delay before the first retry of a trapped timer. It doubles with every further trap.
+const FIRST_RETRY_MS: u64 = 1_000;
+
 /// What a call did to the timers of its group: when each is due that it set, and none for each that it
 /// cancelled.
 pub type TimerChanges = BTreeMap<u64, Option<u64>>;
@@ -10,30 +13,34 @@ pub type TimerChanges = BTreeMap<u64, Option<u64>>;
 /// Replicated state: it stands in the applied point, and so beside the machine's state on disk and in every
 /// snapshot. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PendingTimers(Arc<BTreeMap<u64, u64>>);
+pub struct PendingTimers {
+    due_ms: Arc<BTreeMap<u64, u64>>,
+    /// Consecutive traps of the timers that are pending as retries.
+    traps: Arc<BTreeMap<u64, u32>>,
+}
 
 impl PendingTimers {
     /// When the first of them is due, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn next_ms(&self) -> Option<u64> {
-        self.0.values().min().copied()
+        self.due_ms.values().min().copied()
     }
 
     /// Numbers of the timers and when each is due, in the order of the numbers.
     pub fn iter(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
-        self.0.iter().map(|(id, at_ms)| (*id, *at_ms))
+        self.due_ms.iter().map(|(id, at_ms)| (*id, *at_ms))
     }
 
     /// How many they are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.due_ms.len()
     }
 
     /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.due_ms.is_empty()
     }
 
     /// Timers that are due at this time, in the order in which they fire.
@@ -46,16 +53,53 @@ impl PendingTimers {
 
     /// Takes one out that fires; false when it is not due any more, so that it does not.
     pub(crate) fn fire(&mut self, id: u64, time_ms: u64) -> bool {
-        let is_due = self.0.get(&id).is_some_and(|at_ms| *at_ms <= time_ms);
+        let is_due = self.due_ms.get(&id).is_some_and(|at_ms| *at_ms <= time_ms);
         if is_due {
-            Arc::make_mut(&mut self.0).remove(&id);
+            Arc::make_mut(&mut self.due_ms).remove(&id);
         }
         is_due
     }
 
+    /// The timers that are pending as retries: ID, consecutive traps, and due time.
+    pub(crate) fn retries(&self) -> impl Iterator<Item = (u64, u32, u64)> + '_ {
+        self.traps.iter().filter_map(|(id, traps)| Some((*id, *traps, *self.due_ms.get(id)?)))
+    }
+
+    /// The consecutive traps of a timer; 0 unless it is being retried.
+    pub(crate) fn traps(&self, id: u64) -> u32 {
+        self.traps.get(&id).copied().unwrap_or(0)
+    }
+
+    /// Restores stored trap counts, by timer ID.
+    pub(crate) fn with_traps(self, traps: impl Iterator<Item = (u64, u32)>) -> Self {
+        Self { traps: Arc::new(traps.filter(|(_, traps)| *traps > 0).collect()), ..self }
+    }
+
+    /// Schedules the retry of a timer that trapped at `time_ms`.
+    pub(crate) fn retry(&mut self, id: u64, time_ms: u64, limits: &GroupLimits) {
+        let earlier_traps = self.traps(id);
+        let backoff_ms = FIRST_RETRY_MS.saturating_mul(2_u64.saturating_pow(earlier_traps));
+        let delay_ms = backoff_ms.min(limits.timer_retry_ms_max).max(limits.timer_delay_ms_min);
+        Arc::make_mut(&mut self.due_ms).insert(id, time_ms.saturating_add(delay_ms));
+        Arc::make_mut(&mut self.traps).insert(id, earlier_traps.saturating_add(1));
+    }
+
+    /// Makes every retry due by `time_ms`.
+    pub(crate) fn expedite_retries(&mut self, time_ms: u64) {
+        for id in self.traps.keys() {
+            Arc::make_mut(&mut self.due_ms).entry(*id).and_modify(|at_ms| *at_ms = time_ms.min(*at_ms));
+        }
+    }
+
+    pub(crate) fn reset_backoff(&mut self, id: u64) {
+        if self.traps.contains_key(&id) {
+            Arc::make_mut(&mut self.traps).remove(&id);
+        }
+    }
+
     /// How many there would be after these changes.
     pub(crate) fn count_after(&self, changes: &TimerChanges) -> usize {
-        let (mut count, pending) = (self.0.len(), |id| self.0.contains_key(id));
+        let (mut count, pending) = (self.due_ms.len(), |id| self.due_ms.contains_key(id));
         for (id, change) in changes {
             match change {
                 Some(_) if !pending(id) => count += 1,
@@ -71,8 +115,9 @@ impl PendingTimers {
         if changes.is_empty() {
             return;
         }
+        changes.keys().for_each(|id| self.reset_backoff(*id));
         let earliest = time_ms.saturating_add(limits.timer_delay_ms_min);
-        let timers = Arc::make_mut(&mut self.0);
+        let timers = Arc::make_mut(&mut self.due_ms);
         for (id, change) in changes {
             match change {
                 Some(at_ms) => drop(timers.insert(*id, earliest.max(*at_ms))),
@@ -84,7 +129,7 @@ impl PendingTimers {
 
 impl FromIterator<(u64, u64)> for PendingTimers {
     fn from_iter<Timers: IntoIterator<Item = (u64, u64)>>(timers: Timers) -> Self {
-        Self(Arc::new(timers.into_iter().collect()))
+        Self { due_ms: Arc::new(timers.into_iter().collect()), traps: Arc::default() }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
     ports::{ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges},
 };
 use quorate_proto::entry::{Activation, EntryBody, Order};
-use quorate_types::{CodeId, SettingsEdit};
+use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
 
 /// What is kept of why a plugin could not be activated.
@@ -162,6 +162,8 @@ impl Replica {
             return Ok(result);
         }
         let (mut after, record) = with(None);
+        // The new plugin or limits may fix the trap.
+        after.timers.expedite_retries(time_ms);
         let migration = match requested {
             Requested::Plugin { whole, .. } => {
                 let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
@@ -196,6 +198,29 @@ impl Replica {
             }
         }
         Ok(result)
+    }
+
+    /// Switches a freshly opened copy of a group to another plugin without consuming a log index, so that later entries
+    /// keep their positions and random numbers. Returns the reason if the migration fails.
+    pub(crate) fn activate_in_place(&mut self, plugin: PluginDigest) -> Result<Option<String>, ReplicaFault> {
+        let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
+        let active = Some(ActivePlugin { plugin, state_version: next.state_version() });
+        let after = AppliedPoint { active, ..AppliedPoint::clone(&self.applied) };
+        let migrated = match migration(self.start.plugin.as_ref(), next.as_ref(), true) {
+            Ok(migration) => self.migrate(migration, &after)?,
+            Err(failure) => Err(failure),
+        };
+        match migrated {
+            Ok(Migrated { next, changes, .. }) => {
+                self.commit(changes, &after)?;
+                (self.start, self.applied) = (Arc::new(next), Arc::new(after));
+                Ok(None)
+            }
+            Err(mut failure) => {
+                failure.truncate(failure.floor_char_boundary(FAILURE_BYTES_MAX));
+                Ok(Some(failure))
+            }
+        }
     }
 
     /// Moves the state to the plugin and settings that `after` names, or returns the reason why it stays as it is.

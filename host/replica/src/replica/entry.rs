@@ -127,6 +127,7 @@ impl Replica {
             }
         };
         self.commit(changes, &point)?;
+        self.timer_traps.record(&entry.body, &self.applied.timers, &commands);
         self.count(&entry.body, commands.len());
         self.applied = Arc::new(point);
         Ok(EntryResult { index: entry.index, commands, checkpoint, ..EntryResult::default() })

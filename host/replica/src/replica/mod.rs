@@ -16,7 +16,7 @@ pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};
 
 use crate::{
-    Observer, ReadPoint, ReplicaFault,
+    Observer, ReadPoint, ReplicaFault, TimerTraps,
     checkpoint_policy::{CheckpointPolicy, Growth},
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, EmptyView, GroupLimits, Plugin},
@@ -48,6 +48,7 @@ pub struct Replica {
     checkpoint_policy: CheckpointPolicy,
     /// Entries that asked something of the machine, since the last one that asked for its digest.
     unattested_entries: u64,
+    timer_traps: TimerTraps,
     stopped: Option<String>,
 }
 
@@ -91,6 +92,7 @@ impl Replica {
             view,
             growth,
             unattested_entries: 0,
+            timer_traps: TimerTraps::default(),
             stopped: None,
         })
     }
@@ -105,6 +107,12 @@ impl Replica {
     #[must_use]
     pub fn applied_point(&self) -> Arc<AppliedPoint> {
         self.applied.clone()
+    }
+
+    /// The timer traps since the replica was opened or restored from a snapshot.
+    #[must_use]
+    pub fn timer_traps(&self) -> &TimerTraps {
+        &self.timer_traps
     }
 
     /// What the plugin may use.

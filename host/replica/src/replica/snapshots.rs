@@ -83,6 +83,7 @@ impl Replica {
         };
         self.start = Arc::new(start);
         self.applied = Arc::new(point);
+        self.timer_traps = crate::TimerTraps::default();
         self.growth = Growth::default();
         Ok(())
     }

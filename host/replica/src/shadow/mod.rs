@@ -13,7 +13,7 @@ use crate::{
     ports::{Call, HostFault, Outcome, Plugin, SnapshotInfo},
 };
 use bytes::Bytes;
-use quorate_proto::entry::{Activation, EntryBody, Order};
+use quorate_proto::entry::{EntryBody, Order};
 use quorate_types::PluginDigest;
 use snapshots::ShadowSnapshots;
 use std::sync::Arc;
@@ -106,21 +106,9 @@ impl ShadowRun {
     ) -> Result<ShadowReport, ShadowFailure> {
         let mut before = self.copy()?;
         let mut after = self.copy()?;
-        let base = before.replica.applied().clone();
-        let from = base.index;
+        let from = before.index();
         let mut report = ShadowReport { from, through: from, ..ShadowReport::default() };
-        // Both copies get one more entry than the group's log has: what the plugins see of their place stays
-        // the same.
-        let order = |order| CommittedEntry {
-            index: from + 1,
-            term: base.term,
-            body: EntryBody::Order { time_ms: base.time_ms, order },
-        };
-        let number = base.activation.as_ref().map_or(1, |last| last.number.saturating_add(1));
-        before.apply(&order(Order::Unfreeze))?;
-        let activation = Activation { number, plugin: self.next_digest };
-        let activated = after.apply(&order(Order::ActivateWhole(activation)))?;
-        report.activation_failure = activated.activation.and_then(|record| record.failure.clone());
+        report.activation_failure = after.replica.activate_in_place(self.next_digest)?;
         if report.activation_failure.is_some() {
             return Ok(report);
         }
@@ -180,8 +168,7 @@ impl ShadowRun {
         Ok(copy)
     }
 
-    /// What stands for an entry in the logs of the copies: one place further, and without what is only for
-    /// the group itself.
+    /// The entry as the copies apply it: without checkpoints, digest checks and failed upgrades.
     fn shadow_of(&self, entry: CommittedEntry) -> Result<CommittedEntry, ShadowFailure> {
         let CommittedEntry { index, term, body } = entry;
         let nothing = |time_ms| EntryBody::Commands { time_ms, commands: Vec::new() };
@@ -201,7 +188,7 @@ impl ShadowRun {
             | EntryBody::VerifyDigest { .. } => nothing(body.time_ms().unwrap_or(0)),
             body => body,
         };
-        Ok(CommittedEntry { index: index + 1, term, body })
+        Ok(CommittedEntry { index, term, body })
     }
 }
 

@@ -21,8 +21,10 @@ impl Snapshots for ShadowSnapshots {
     }
 
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
+        // A migration saves the state again at the index of the base.
+        let is_own = self.own.content(index).is_some();
         match &self.base {
-            Some(base) if base.header.point.index == index => self.group.open(index),
+            Some(base) if base.header.point.index == index && !is_own => self.group.open(index),
             _ => self.own.open(index),
         }
     }

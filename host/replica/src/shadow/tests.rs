@@ -121,6 +121,21 @@ fn the_first_differences_are_told_and_all_are_counted() {
 }
 
 #[test]
+fn both_copies_see_the_indexes_of_the_real_log() {
+    for kind in BOTH {
+        let mut group = Group::new(kind);
+        group.apply(&["add a 1"]);
+        group.snapshot();
+        // After the trap, a memory machine is rebuilt from the migrated snapshot.
+        let index = group.apply(&["trap", "get-at a"]);
+        let report = group.shadow(NativePlugin::with_state_version(kind, 2), LIMITS).expect("no failure");
+        let reply = |value| Some(Outcome::Reply(format!("{value} at {index}").into()));
+        let difference = &report.differences[0];
+        assert_eq!((&difference.before, &difference.after), (&reply(1), &reply(10)), "{kind}");
+    }
+}
+
+#[test]
 fn a_migration_that_fails_is_told() {
     for kind in BOTH {
         let mut group = Group::new(kind);

@@ -301,6 +301,7 @@ fn command(
             running.logs.push(LogLine { level: LogLevel::Info, message: (*text).to_owned() });
             Ok(Bytes::new())
         }
+        ["get-at", name] => Ok(format!("{} at {}", numbers.get(name)?, position.index).into()),
         ["time"] => Ok(position.time_ms.to_string().into()),
         ["timer" | "timer-and-reject" | "cancel", ..] => timers::command(running, position, words),
         ["break-save"] => numbers.set("break-save", 1).map(|()| Bytes::new()),

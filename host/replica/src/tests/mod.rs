@@ -15,4 +15,5 @@ mod room;
 mod sessions;
 mod snapshots;
 mod store;
+mod timer_retries;
 mod timers;

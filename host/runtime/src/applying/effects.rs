@@ -120,6 +120,7 @@ impl ApplyWorker {
         self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
         progress.state_version = replica.plugin().state_version();
         progress.applied = replica.applied_point();
+        progress.timer_traps = replica.timer_traps().clone();
         progress.bytes_since = replica.bytes_since_snapshot();
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
         drop(progress);

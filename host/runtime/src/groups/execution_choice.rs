@@ -1,15 +1,15 @@
-//! The execution version of a new group.
+//! The execution version of a new group, and whether it retries timers by default.
 
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    plugins::{PluginBytes, PluginCache, PluginFailure},
+    plugins::{PluginBytes, PluginCache, PluginFailure, Preferences},
 };
-use quorate_types::{ExecutionVersion, PluginDigest};
+use quorate_types::{ExecutionVersion, Level, PluginDigest};
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// Chooses the newest execution version that both the cluster and the plugin support.
+/// Restricts a plugin's preferences to those that the cluster supports.
 pub(crate) struct ExecutionChoice {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) plugins: Arc<PluginCache>,
@@ -21,14 +21,20 @@ impl ExecutionChoice {
         &self,
         plugin: PluginDigest,
         deadline: Deadline,
-    ) -> Result<ExecutionVersion, RequestError> {
+    ) -> Result<Preferences, RequestError> {
         let newest = self.catalog.cluster.newest_execution(deadline).await;
         if newest == ExecutionVersion::V1 {
-            return Ok(newest);
+            return Ok(Preferences { execution: newest, retries_timers: false });
         }
         loop {
-            match self.plugins.newest_execution(plugin).await {
-                Ok(supported) => return Ok(newest.min(supported)),
+            match self.plugins.preferences(plugin).await {
+                Ok(Preferences { execution, retries_timers }) => {
+                    let can_retry = self.catalog.cluster.catalog_state().level() >= Level::SAFEGUARDS;
+                    return Ok(Preferences {
+                        execution: newest.min(execution),
+                        retries_timers: retries_timers && can_retry,
+                    });
+                }
                 Err(PluginFailure::Missing(_)) => {
                     let cluster = &self.catalog.cluster;
                     let others: Vec<_> =

@@ -10,6 +10,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     nodes::Cluster,
+    plugins::Preferences,
     quotas::TenantQuotas,
     replicas::ReplicaViews,
     requests::{Requests, Router},
@@ -17,7 +18,9 @@ use crate::{
 };
 use quorate_catalog::{Allowed, CatalogReply, Change, Group, catalog_group};
 use quorate_consensus::{Order, Request};
-use quorate_types::{CheckpointMode, GroupId, GroupName, MachineKind, NodeId, PluginReference};
+use quorate_types::{
+    CheckpointMode, GroupId, GroupLimits, GroupName, Level, MachineKind, NodeId, PluginReference,
+};
 use std::{
     collections::BTreeSet,
     sync::{
@@ -80,7 +83,8 @@ impl Groups {
             nodes,
             witnesses,
             witness_nodes,
-            limits,
+            mut limits,
+            plugin_chooses_timer_retries,
             checkpoints,
             freeze_after_traps,
         } = create;
@@ -117,7 +121,13 @@ impl Groups {
         } else {
             self.choice.named(witness_nodes, deadline).await?
         };
-        let execution = self.execution.of(digest, deadline).await?;
+        let Preferences { execution, retries_timers } = self.execution.of(digest, deadline).await?;
+        if plugin_chooses_timer_retries && retries_timers {
+            limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
+        }
+        if limits.timer_retry_ms_max > 0 {
+            self.catalog.require_finalized(Level::SAFEGUARDS, "retrying timers", deadline).await?;
+        }
         let change = Change::CreateGroup {
             name,
             plugin,
@@ -306,8 +316,12 @@ fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
             nodes == named.iter().copied().collect()
         }
     };
+    let mut limits = asked.limits.clone();
+    if asked.plugin_chooses_timer_retries {
+        limits.timer_retry_ms_max = group.limits.timer_retry_ms_max;
+    }
     group.plugin == asked.plugin
-        && group.limits == asked.limits
+        && group.limits == limits
         && group.checkpoints == asked.checkpoints
         && group.freeze_after_traps == asked.freeze_after_traps
         && fits(false, asked.replicas, &asked.nodes)

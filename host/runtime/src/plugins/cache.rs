@@ -45,6 +45,14 @@ impl PluginLoader for Engine {
     }
 }
 
+/// The settings that a plugin prefers for a new group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Preferences {
+    /// The newest execution version that can run it.
+    pub(crate) execution: ExecutionVersion,
+    pub(crate) retries_timers: bool,
+}
+
 /// Why a plugin cannot be run here.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum PluginFailure {
@@ -72,7 +80,7 @@ pub(crate) struct PluginCache {
     store: Arc<RaftStore>,
     loaded: Mutex<HashMap<CodeId, Cell>>,
     /// Saves reading a large plugin again for each new group.
-    newest_executions: Mutex<HashMap<PluginDigest, ExecutionVersion>>,
+    known_preferences: Mutex<HashMap<PluginDigest, Preferences>>,
 }
 
 impl Plugins for PluginCache {
@@ -86,28 +94,29 @@ impl Plugins for PluginCache {
 impl PluginCache {
     /// Makes plugins with this loader, of the bytes that are stored here.
     pub(crate) fn new(loader: Arc<dyn PluginLoader>, store: Arc<RaftStore>) -> Self {
-        Self { loader, store, loaded: Mutex::default(), newest_executions: Mutex::default() }
+        Self { loader, store, loaded: Mutex::default(), known_preferences: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<CodeId, Cell>> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn newest_executions(&self) -> MutexGuard<'_, HashMap<PluginDigest, ExecutionVersion>> {
-        self.newest_executions.lock().unwrap_or_else(PoisonError::into_inner)
+    fn known_preferences(&self) -> MutexGuard<'_, HashMap<PluginDigest, Preferences>> {
+        self.known_preferences.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The newest execution version that can run a plugin.
-    pub(crate) async fn newest_execution(
-        &self,
-        digest: PluginDigest,
-    ) -> Result<ExecutionVersion, PluginFailure> {
-        if let Some(known) = self.newest_executions().get(&digest) {
+    /// The settings that a plugin prefers for a new group.
+    pub(crate) async fn preferences(&self, digest: PluginDigest) -> Result<Preferences, PluginFailure> {
+        if let Some(known) = self.known_preferences().get(&digest) {
             return Ok(*known);
         }
-        let newest = self.with_bytes(digest, |loader, bytes| Ok(loader.newest_execution(bytes))).await?;
-        self.newest_executions().insert(digest, newest);
-        Ok(newest)
+        let read = self.with_bytes(digest, |loader, bytes| {
+            let retries_timers = quorate_machine::requests_timer_retries(bytes);
+            Ok(Preferences { execution: loader.newest_execution(bytes), retries_timers })
+        });
+        let preferences = read.await?;
+        self.known_preferences().insert(digest, preferences);
+        Ok(preferences)
     }
 
     /// Whether a plugin is compiled for any execution version.
@@ -131,7 +140,7 @@ impl PluginCache {
 
     /// Removes what the loader keeps of a plugin whose bytes are gone.
     pub(crate) fn forget(&self, digest: PluginDigest) {
-        self.newest_executions().remove(&digest);
+        self.known_preferences().remove(&digest);
         self.loader.forget(digest);
     }
 

@@ -8,7 +8,7 @@ mod exchange;
 mod stored;
 
 pub use cache::PluginLoader;
-pub(crate) use cache::{PluginCache, PluginFailure};
+pub(crate) use cache::{PluginCache, PluginFailure, Preferences};
 pub use examine::{Examined, examine, examine_and_log};
 pub(crate) use examiner::Examiner;
 pub(crate) use exchange::PluginBytes;

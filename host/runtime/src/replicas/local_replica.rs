@@ -17,7 +17,10 @@ use quorate_node::{
     quotas::Meter,
     requests::Freshness,
 };
-use quorate_replica::ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo};
+use quorate_replica::{
+    TimerTraps,
+    ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo},
+};
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
 use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, ReplicaId};
 use std::{
@@ -36,6 +39,7 @@ pub(crate) struct Progress {
     pub(crate) plugin: CodeId,
     pub(crate) state_version: u32,
     pub(crate) applied: Arc<AppliedPoint>,
+    pub(crate) timer_traps: TimerTraps,
     pub(crate) snapshot: Option<SnapshotInfo>,
     /// The bytes of the commands since.
     pub(crate) bytes_since: u64,

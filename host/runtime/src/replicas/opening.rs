@@ -132,6 +132,7 @@ impl ReplicaOpener {
             snapshot: stores.snapshots.latest(),
             bytes_since: 0,
             snapshot_failure: None,
+            timer_traps: replica.timer_traps().clone(),
             leaders_seen: Vec::new(),
         };
         let shared = Arc::new(ReplicaShared::new(

@@ -178,6 +178,9 @@ impl Tenants {
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
         let level = change.level();
+        if level > Level::AUTOMATIC_MAX {
+            self.catalog.require_finalized(level, "this quota", deadline).await?;
+        }
         let what = match level {
             Level::TENANTS => "there are tenants and tokens",
             Level::RATES => "tenants have quotas of what they use in a second",

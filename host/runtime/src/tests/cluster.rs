@@ -350,6 +350,7 @@ pub(super) fn create(group: &str, plugin: &PluginReference) -> CreateGroup {
         witnesses: 0,
         witness_nodes: Vec::new(),
         limits: GroupLimits::default(),
+        plugin_chooses_timer_retries: true,
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Inline,
     }

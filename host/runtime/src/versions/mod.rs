@@ -16,7 +16,7 @@ use crate::{
 use quorate_catalog::Change;
 use quorate_replica::CheckpointPolicy;
 use quorate_transport::Background;
-use quorate_types::{GroupName, Level, PluginReference, SettingsEdit};
+use quorate_types::{GroupName, PluginReference, SettingsEdit};
 use std::sync::Arc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -65,7 +65,7 @@ impl Versions {
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
         self.catalog.find_group(name, deadline).await?;
-        self.catalog.require_finalized(Level::EXECUTION, "reconfiguring a group", deadline).await?;
+        self.catalog.require_finalized(edit.level(), "reconfiguring a group", deadline).await?;
         self.catalog.change_group(Change::ReconfigureGroup { name: name.clone(), edit }, deadline).await
     }
 

@@ -50,7 +50,11 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     let compiled = engine.compile(&bytes);
     let plugin = compiled.map_err(|refusal| Failure::from(ApiError::from(RequestError::from(refusal))))?;
     let digest = plugin.checked().digest;
-    let subject = Subject { plugin, digest, limits: GroupLimits::default() };
+    let mut limits = GroupLimits::default();
+    if quorate_machine::requests_timer_retries(&bytes) {
+        limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
+    }
+    let subject = Subject { plugin, digest, limits };
     let mut logs = Vec::new();
     let outcome = run_and_log(&subject, &script, &mut |log: StepLog| {
         let mut lines = PluginLines::default();

@@ -167,6 +167,10 @@ async fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
     );
     upgrade.restart_with(3, &new).await;
     upgrade.refused("group set test/counter --execution 2", "NOT_FINALIZED");
+    upgrade.refused(
+        "group create test/retries --plugin test/counter@1 --limit timer_retry_ms_max=1000",
+        "NOT_FINALIZED",
+    );
     // Everything that the new release writes now must be readable after the rollback.
     upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
     upgrade.cluster.submit("later", "add 7").await;

@@ -14,6 +14,12 @@ async fn listed(cluster: &Cluster, expected: &str) {
     .await;
 }
 
+/// Acquires a free lock, and returns its fencing token.
+async fn acquire(cluster: &Cluster, arguments: &str) -> u64 {
+    let reply = cluster.reply("locks", &format!("acquire {arguments}")).await;
+    reply.strip_prefix("held ").and_then(|rest| rest.split(' ').next()?.parse().ok()).expect(&reply)
+}
+
 async fn cluster_with_locks() -> Cluster {
     let cluster = Cluster::start().await;
     cluster.upload("lock").await;
@@ -24,18 +30,18 @@ async fn cluster_with_locks() -> Cluster {
 #[tokio::test]
 async fn a_lease_ends_although_the_leader_that_gave_it_is_dead() {
     let mut cluster = cluster_with_locks().await;
-    assert!(cluster.reply("locks", "acquire backup eve 600000").await.starts_with("held 1 "));
+    let token = acquire(&cluster, "backup eve 600000").await;
     assert_eq!(cluster.reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
     assert_eq!(cluster.reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
     let leader = cluster.leader("locks").await;
     // Only now does the short lease begin: it does not end before ben waits, however long that took.
-    assert_eq!(cluster.reply("locks", "release backup 1").await, "ok");
+    assert_eq!(cluster.reply("locks", &format!("release backup {token}")).await, "ok");
     cluster.node_mut(leader).kill();
-    listed(&cluster, "backup ben 3 ").await;
+    listed(&cluster, "backup ben ").await;
     cluster.node_mut(leader).start();
     cluster.ready().await;
     cluster.replicas_are_equal("locks").await;
-    listed(&cluster, "backup ben 3 ").await;
+    listed(&cluster, "backup ben ").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,9 +51,73 @@ async fn timers_are_shown_by_who_lists_plugins_and_describes_groups() {
     assert_eq!(listed["plugins"][0]["has_timers"], true, "{listed}");
     let described = cluster.quorate(&["group", "describe", "test/locks"]);
     assert!(described.code == 0 && !described.stdout.contains("pending"), "{described:?}");
-    assert!(cluster.reply("locks", "acquire backup ada 600000").await.starts_with("held 1 "));
+    assert!(cluster.reply("locks", "acquire backup ada 600000").await.starts_with("held "));
     let described = cluster.quorate(&["group", "describe", "test/locks"]);
     assert!(described.stdout.contains("timers  1 pending, the first due "), "{described:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trapped_timers_raise_an_alarm_and_are_retried_on_request() {
+    let cluster = cluster_with_locks().await;
+    let run = |command: &str| {
+        let output = cluster.quorate(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, 0, "{command}: {output:?}");
+        output
+    };
+    let backoff = |arguments: &str| {
+        run(&format!("group create {arguments} --output json")).json()["limits"]["timer_retry_ms_max"].clone()
+    };
+    let described = async |text: &str, is_shown: bool| {
+        wait::until(text, || async {
+            let output = run("group describe test/memory").stdout;
+            if output.contains(text) == is_shown { Ok(()) } else { Err(output) }
+        })
+        .await;
+    };
+    cluster.upload("faulty").await;
+    assert_eq!(backoff("test/locks --plugin test/lock@1"), 60_000, "the plugin requests retries");
+    assert_eq!(backoff("test/once --plugin test/lock@1 --limit timer_retry_ms_max=0"), 0);
+    assert_eq!(backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"), 0);
+
+    // A timer of this plugin emits an event, which exceeds the limit.
+    cluster.reply("memory", "set-timer 1 10").await;
+    described("alarm   timer 1 trapped and was dropped", true).await;
+    run("group set test/memory --limit timer_retry_ms_max=60000");
+    cluster.reply("memory", "set-timer 1 10").await;
+    described("and will be retried at ", true).await;
+    run("group set test/memory --limit events_per_command_max=1");
+    noted(&cluster, "timer 1").await;
+    described("timer 1 trapped", false).await;
+    cluster.replicas_are_equal("memory").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fencing_tokens_rise_after_a_recovery_that_loses_grants() {
+    let mut cluster = cluster_with_locks().await;
+    acquire(&cluster, "kept ada 600000").await;
+    cluster.replicas_are_equal("locks").await;
+    cluster.node_mut(1).terminate();
+    acquire(&cluster, "other ada 600000").await;
+    let lost = acquire(&cluster, "backup ada 600000").await;
+    cluster.node_mut(2).kill();
+    cluster.node_mut(3).kill();
+    cluster.node_mut(1).start();
+    for group in ["quorate/catalog", "test/locks"] {
+        wait::until("the group is recovered", || async {
+            let output = cluster.quorate(&[
+                "group",
+                "recover",
+                group,
+                "--survivors",
+                "1",
+                "--i-know-that-data-may-be-lost",
+            ]);
+            if output.code == 0 { Ok(()) } else { Err(output.stderr) }
+        })
+        .await;
+    }
+    let token = acquire(&cluster, "backup ben 600000").await;
+    assert!(token > lost, "{token} was granted after {lost}");
 }
 
 /// A memory machine's timers are in its checkpoints, or made again from the log behind them.
@@ -90,8 +160,8 @@ async fn noted(cluster: &Cluster, expected: &str) {
 #[tokio::test]
 async fn a_lease_ends_after_all_nodes_were_down() {
     let mut cluster = cluster_with_locks().await;
-    assert!(cluster.reply("locks", "acquire backup ada 2000").await.starts_with("held 1 "));
-    assert!(cluster.reply("locks", "acquire other ada 600000").await.starts_with("held 2 "));
+    assert!(cluster.reply("locks", "acquire backup ada 2000").await.starts_with("held "));
+    let token = acquire(&cluster, "other ada 600000").await;
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
     for node in &nodes {
         cluster.node_mut(*node).kill();
@@ -100,8 +170,8 @@ async fn a_lease_ends_after_all_nodes_were_down() {
         cluster.node_mut(node).start();
     }
     cluster.ready().await;
-    listed(&cluster, "other ada 2 ").await;
-    assert!(cluster.reply("locks", "acquire backup ben 600000").await.starts_with("held 3 "));
+    listed(&cluster, &format!("other ada {token} ")).await;
+    assert!(acquire(&cluster, "backup ben 600000").await > token);
     cluster.replicas_are_equal("locks").await;
 }
 
@@ -134,8 +204,14 @@ async fn a_message_comes_back_and_watchers_of_followers_are_told() {
     let leader = cluster.leader("work").await;
     let follower = cluster.nodes().iter().map(Node::id).find(|node| *node != leader).expect("a follower");
     let mut events = watch(&cluster, follower, "work").await;
-    assert_eq!(cluster.reply("work", "enqueue jobs first").await, "1");
-    assert_eq!(cluster.reply("work", "dequeue jobs 1000").await, "1 1 first");
+    let id = cluster.reply("work", "enqueue jobs first").await;
+    let assert_delivery = |reply: String, count: u64| {
+        assert!(
+            reply.starts_with(&format!("{id} ")) && reply.ends_with(&format!("{count:03} first")),
+            "{reply}"
+        );
+    };
+    assert_delivery(cluster.reply("work", "dequeue jobs 1000").await, 1);
     // Once when it was put in, and once by the timer.
     for _ in 0..2 {
         match next(&mut events).await {
@@ -143,6 +219,6 @@ async fn a_message_comes_back_and_watchers_of_followers_are_told() {
             other => panic!("an event was expected: {other:?}"),
         }
     }
-    assert_eq!(cluster.reply("work", "dequeue jobs 600000").await, "1 2 first");
+    assert_delivery(cluster.reply("work", "dequeue jobs 600000").await, 2);
     cluster.replicas_are_equal("work").await;
 }

@@ -8,6 +8,9 @@ use quorate_types::Position;
 /// After which a timer that sets itself again is due.
 const AGAIN_MS: u64 = 100;
 
+/// The ID of a timer that traps until the number `strength` reaches 10.
+const FRAGILE: u64 = 9_000;
+
 /// The commands that set and cancel timers.
 pub(super) fn command(running: &mut Running<'_>, position: Position, words: &[&str]) -> Result<Bytes, End> {
     match words {
@@ -36,6 +39,9 @@ pub(super) fn fired(
     id: u64,
 ) -> Result<Bytes, End> {
     running.burn(0)?;
+    if id == FRAGILE && numbers.get("strength")? < 10 {
+        return Err(trap(TrapKind::Instruction, "too weak"));
+    }
     let name = format!("fired-{id}");
     let rejects = id % 10 == 1;
     // Only the host can undo it for a store machine; a memory machine must not have changed anything.

@@ -139,6 +139,7 @@ impl Language {
         if self.says_kind {
             description.push_str(&format!("kind = \"{kind}\"\n"));
         }
+        description.push_str("# Retry a timer that traps, instead of dropping it.\nretry_timers = true\n");
         let mut files = vec![
             ("quorate.toml", description),
             (self.source, source.to_owned()),

@@ -32,6 +32,7 @@ fn a_plugin_is_begun_in_a_folder_of_its_name() {
     assert_eq!((report.name.as_str(), report.folder.as_path()), ("ballot-box", Path::new("ballot-box")));
     let folder = here.join("ballot-box");
     let manifest: toml::Table = read(&folder, "Cargo.toml").parse().expect("TOML");
+    assert_eq!(manifest["package"]["metadata"]["quorate"]["retry_timers"].as_bool(), Some(true));
     assert_eq!(manifest["package"]["name"].as_str(), Some("ballot-box"));
     // A sum that is too large ends a command in the component as it does in a test.
     assert_eq!(manifest["profile"]["release"]["overflow-checks"].as_bool(), Some(true));
@@ -126,6 +127,7 @@ fn other_languages_need_no_clone_and_get_a_copy_of_their_sdk() {
             assert_eq!(report.source, Path::new("loop").join(source));
             let folder = here.path().join("loop");
             let description: toml::Table = read(&folder, "quorate.toml").parse().expect("TOML");
+            assert_eq!(description["plugin"]["retry_timers"].as_bool(), Some(true));
             assert_eq!(description["plugin"]["name"].as_str(), Some("loop"));
             assert!(folder.join(source).is_file());
             let (_, copy) = sdk.split_once('/').expect("a language and a path");

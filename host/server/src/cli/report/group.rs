@@ -267,6 +267,9 @@ impl Report for GroupReport {
         for NodeAlarmRow { node, what } in &group.node_alarms {
             let _ = writeln!(text, "alarm   node {node}: {what}");
         }
+        for alarm in ReplicaReport::timer_alarms(&self.replicas) {
+            let _ = writeln!(text, "alarm   {alarm}");
+        }
         if let Some(timers) = ReplicaReport::timers(&self.replicas) {
             let _ = writeln!(text, "timers  {timers}");
         }

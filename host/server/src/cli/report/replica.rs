@@ -38,6 +38,8 @@ pub(crate) struct ReplicaReport {
     sessions_reply_bytes: u64,
     timers_pending: u64,
     timer_next_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    trapped_timers: Vec<TrappedTimerRow>,
     plugin_digest: String,
     state_version: u32,
     freeze_after_traps: u32,
@@ -95,12 +97,39 @@ impl From<v1::ReplicaStatus> for ReplicaReport {
             sessions_reply_bytes: status.sessions_reply_bytes,
             timers_pending: status.timers_pending,
             timer_next_ms: status.timer_next_ms,
+            trapped_timers: status.trapped_timers.into_iter().map(TrappedTimerRow::from).collect(),
             plugin_digest: hex(&status.plugin_digest),
             state_version: status.state_version,
             freeze_after_traps: status.freeze_after_traps,
             traps_in_a_row: status.traps_in_a_row,
             frozen_at: (status.frozen_at != 0).then_some(status.frozen_at),
         }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct TrappedTimerRow {
+    id: u64,
+    traps: u32,
+    retry_ms: Option<u64>,
+    message: String,
+}
+
+impl From<v1::TrappedTimer> for TrappedTimerRow {
+    fn from(v1::TrappedTimer { id, traps, retry_ms, message }: v1::TrappedTimer) -> Self {
+        Self { id, traps, retry_ms, message }
+    }
+}
+
+impl TrappedTimerRow {
+    fn alarm(&self) -> String {
+        let Self { id, traps, retry_ms, message } = self;
+        let consequence = match retry_ms {
+            Some(retry_ms) => format!("(attempt {traps}) and will be retried at {}", time(*retry_ms)),
+            None => "and was dropped (the limit timer_retry_ms_max enables retries)".to_owned(),
+        };
+        let separator = if message.is_empty() { "" } else { ": " };
+        format!("timer {id} trapped {consequence}{separator}{}", message.replace(char::is_control, " "))
     }
 }
 
@@ -112,6 +141,15 @@ impl ReplicaReport {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
         let next = time(replica.timer_next_ms?);
         Some(format!("{} pending, the first due {next}", replica.timers_pending))
+    }
+
+    /// One alarm for each trapped timer. A replica that restarted may have forgotten them, so they come from the most
+    /// advanced replica that reports any.
+    #[must_use]
+    pub(crate) fn timer_alarms(replicas: &[Self]) -> Vec<String> {
+        let reporting = replicas.iter().filter(|replica| !replica.trapped_timers.is_empty());
+        let newest = reporting.max_by_key(|replica| replica.applied);
+        newest.into_iter().flat_map(|replica| &replica.trapped_timers).map(TrappedTimerRow::alarm).collect()
     }
 
     /// The sessions of the group, as the replica of these that has come furthest has them; none when none is

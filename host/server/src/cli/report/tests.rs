@@ -108,6 +108,7 @@ fn replica(node: u64) -> v1::ReplicaStatus {
         sessions_reply_bytes: 0,
         timers_pending: 0,
         timer_next_ms: None,
+        trapped_timers: Vec::new(),
         plugin_digest: Bytes::from(vec![1; 32]),
         state_version: 0,
         upgrade_waits_for: String::new(),

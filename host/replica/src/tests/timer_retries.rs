@@ -1,0 +1,116 @@
+//! Trapped timers: their reports, and retries with backoff.
+
+use super::{
+    activation::is_the_same_everywhere,
+    harness::{BOTH, Host, text},
+};
+use crate::{Activation, EntryBody, Order, testing::NativePlugin};
+use quorate_types::{MachineKind, PluginDigest, SettingsEdit};
+use std::sync::Arc;
+
+fn set_backoff(host: &mut Host, number: u64, time_ms: u64, backoff_ms: u64) {
+    let edit = SettingsEdit::new(None, [("timer_retry_ms_max", backoff_ms)]).unwrap();
+    host.append(EntryBody::Order { time_ms, order: Order::Reconfigure { number, edit } });
+}
+
+/// A group with retries, whose timer 9000 has trapped at 100 ms. It traps until `strength` reaches 10.
+fn retrying(kind: MachineKind) -> Host {
+    let mut host = Host::new(kind);
+    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(kind)));
+    set_backoff(&mut host, 1, 5, 5_000);
+    host.apply(&["add strength 1", "timer 9000 95"]);
+    host.fire(100);
+    host
+}
+
+/// The ID, trap count and retry time of each reported timer.
+fn reported(host: &Host) -> Vec<(u64, u32, Option<u64>)> {
+    let report = host.replica.timer_traps().report(&host.replica.applied().timers);
+    report.into_iter().map(|timer| (timer.id, timer.traps, timer.retry_ms)).collect()
+}
+
+#[test]
+fn by_default_a_trapped_timer_is_dropped_and_reported_until_it_is_set_again() {
+    for kind in BOTH {
+        let mut host = Host::new(kind);
+        // Timer 24 cancels 25, so the second call belongs to 32.
+        host.apply(&["timer 24 20", "timer 25 30", "timer 32 40"]);
+        host.fire(100);
+        host.apply(&["add a 1", "timer-and-reject 32"]);
+        assert_eq!(reported(&host), [(32, 1, None)], "{kind}");
+        assert!(host.replica.applied().timers.is_empty(), "{kind}");
+        host.apply(&["timer 32 500"]);
+        assert_eq!(reported(&host), [], "{kind}");
+    }
+}
+
+#[test]
+fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
+    for kind in BOTH {
+        let mut host = retrying(kind);
+        for (traps, due_ms) in (1..).zip([1_100, 3_100, 7_100, 12_100, 17_100]) {
+            host.restart();
+            assert_eq!(reported(&host), [(9000, traps, Some(due_ms))], "{kind}");
+            assert_eq!((host.fire(due_ms - 1).len(), host.fire(due_ms).len()), (0, 1), "{kind}");
+        }
+        if kind == MachineKind::Memory {
+            host.checkpoint();
+        }
+        is_the_same_everywhere(&mut host);
+    }
+}
+
+#[test]
+fn a_successful_retry_takes_effect_once_also_in_a_replay() {
+    for kind in BOTH {
+        let mut host = retrying(kind);
+        host.fire(1_100);
+        host.apply(&["add strength 9"]);
+        assert_eq!((host.fire(3_100).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!(reported(&host), [], "{kind}");
+        assert_eq!(host.get("fired-9000"), "1", "{kind}: in the observer");
+        assert_eq!(text(&host.apply(&["trap", "add fired-9000 0"])[1]), "1", "{kind}: in a rebuilt instance");
+    }
+}
+
+#[test]
+fn an_upgrade_retries_at_once() {
+    for kind in BOTH {
+        let mut host = retrying(kind);
+        // The migration multiplies `strength` by ten.
+        let plugin = PluginDigest::of(b"fixed");
+        host.disk.plugins.add(plugin, Arc::new(NativePlugin::with_state_version(kind, 1)));
+        host.append(EntryBody::Order {
+            time_ms: 200,
+            order: Order::Activate(Activation { number: 2, plugin }),
+        });
+        assert_eq!(reported(&host), [(9000, 1, Some(200))], "{kind}");
+        host.fire(200);
+        assert_eq!((host.get("fired-9000").as_str(), reported(&host)), ("1", vec![]), "{kind}");
+    }
+}
+
+#[test]
+fn setting_or_cancelling_a_timer_replaces_its_retry() {
+    for kind in BOTH {
+        let mut host = retrying(kind);
+        host.apply(&["timer 9000 195"]);
+        assert_eq!(reported(&host), [], "{kind}");
+        host.fire(200);
+        assert_eq!(reported(&host), [(9000, 1, Some(1_200))], "{kind}");
+        // Timer 1 is rejected, which is a deliberate answer and so is not retried.
+        host.apply(&["cancel 9000", "timer 1 295"]);
+        assert_eq!((host.fire(2_000).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!(reported(&host), [], "{kind}");
+    }
+}
+
+#[test]
+fn disabling_retries_allows_one_last_attempt() {
+    for kind in BOTH {
+        let mut host = retrying(kind);
+        set_backoff(&mut host, 2, 200, 0);
+        assert_eq!((host.fire(200).len(), host.fire(60_000).len()), (1, 0), "{kind}");
+        assert_eq!(reported(&host), [(9000, 2, None)], "{kind}");
+    }
+}

@@ -1,0 +1,81 @@
+//! Reports of trapped timers. No client waits for a timer, so only the operator can notice that one failed.
+
+use crate::{
+    EntryBody,
+    ports::{Call, Outcome, PendingTimers},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The most trapped timers that a replica remembers and reports.
+const TIMERS_MAX: usize = 16;
+/// Longer trap messages are truncated.
+const MESSAGE_BYTES_MAX: usize = 512;
+
+/// A timer whose last firing trapped.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrappedTimer {
+    /// The ID that the plugin gave the timer.
+    pub id: u64,
+    /// The number of consecutive firings that trapped.
+    pub traps: u32,
+    /// The time of the next retry, in milliseconds since the Unix epoch; none if the timer was dropped.
+    pub retry_ms: Option<u64>,
+    /// The last trap's message; empty if this replica has not run the timer since it was opened.
+    pub message: String,
+}
+
+/// The timer traps that this replica has seen. Not replicated, because messages depend on the engine. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct TimerTraps(Arc<BTreeMap<u64, TrappedTimer>>);
+
+impl TimerTraps {
+    /// The trapped timers by ID, including retries in `pending` whose traps this replica has not seen.
+    #[must_use]
+    pub fn report(&self, pending: &PendingTimers) -> Vec<TrappedTimer> {
+        let mut all = BTreeMap::clone(&self.0);
+        for (id, traps, retry_ms) in pending.retries() {
+            let message = all.remove(&id).unwrap_or_default().message;
+            all.insert(id, TrappedTimer { id, traps, retry_ms: Some(retry_ms), message });
+        }
+        all.into_values().take(TIMERS_MAX).collect()
+    }
+
+    /// Records the calls of an entry. `pending` are the timers before that entry.
+    pub(crate) fn record(&mut self, body: &EntryBody, pending: &PendingTimers, calls: &[Call]) {
+        let mut due = match body {
+            EntryBody::Timers { time_ms } => pending.due(*time_ms).into_iter(),
+            _ if self.0.is_empty() => return,
+            _ => Vec::new().into_iter(),
+        };
+        // A due timer has no call if an earlier call of the entry set or cancelled it.
+        let mut changed = BTreeSet::new();
+        for call in calls {
+            if let Some(id) = due.find(|id| !changed.contains(id)) {
+                self.forget(id);
+                if let Outcome::Trapped(trap) = &call.outcome {
+                    self.remember(id, pending.traps(id).saturating_add(1), trap.to_string());
+                }
+            }
+            for id in call.timers.keys() {
+                changed.insert(*id);
+                self.forget(*id);
+            }
+        }
+    }
+
+    fn remember(&mut self, id: u64, traps: u32, mut message: String) {
+        if self.0.len() < TIMERS_MAX {
+            message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+            Arc::make_mut(&mut self.0).insert(id, TrappedTimer { id, traps, retry_ms: None, message });
+        }
+    }
+
+    fn forget(&mut self, id: u64) {
+        if self.0.contains_key(&id) {
+            Arc::make_mut(&mut self.0).remove(&id);
+        }
+    }
+}
