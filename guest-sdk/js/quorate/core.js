@@ -182,7 +182,10 @@ function small(id) {
 /** Runs a call: a rejection is the error of its result, and anything else that is thrown is logged and traps. */
 export function answer(call, failed = (rejection) => rejection.bytes) {
   try {
-    return call();
+    const result = call();
+    // The result of `fired`, `load` or `migrate` is ignored, so a returned error would count as success.
+    if (result instanceof Error) throw new TypeError(`an error was returned instead of thrown: ${result.message}`);
+    return result;
   } catch (thrown) {
     if (thrown instanceof Rejection) throw failed(thrown);
     const words = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${shown(thrown)}`;
@@ -209,6 +212,8 @@ export function defined(machine, definition, needed) {
   if (waiting) {
     throw new Error(`quorate: \`${waiting}\` is async, and what is behind an \`await\` would never run; leave both out`);
   }
+  const generator = CALLED.find((name) => kind(definition[name]).endsWith("GeneratorFunction"));
+  if (generator) throw new Error(`quorate: \`${generator}\` is a generator, so its body would never run; remove the \`*\``);
   return Object.defineProperty(machine, Symbol.for("quorate.definition"), { value: definition });
 }
 
@@ -234,9 +239,7 @@ export function lifecycle(definition, state) {
 export function timers(definition, state) {
   return {
     fired: (index, ordinal, timeMs, id) =>
-      answer(() => {
-        definition.fired(new Context(index, ordinal, timeMs), ...state(), exact(id));
-      }),
+      void answer(() => definition.fired(new Context(index, ordinal, timeMs), ...state(), exact(id))),
   };
 }
 

@@ -1,6 +1,8 @@
 // What a component is made of: machine.js, once it is found to have what quorate.toml says, and nothing that quorate.toml leaves
 // out. Before this stands LISTED: the interfaces that the component exports.
 
+// First, so that the plugin cannot keep a reference to the original Promise.
+import { guard } from "./.promises.js";
 import * as plugin from "./machine.js";
 
 export * from "./machine.js";
@@ -49,3 +51,5 @@ for (const [name, functions] of Object.entries(PARTS)) {
     );
   }
 }
+
+for (const name of LISTED) guard(plugin[name]);

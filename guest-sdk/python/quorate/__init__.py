@@ -26,14 +26,29 @@ class Rejection(Exception):
 
 
 def as_bytes(value):
-    """Text as UTF-8, a number as its digits, nothing as no bytes; bytes as they are."""
+    """Encodes a `str` as UTF-8, an `int` as its digits and `None` as no bytes. Bytes-like objects and objects with `__bytes__`
+    give their bytes. Any other value raises `TypeError`."""
     if value is None:
         return b""
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, int):
         return str(value).encode()
-    return bytes(value)
+    if isinstance(value, bytes) or hasattr(value, "__bytes__"):
+        return bytes(value)
+    try:
+        # `bytes(value)` would also accept any iterable of small integers, such as [12, 13] or {}.
+        return bytes(memoryview(value))
+    except TypeError:
+        raise TypeError(
+            f"expected bytes, str, int or None, not {type(value).__name__}; encode it first, for example with json.dumps"
+        ) from None
+
+
+def _check_result(result: object) -> None:
+    """The result of `fired`, `load` or `migrate` is ignored, so a returned exception would count as success."""
+    if isinstance(result, BaseException):
+        raise TypeError(f"an exception was returned instead of raised: {result!r}")
 
 
 def ordered(number):

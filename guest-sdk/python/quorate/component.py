@@ -3,7 +3,7 @@
 import machine as _source
 from componentize_py_types import Err
 
-from . import Callback, Context, Host, Rejection, as_bytes
+from . import Callback, Context, Host, Rejection, _check_result, as_bytes
 
 
 def _machine():
@@ -51,7 +51,7 @@ class Snapshot:
 class Timers:
     def fired(self, index, ordinal, time_ms, id):
         try:
-            _machine.fired(Context(index, ordinal, time_ms), *_machine._applying(), id)
+            _check_result(_machine.fired(Context(index, ordinal, time_ms), *_machine._applying(), id))
         except Rejection as rejection:
             raise Err(rejection.answer)
 

@@ -22,7 +22,7 @@
 Look first and change last: a rejection must leave the state as it was.
 """
 
-from . import Callback, Context, Group, Host, Rejection, as_bytes, from_ordered, ordered
+from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
 from ._host import stream as _stream
 
 __all__ = [
@@ -103,10 +103,10 @@ class MemoryMachine:
             _stream().write(saved[start : start + CHUNK_BYTES_MAX])
 
     def _read(self):
-        self.load(_saved())
+        _check_result(self.load(_saved()))
 
     def _migrate(self, from_version):
-        self.migrate(_saved(), from_version)
+        _check_result(self.migrate(_saved(), from_version))
 
 
 def _saved():

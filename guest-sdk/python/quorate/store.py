@@ -13,7 +13,7 @@
 Keep nothing in variables between commands: each entry of the log gets a fresh instance.
 """
 
-from . import Callback, Context, Group, Host, Rejection, as_bytes, from_ordered, ordered
+from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
 from ._host import store as _store
 
 __all__ = [
@@ -139,7 +139,7 @@ class StoreMachine:
         """The replica is being closed."""
 
     def _migrate(self, from_version):
-        self.migrate(Store(), from_version)
+        _check_result(self.migrate(Store(), from_version))
 
     def _applying(self):
         return (Store(),)

@@ -2,6 +2,7 @@
 quorate.toml leaves out. Before this stand `KIND`, and `LISTED`: what quorate.toml lists as `exports`."""
 
 import sys
+import warnings
 
 # What is printed is the node's to show when it is printed.
 sys.stdout.reconfigure(line_buffering=True)
@@ -24,6 +25,8 @@ _PARTS = {
 }
 # Names that a machine may have for purposes of its own.
 _COMMON = ("error", "shutdown")
+# CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Importing `inspect` for them would enlarge every component.
+_DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
 
 def _refuse(why):
@@ -43,6 +46,11 @@ def _check(machines):
     own = [value for value in machine.__mro__ if not value.__module__.startswith("quorate.") and value is not object]
     if all(value.__name__ != base for value in machine.__mro__):
         _refuse(f'quorate.toml says kind = "{KIND}", and {machine.__name__} in machine.py is no {base}; change one of them')
+    required = ("apply", "query", "save", "load") if KIND == "memory" else ("apply", "query")
+    for method in (*required, *(method for name in LISTED for method in _PARTS[name])):
+        code = getattr(getattr(machine, method, None), "__code__", None)
+        if code and code.co_flags & _DEFERRED_FLAGS:
+            _refuse(f"`{method}` is async or a generator, so its body would never run; remove `async` and `yield`")
     for name, methods in _PARTS.items():
         has = [method for method in methods if any(method in vars(value) for value in own)]
         if name in LISTED:
@@ -65,9 +73,24 @@ _check([value for value in vars(_source).values() if _is_machine(value)])
 
 from quorate.component import Lifecycle, Machine, Snapshot, Timers, Upgrade  # noqa: E402
 
+# The messages about coroutines that the current call dropped without running them.
+_never_awaited: list[str] = []
+
+
+def _note_unraisable(unraisable: "sys.UnraisableHookArgs") -> None:
+    if unraisable.exc_type is RuntimeWarning:
+        _never_awaited.append(str(unraisable.exc_value))
+    else:
+        sys.__unraisablehook__(unraisable)
+
+
+# Python warns in the coroutine's finalizer, from which an exception reaches only this hook.
+warnings.filterwarnings("error", "coroutine .* was never awaited", RuntimeWarning)
+sys.unraisablehook = _note_unraisable
+
 
 def _explained(method):
-    """Names the cure where something is imported too late."""
+    """Explains an import that comes too late, and traps a call that never awaited a coroutine."""
 
     def explained(*values):
         try:
@@ -75,6 +98,9 @@ def _explained(method):
         except ImportError as error:
             error.msg = f"{error.msg}; a component has no files when it runs: import it at the top of machine.py"
             raise
+        finally:
+            if _never_awaited:
+                raise RuntimeError(f"{_never_awaited.pop()}; a plugin has no event loop, so make the function synchronous")
 
     return explained
 

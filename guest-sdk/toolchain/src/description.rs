@@ -54,6 +54,8 @@ pub(crate) struct Description {
     /// Only of languages whose toolchain cannot tell it from the code.
     pub(crate) kind: Option<Kind>,
     pub(crate) exports: BTreeSet<Export>,
+    /// Whether the plugin requests retries of trapped timers.
+    pub(crate) retry_timers: bool,
     /// The plugin's folder, with links and dots resolved.
     pub(crate) folder: PathBuf,
 }
@@ -71,6 +73,8 @@ struct PluginTable {
     language: Language,
     kind: Option<Kind>,
     exports: Option<BTreeSet<Export>>,
+    #[serde(default)]
+    retry_timers: bool,
 }
 
 pub(crate) fn read(folder: &Path) -> Result<Description, BuildError> {
@@ -86,7 +90,7 @@ pub(crate) fn read(folder: &Path) -> Result<Description, BuildError> {
 
 fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
     let File { plugin } = toml::from_str(text).map_err(|error| error.to_string())?;
-    let PluginTable { name, language, kind, exports } = plugin;
+    let PluginTable { name, language, kind, exports, retry_timers } = plugin;
     let formed =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     if !formed {
@@ -100,7 +104,14 @@ fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
             Err("it does not say where the plugin keeps its state; add kind = \"store\" or kind = \"memory\""
                 .into())
         }
-        _ => Ok(Description { name, language, kind, exports: exports.unwrap_or_default(), folder }),
+        _ => Ok(Description {
+            name,
+            language,
+            kind,
+            exports: exports.unwrap_or_default(),
+            retry_timers,
+            folder,
+        }),
     }
 }
 

@@ -25,6 +25,12 @@ const SOURCE: &str = "machine.js";
 /// What hands it on, once it fits quorate.toml.
 const ENTRY: &str = include_str!("../../js/toolchain/entry.js");
 const ENTRY_FILE: &str = ".entry.js";
+/// Traps calls that reject a promise or leave a job pending.
+const PROMISES: &str = include_str!("../../js/toolchain/promises.js");
+const PROMISES_FILE: &str = ".promises.js";
+/// Makes async functions report to [`PROMISES`].
+const INSTRUMENT: &str = include_str!("../../js/toolchain/instrument.cjs");
+const INSTRUMENT_FILE: &str = ".instrument.cjs";
 const PACKAGE: &str = include_str!("../../js/toolchain/package.json");
 const LOCK: &str = include_str!("../../js/toolchain/package-lock.json");
 const COMPONENTIZE: &str = "node_modules/componentize-qjs/bin/componentize-qjs";
@@ -121,10 +127,15 @@ pub(crate) fn build(
     staged.add(".wit/deps/machine/machine.wit", CONTRACT.as_bytes())?;
     staged.add(".wit/deps/random/random.wit", RANDOM.as_bytes())?;
     staged.add(ENTRY_FILE, entry(&world).as_bytes())?;
+    staged.add(PROMISES_FILE, PROMISES.as_bytes())?;
+    staged.add(INSTRUMENT_FILE, INSTRUMENT.as_bytes())?;
     let key = staged.key(&[RECIPE, LOCK]);
     let compiler = format!("componentize-qjs, Node.js {}", node.version);
     let component = kept(cache, &key, progress, |progress| {
         progress(Progress::Compiling);
+        let mut instrument = clean(&node.node);
+        instrument.current_dir(staged.path()).arg(INSTRUMENT_FILE).arg(&packages);
+        compile(&mut instrument, plugin, &compiler, concern)?;
         let out = staged.path().join(".component.wasm");
         let mut command = clean(&node.node);
         command
@@ -206,11 +217,13 @@ mod tests {
             language: Language::JavaScript,
             kind: Some(Kind::Store),
             exports: exports.iter().copied().collect(),
+            retry_timers: false,
             folder: folder.path().into(),
         };
         let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
         write("package.json", r#"{ "type": "module" }"#);
         write(SOURCE, source);
+        write(PROMISES_FILE, PROMISES);
         write(ENTRY_FILE, &entry(&World::of(&plugin)));
         fs::create_dir(folder.path().join("quorate")).unwrap();
         write("quorate/host.js", HOST);
@@ -255,6 +268,8 @@ mod tests {
         }
         let waiting = machine("machine, timers", "async fired() {}");
         assert_says(&[Export::Timers], &waiting, ["`fired` is async", "leave both out"]);
+        let generator = machine("machine, timers", "*fired() {}");
+        assert_says(&[Export::Timers], &generator, ["`fired` is a generator", "never run"]);
     }
 
     #[test]

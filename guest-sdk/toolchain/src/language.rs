@@ -5,7 +5,7 @@ use crate::description::{self, Description, Language};
 use crate::error::{BuildError, ComponentError};
 use crate::programs::said;
 use crate::progress::Progress;
-use crate::{c, go, javascript, python, rust};
+use crate::{c, go, javascript, python, rust, timer_retries};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -40,12 +40,16 @@ pub(crate) fn build(
         return Err(BuildError::NoManifest { folder: folder.to_path_buf() });
     }
     let plugin = description::read(folder)?;
-    match plugin.language {
+    let mut built = match plugin.language {
         Language::C => c::build(&plugin, progress),
         Language::Go => go::build(&plugin, cache, progress),
         Language::JavaScript => javascript::build(&plugin, cache, progress),
         Language::Python => python::build(&plugin, cache, progress),
+    }?;
+    if plugin.retry_timers {
+        timer_retries::request(&mut built.component);
     }
+    Ok(built)
 }
 
 /// Runs what compiles a plugin to its end. `concern` picks from what it says when it fails what the plugin's

@@ -37,6 +37,7 @@ pub mod python;
 pub mod rust;
 mod staged;
 mod text;
+mod timer_retries;
 mod world;
 
 pub use cache::cache_folder;

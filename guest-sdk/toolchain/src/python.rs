@@ -168,6 +168,7 @@ mod tests {
             language: Language::Python,
             kind: Some(Kind::Memory),
             exports: exports.iter().copied().collect(),
+            retry_timers: false,
             folder: folder.path().into(),
         };
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python");
@@ -188,6 +189,10 @@ mod tests {
         assert!(none.contains("defines 0 machines") && none.contains("class NAME(MemoryMachine):"), "{none}");
         let fired = refused(&python, &[], &machine("def fired(self, context, id): pass"));
         assert!(fired.contains("has `fired`") && fired.contains("exports = [\"timers\"]"), "{fired}");
+        for method in ["async def fired(self, context, id): pass", "def fired(self, context, id): yield"] {
+            let deferred = refused(&python, &[Export::Timers], &machine(method));
+            assert!(deferred.contains("`fired` is async or a generator"), "{deferred}");
+        }
         for (export, function) in [(Export::Timers, "fired"), (Export::Upgrade, "migrate")] {
             let missing = refused(&python, &[export], &machine("pass"));
             let name = export.name();
@@ -195,6 +200,52 @@ mod tests {
                 && missing.contains(&format!("defines no `{function}`"));
             assert!(is_named, "{missing}");
         }
+    }
+
+    /// Runs the SDK and the entry module on the local interpreter, because compiling a component takes too long.
+    #[test]
+    fn a_call_fails_instead_of_losing_a_value_or_skipping_work() {
+        let Ok(python) = Python::find() else { return };
+        let folder = tempfile::tempdir().unwrap();
+        let source = "from quorate.store import *\n\
+                      async def later(): pass\n\
+                      class Eval(StoreMachine):\n  \
+                        def apply(self, context, store, command): return eval(command)\n  \
+                        def fired(self, context, store, id): return Rejection('no')\n";
+        fs::write(folder.path().join(SOURCE), source).unwrap();
+        fs::write(folder.path().join("componentize_py_types.py"), "class Err(Exception): pass").unwrap();
+        let plugin = Description {
+            name: "eval".into(),
+            language: Language::Python,
+            kind: Some(Kind::Store),
+            exports: [Export::Timers].into(),
+            retry_timers: false,
+            folder: folder.path().into(),
+        };
+        let checks = r#"
+def outcome(call, argument):
+    try:
+        return repr(call(1, 0, 0, argument))
+    except Exception as error:
+        return repr(error)
+
+for command, expected in {
+    "[12, 13]": "TypeError('expected bytes, str, int or None, not list;",
+    "{}": "not dict;",
+    "Rejection((1,))": "not tuple;",
+    "later() and 'ok'": "coroutine 'later' was never awaited",
+    "bytearray(b'a')": "b'a'",
+    "memoryview(b'a')": "b'a'",
+    "12": "b'12'",
+}.items():
+    found = outcome(Machine().apply, command)
+    assert expected in found, (command, found)
+assert "returned instead of raised" in outcome(Timers().fired, 0)
+"#;
+        let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python");
+        let mut command = clean(&python.path);
+        command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([folder.path(), sdk.as_path()]).unwrap());
+        said(&mut command, &(entry(&plugin) + checks)).unwrap();
     }
 
     #[test]

@@ -127,6 +127,7 @@ mod tests {
             language: Language::JavaScript,
             kind: Some(Kind::Store),
             exports: BTreeSet::new(),
+            retry_timers: false,
             folder: folder.to_path_buf(),
         }
     }

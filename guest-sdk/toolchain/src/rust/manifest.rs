@@ -1,6 +1,7 @@
 //! What a plugin's Cargo.toml must say, checked before anything slow is done.
 
 use crate::{error::BuildError, text};
+use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
@@ -12,6 +13,21 @@ pub(crate) struct Manifest {
     pub(crate) folder: PathBuf,
     /// Its Cargo.toml.
     pub(crate) path: PathBuf,
+    /// Whether the plugin requests retries of trapped timers.
+    pub(crate) retry_timers: bool,
+}
+
+/// The table `[package.metadata.quorate]`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Metadata {
+    retry_timers: bool,
+}
+
+fn metadata(text: &str) -> Result<Metadata, toml::de::Error> {
+    let table: Table = text.parse()?;
+    let found = table.get("package").and_then(|package| package.get("metadata")?.get("quorate"));
+    found.map_or_else(|| Ok(Metadata::default()), |found| found.clone().try_into())
 }
 
 pub(crate) fn read(folder: &Path) -> Result<Manifest, BuildError> {
@@ -26,7 +42,11 @@ pub(crate) fn read(folder: &Path) -> Result<Manifest, BuildError> {
     }
     let text = text::read(&path)?;
     let package = check(&text, &path)?;
-    Ok(Manifest { package, folder: resolved, path })
+    let Metadata { retry_timers } = metadata(&text).map_err(|error| BuildError::Manifest {
+        path: path.clone(),
+        problem: format!("[package.metadata.quorate] is invalid: {error}"),
+    })?;
+    Ok(Manifest { package, folder: resolved, path, retry_timers })
 }
 
 /// The package's name, if it is one that builds a module.
@@ -62,6 +82,15 @@ mod tests {
 
     fn checked(text: &str) -> Result<String, BuildError> {
         check(text, Path::new("/p/Cargo.toml"))
+    }
+
+    #[test]
+    fn timer_retries_are_opt_in_and_mistakes_are_refused() {
+        let with = |line| metadata(&format!("[package.metadata.quorate]\n{line}"));
+        assert!(!metadata("[package]").unwrap().retry_timers);
+        assert!(with("retry_timers = true").unwrap().retry_timers);
+        assert!(with("retry-timers = true").unwrap_err().to_string().contains("expected `retry_timers`"));
+        assert!(with("retry_timers = 1").is_err());
     }
 
     #[test]

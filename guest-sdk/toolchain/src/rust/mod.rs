@@ -15,6 +15,7 @@ use crate::component::componentize;
 use crate::error::{BuildError, ComponentError};
 use crate::language::Built;
 use crate::progress::Progress;
+use crate::timer_retries;
 use std::fs;
 use std::path::Path;
 
@@ -37,10 +38,13 @@ pub(crate) fn build(
         path: module_path,
         source,
     })?;
-    let component = componentize(&module).map_err(|source| BuildError::Component {
+    let mut component = componentize(&module).map_err(|source| BuildError::Component {
         package: manifest.package.clone(),
         source: name_dependency(source, &manifest, &ready),
     })?;
+    if manifest.retry_timers {
+        timer_retries::request(&mut component);
+    }
     Ok(Built { package: manifest.package, component, compiler: ready.compiler })
 }
 

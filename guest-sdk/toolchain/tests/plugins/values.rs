@@ -86,7 +86,27 @@ fn what_javascript_lets_pass_traps_and_says_why() {
     let source = r#"
 import { ordered, storeMachine } from "./quorate/store.js";
 
+async function write(store) { store.put("a", "1"); throw new Error("too late"); }
+const helpers = {
+  value: "done",
+  async wait(store) { await null; store.put("a", "1"); },
+  async finish({ store }, key = async () => ({}),)
+  { store.put("b", this.value); },
+};
+const curried = async ([first]) => async (second) => ({ first, second });
+const early = await curried([1]).then((inner) => inner(2));
+
 const commands = {
+  unawaited: (context, store) => void write(store),
+  waiting: (context, store) => void helpers.wait(store),
+  parameters: () => void helpers.finish(),
+  rejected: () => void Promise.reject("no"),
+  executor: () => void new Promise(() => { throw new Error("inside"); }),
+  callback: () => void Promise.resolve().finally(() => {}),
+  microtask: () => queueMicrotask(() => {}),
+  finished: (context, store) => (helpers.finish({ store }), store.get("b")),
+  early: () => JSON.stringify(early),
+  written: (context, store) => String(store.has("a")),
   order: () => ordered(-1),
   key: (context, store) => store.put(context.missing, "1"),
   time: (context) => context.setTimer(0, context.missing + 1000),
@@ -99,7 +119,7 @@ export const { machine, upgrade } = storeMachine({
   apply: (context, store, command) => commands[String.fromCharCode(...command)](context, store),
   query() {},
   stateVersion: 1,
-  migrate() { throw new Error("broken"); },
+  migrate(store, from) { if (from) return new Error("unknown"); throw new Error("broken"); },
 });
 "#;
     let script = r#"
@@ -113,6 +133,22 @@ steps = [
     { apply = "bytes", trapped = "" },
     { apply = "show", reply = "", logs = ['info {"sum":"1","by":[["a","Error: b"]]}'] },
     { migrate-store = [], from = 0, trapped = "broken" },
+    { migrate-store = [], from = 2, trapped = "returned instead of thrown: unknown" },
+]
+
+[[case]]
+name = "promises"
+steps = [
+    { apply = "unawaited", trapped = "unhandled promise rejection: Error: too late" },
+    { apply = "waiting", trapped = "an async function did not finish" },
+    { apply = "parameters", trapped = "an async function did not finish" },
+    { apply = "rejected", trapped = "unhandled promise rejection: no" },
+    { apply = "executor", trapped = "unhandled promise rejection: Error: inside" },
+    { apply = "callback", trapped = "would never run" },
+    { apply = "microtask", trapped = "would never run" },
+    { apply = "written", reply = "false" },
+    { apply = "finished", reply = "done" },
+    { apply = "early", reply = '{"first":1,"second":2}' },
 ]
 "#;
     let more = "kind = 'store'\nexports = ['upgrade']";
