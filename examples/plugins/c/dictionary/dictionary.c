@@ -6,6 +6,8 @@
 #define KEY_BYTES_MAX 1024
 /* The number of the one timer. */
 #define EXPIRY 0
+/* One firing must stay within the limits of a command. The next firing continues. */
+#define KEYS_PER_FIRING_MAX 100
 /* In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key. */
 #define ENTRY "k"
 #define EXPIRING "e"
@@ -65,21 +67,22 @@ static void set_timer(void) {
     if (quorate_next(&scan, &pair)) quorate_set_timer(EXPIRY, quorate_from_ordered(pair.key.data + 1));
 }
 
-static quorate_answer expire(quorate_bytes key, quorate_bytes word) {
+static quorate_answer expire(uint64_t now_ms, quorate_bytes key, quorate_bytes word) {
     uint64_t time_ms;
     if (!quorate_number(word, &time_ms)) return quorate_reject(quorate_join(quorate_text("not a time: "), word));
     if (!quorate_get(entry(key), NULL)) return reject_with(key, " has no value");
     quorate_bytes expiring = quorate_join(quorate_join(quorate_text(EXPIRING), quorate_ordered(time_ms)), key);
-    quorate_put(expiring, quorate_text(""));
-    /* A timer that is set anew waits anew, also when it is due. */
+    /* Setting a timer that is already due would postpone it, so only ever move it to an earlier time. */
     quorate_scan scan = quorate_prefix(quorate_text(EXPIRING));
     quorate_pair first;
-    if (quorate_next(&scan, &first) && quorate_equal(first.key, expiring)) quorate_set_timer(EXPIRY, time_ms);
+    uint64_t due_ms = time_ms > now_ms ? time_ms : now_ms;
+    if (!quorate_next(&scan, &first) || due_ms < quorate_from_ordered(first.key.data + 1))
+        quorate_set_timer(EXPIRY, time_ms);
+    quorate_put(expiring, quorate_text(""));
     return quorate_replyf("ok");
 }
 
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
-    (void)position;
     request asked = parse(command);
     quorate_bytes key = asked.words[0];
     if (is(asked.verb, "trap") && !asked.count) {
@@ -108,7 +111,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
         quorate_emit("delete", key);
         return quorate_replyf("ok");
     }
-    if (is(asked.verb, "expire") && asked.count == 2) return expire(key, asked.words[1]);
+    if (is(asked.verb, "expire") && asked.count == 2) return expire(position.time_ms, key, asked.words[1]);
     return quorate_reject(quorate_join(quorate_text("unknown command "), asked.verb));
 }
 
@@ -116,7 +119,8 @@ static quorate_answer fired(quorate_position position, uint64_t id) {
     (void)id;
     quorate_bytes end = quorate_join(quorate_text(EXPIRING), quorate_ordered(position.time_ms + 1));
     quorate_scan scan = quorate_range(quorate_text(EXPIRING), &end);
-    for (quorate_pair pair; quorate_next(&scan, &pair);) {
+    quorate_pair pair;
+    for (int expired = 0; expired < KEYS_PER_FIRING_MAX && quorate_next(&scan, &pair); expired++) {
         quorate_bytes key = quorate_from(pair.key, 9);
         quorate_delete(pair.key);
         quorate_delete(entry(key));

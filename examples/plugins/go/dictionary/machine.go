@@ -18,6 +18,9 @@ const keyBytesMax = 1024
 // expiry is the number of the one timer.
 const expiry = 0
 
+// One firing must stay within the limits of a command. The next firing continues.
+const keysPerFiringMax = 100
+
 // In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
 var (
 	entries  = []byte("k")
@@ -77,15 +80,16 @@ func expire(context *quorate.Context, store store.Store, key, word []byte) ([]by
 	if !store.Has(entry(key)) {
 		return reject(key, " has no value")
 	}
-	stored := join(expiring, quorate.Ordered(timeMs), key)
-	store.Put(stored, nil)
+	// Setting a timer that is already due would postpone it, so only ever move it to an earlier time.
+	isEarlier := true
 	for first := range store.Prefix(expiring) {
-		// A timer that is set anew waits anew, also when it is due.
-		if bytes.Equal(first.Key, stored) {
-			context.SetTimer(expiry, timeMs)
-		}
+		isEarlier = max(timeMs, context.TimeMs) < quorate.FromOrdered(first.Key[1:])
 		break
 	}
+	if isEarlier {
+		context.SetTimer(expiry, timeMs)
+	}
+	store.Put(join(expiring, quorate.Ordered(timeMs), key), nil)
 	return []byte("ok"), nil
 }
 
@@ -171,11 +175,15 @@ func scan(store store.View, words [][]byte, reverse bool) ([]byte, error) {
 
 func fired(context *quorate.Context, id uint64) error {
 	store := store.Store{}
+	expired := 0
 	for pair := range store.Range(expiring, join(expiring, quorate.Ordered(context.TimeMs+1))) {
 		key := pair.Key[9:]
 		store.Delete(pair.Key)
 		store.Delete(entry(key))
 		context.Emit("expired", key)
+		if expired++; expired == keysPerFiringMax {
+			break
+		}
 	}
 	setTimer(context, store)
 	return nil

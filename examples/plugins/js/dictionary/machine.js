@@ -1,12 +1,14 @@
 // Keys and values in order: ../../README.md says what it does.
 
-import { compare, fromOrdered, join, ordered, Rejection, storeMachine, text } from "./quorate/store.js";
+import { fromOrdered, join, ordered, Rejection, storeMachine, text } from "./quorate/store.js";
 
 const KEY_BYTES_MAX = 1024;
 const LARGEST = 2n ** 64n - 1n;
 const SPACE = 0x20;
 /** The number of the one timer. */
 const EXPIRY = 0;
+/** One firing must stay within the limits of a command. The next firing continues. */
+const KEYS_PER_FIRING_MAX = 100;
 /** In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key. */
 const ENTRY = "k";
 const EXPIRING = "e";
@@ -96,11 +98,11 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
         const timeMs = number(value);
         if (timeMs === null) throw new Rejection(join("not a time: ", value));
         if (!store.has(entry(key))) throw new Rejection(join(key, " has no value"));
-        const stored = join(EXPIRING, ordered(timeMs), key);
-        store.put(stored, "");
-        // A timer that is set anew waits anew, also when it is due.
+        // Setting a timer that is already due would postpone it, so only ever move it to an earlier time.
         const [first] = store.prefix(EXPIRING, { page: 1 });
-        if (compare(first.key, stored) === 0) context.setTimer(EXPIRY, timeMs);
+        const firstMs = first ? fromOrdered(first.key.subarray(1)) : Infinity;
+        if (timeMs < firstMs && context.timeMs < firstMs) context.setTimer(EXPIRY, timeMs);
+        store.put(join(EXPIRING, ordered(timeMs), key), "");
         return "ok";
       }
       default:
@@ -129,7 +131,7 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
 
   fired(context, store) {
     const end = join(EXPIRING, ordered(context.timeMs + 1));
-    for (const { key: stored } of store.range(EXPIRING, end)) {
+    for (const { key: stored } of store.range(EXPIRING, end).take(KEYS_PER_FIRING_MAX)) {
       const key = stored.subarray(9);
       store.delete(stored);
       store.delete(entry(key));

@@ -1,11 +1,15 @@
 """Keys and values in order: ../../README.md says what it does."""
 
+from itertools import islice
+
 from quorate.store import Rejection, StoreMachine, from_ordered, ordered
 
 KEY_BYTES_MAX = 1024
 LARGEST = 2**64 - 1
 #: The number of the one timer.
 EXPIRY = 0
+#: One firing must stay within the limits of a command. The next firing continues.
+KEYS_PER_FIRING_MAX = 100
 #: In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
 ENTRY = b"k"
 EXPIRING = b"e"
@@ -42,11 +46,11 @@ def expire(context, store, key, word):
         raise Rejection(b"not a time: " + word)
     if ENTRY + key not in store:
         raise Rejection(key + b" has no value")
-    stored = EXPIRING + ordered(time_ms) + key
-    store.put(stored, b"")
-    # A timer that is set anew waits anew, also when it is due.
-    if next(iter(store.prefix(EXPIRING, page=1)))[0] == stored:
+    # Setting a timer that is already due would postpone it, so only ever move it to an earlier time.
+    first = next(store.prefix(EXPIRING, page=1), None)
+    if first is None or max(time_ms, context.time_ms) < from_ordered(first[0][1:]):
         context.set_timer(EXPIRY, time_ms)
+    store.put(EXPIRING + ordered(time_ms) + key, b"")
     return "ok"
 
 
@@ -111,7 +115,7 @@ class Dictionary(StoreMachine):
 
     def fired(self, context, store, id):
         due = store.range(EXPIRING, EXPIRING + ordered(context.time_ms + 1))
-        for stored, _ in due:
+        for stored, _ in islice(due, KEYS_PER_FIRING_MAX):
             key = stored[9:]
             store.delete(stored)
             store.delete(ENTRY + key)

@@ -8,6 +8,8 @@ use quorate_guest::{
 const KEY_BYTES_MAX: usize = 1024;
 /// The number of the one timer.
 const EXPIRY: u64 = 0;
+/// One firing must stay within the limits of a command. The next firing continues.
+const KEYS_PER_FIRING_MAX: usize = 100;
 /// In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
 const ENTRY: &[u8] = b"k";
 const EXPIRING: &[u8] = b"e";
@@ -78,12 +80,12 @@ fn expire(context: &Context, store: &mut Store, key: &[u8], word: &[u8]) -> Resu
     if !store.contains(entry(key)) {
         return Err([key, b" has no value"].concat().into());
     }
-    let expiring = [EXPIRING, &time_ms.to_be_bytes(), key].concat();
-    store.put(&expiring, "");
-    // A timer that is set anew waits anew, also when it is due.
-    if store.prefix(EXPIRING).page(1).next().is_some_and(|first| first.key == expiring) {
+    // Setting a timer that is already due would postpone it, so only ever move it to an earlier time.
+    let first = store.prefix(EXPIRING).page(1).next();
+    if first.is_none_or(|first| time_ms.max(context.time_ms()) < time_of(&first.key)) {
         context.set_timer(EXPIRY, time_ms);
     }
+    store.put([EXPIRING, &time_ms.to_be_bytes(), key].concat(), "");
     Ok("ok".into())
 }
 
@@ -123,7 +125,8 @@ fn scan(
 impl StoreTimers for Dictionary {
     fn fired(&self, context: &Context, store: &mut Store, _timer: u64) -> Result<(), Rejection> {
         let end = [EXPIRING, &(context.time_ms() + 1).to_be_bytes()].concat();
-        let due: Vec<_> = store.range(EXPIRING, Some(&end)).map(|pair| pair.key).collect();
+        let due: Vec<_> =
+            store.range(EXPIRING, Some(&end)).take(KEYS_PER_FIRING_MAX).map(|pair| pair.key).collect();
         for stored in due {
             let key = &stored[9..];
             store.delete(&stored);
