@@ -1,4 +1,4 @@
-//! The commands of the repository: `cargo xtask setup | demo | test | sim | bench | profile | endurance |
+//! The commands of the repository: `cargo xtask setup | demo | test | sim | fuzz | bench | profile | endurance |
 //! dashboard | release | package | check | fix`.
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
@@ -10,6 +10,7 @@ mod cores;
 mod demo;
 mod failed_tests;
 mod fix;
+mod fuzz;
 mod go;
 mod languages;
 mod package;
@@ -23,6 +24,7 @@ mod rocksdb;
 mod setup;
 mod sim;
 mod test;
+mod tools;
 mod workspaces;
 
 use clap::{Parser, Subcommand};
@@ -64,6 +66,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Fuzz the parsers with cargo-fuzz
+    Fuzz(fuzz::Arguments),
     /// Measure a cluster of real processes, alone, under growing load, or with several tenants; or hold it against peers
     Bench {
         /// Given to the benchmarks as they are: load, growth, neighbour, shares, failover, density, snapshot, metrics,
@@ -102,6 +106,7 @@ fn main() -> anyhow::Result<()> {
         Command::Test { released: false } => test::run(),
         Command::Test { released: true } => released::test(),
         Command::Sim { arguments } => sim::run(&arguments),
+        Command::Fuzz(arguments) => fuzz::run(arguments),
         Command::Bench { arguments } => match arguments.split_first() {
             Some((first, others)) if first == "peers" => peers::run("compare", others),
             _ => bench::run(&arguments),

@@ -32,6 +32,8 @@ mod systemd;
 mod text_file;
 mod upstream;
 
+#[cfg(any(test, fuzzing))]
+pub use http::fuzz;
 pub use program::{command, main};
 
 /// What Nacos' clients send over gRPC.

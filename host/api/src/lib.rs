@@ -34,6 +34,8 @@ mod watch;
 mod tests;
 
 pub use error::ApiError;
+#[cfg(any(test, fuzzing))]
+pub use http::fuzz;
 pub use local_socket::{LOCAL_RELOAD, LOCAL_SOCKET};
 pub use serve::{ApiServer, ServeError, bind};
 

@@ -42,4 +42,6 @@ pub use replica::{
     BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart,
 };
 
+#[cfg(any(test, fuzzing))]
+pub use store_snapshot::fuzz;
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamMark};

@@ -86,7 +86,7 @@ pub(crate) fn load(
     }
 }
 
-fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry, Skipped), HostFault> {
+pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry, Skipped), HostFault> {
     let mut length = [0; LENGTH_BYTES];
     source.read_exact(&mut length).map_err(early)?;
     let length = u64::from(u32::from_le_bytes(length));

@@ -42,3 +42,5 @@ pub use snapshot::{
     SnapshotStore, StreamSource,
 };
 pub use state::GroupState;
+#[cfg(any(test, fuzzing))]
+pub use {raft::fuzz as fuzz_log_segment, snapshot::fuzz as fuzz_snapshot_manifest};

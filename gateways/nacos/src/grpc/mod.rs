@@ -66,7 +66,7 @@ fn connection<Message>(request: &tonic::Request<Message>) -> Result<Arc<Connecti
 }
 
 /// The name of a message, and its fields.
-fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
+pub(crate) fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };

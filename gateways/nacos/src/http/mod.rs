@@ -29,6 +29,9 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+
 /// How long to wait when no connection can be taken.
 const PAUSE: Duration = Duration::from_millis(100);
 

@@ -21,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 const ANSWERED_BEFORE: Duration = Duration::from_millis(500);
 
 /// The records `dataId group md5 [tenant]`.
-fn records(text: &str) -> Result<Vec<Held>, Refusal> {
+pub(super) fn records(text: &str) -> Result<Vec<Held>, Refusal> {
     let records: Vec<&str> = text.split(RECORD).filter(|record| !record.is_empty()).collect();
     if records.len() > RECORDS_MAX {
         return Err(
@@ -41,7 +41,7 @@ fn records(text: &str) -> Result<Vec<Held>, Refusal> {
 }
 
 /// The names of what changed, encoded.
-fn changed(held: &[Held]) -> String {
+pub(super) fn changed(held: &[Held]) -> String {
     let mut text = String::new();
     for held in held {
         text.extend([held.config.data_id.as_str(), "\u{2}", held.config.group.as_str()]);

@@ -90,7 +90,7 @@ impl<'gateway> Asked<'gateway> {
     }
 
     /// Whatever the form says its encoding is, it is UTF-8.
-    fn all(query: &str, body: &Bytes) -> Value {
+    pub(super) fn all(query: &str, body: &Bytes) -> Value {
         let form = String::from_utf8_lossy(body);
         let mut all: Map<String, Value> = parameters(query).chain(parameters(&form)).collect();
         if let Some(Value::String(text)) = all.get("metadata") {

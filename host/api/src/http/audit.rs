@@ -17,7 +17,7 @@ use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_respo
 use tonic::codegen::http::{StatusCode, request::Parts, uri::PathAndQuery};
 
 /// A change as the id of its event says it: its entry in the log of the catalog, and its place there.
-fn change(id: &str) -> Option<(u64, u32)> {
+pub(super) fn change(id: &str) -> Option<(u64, u32)> {
     let (index, ordinal) = id.split_once('.')?;
     Some((index.parse().ok()?, ordinal.parse().ok()?))
 }

@@ -51,7 +51,7 @@ fn session(text: &str) -> Option<v1::SessionId> {
     Some(v1::SessionId { term: term.parse().ok()?, number: number.parse().ok()? })
 }
 
-fn ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Refused> {
+pub(super) fn ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Refused> {
     let wrong = |what, why: &str| Refused::request(StatusCode::BAD_REQUEST, what, why);
     let Some(ticket) = headers.get(TICKET) else { return Ok(None) };
     let parsed = ticket.to_str().ok().and_then(|ticket| {

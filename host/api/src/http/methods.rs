@@ -67,12 +67,15 @@ pub(crate) fn is_unary(method: &MethodDescriptor) -> bool {
     !method.is_client_streaming() && !method.is_server_streaming()
 }
 
-fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<Value, String> {
+pub(super) fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<Value, String> {
     let message = DynamicMessage::decode(descriptor, message).map_err(|error| error.to_string())?;
     serde_json::to_value(&message).map_err(|error| error.to_string())
 }
 
-fn of_json(descriptor: MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, serde_json::Error> {
+pub(super) fn of_json(
+    descriptor: MessageDescriptor,
+    json: &[u8],
+) -> Result<DynamicMessage, serde_json::Error> {
     let json = json.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(json);
     // Whoever has nothing to say may say nothing.
     let json: &[u8] = if json.is_empty() { b"{}" } else { json };

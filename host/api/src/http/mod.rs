@@ -11,6 +11,8 @@ mod counted;
 mod door;
 mod encrypted;
 pub(super) mod events;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod leaders;
 pub(super) mod methods;
 mod metrics;

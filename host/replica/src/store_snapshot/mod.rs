@@ -1,6 +1,8 @@
 //! Snapshots of store machines: the keys and values of a view, as a stream of checked blocks.
 
 mod format;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod stream;
 #[cfg(test)]
 mod tests;

@@ -15,6 +15,9 @@ use std::{
 };
 use tokio::sync::mpsc;
 
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+
 /// A line may not be longer: no node takes a larger message.
 pub(crate) const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Lines that are read ahead of being sent.

@@ -44,6 +44,9 @@ mod tenants;
 mod tokens;
 mod watch;
 
+#[cfg(any(test, fuzzing))]
+pub use lines::fuzz;
+
 use arguments::{Arguments, Command, OutputFormat};
 use clap::CommandFactory;
 use exit::Exit;

@@ -29,6 +29,8 @@ pub use batch::{NewReplica, RaftBatch};
 pub use history::GroupHistory;
 pub use load::{DamagedReplica, LoadedReplicas, StoredReplica};
 pub use plugins::{PLUGIN_BYTES_MAX, StoredPlugin};
+#[cfg(any(test, fuzzing))]
+pub use segments::fuzz;
 pub(crate) use store::RaftOpening;
 pub use store::RaftStore;
 

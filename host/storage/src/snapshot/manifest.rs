@@ -15,7 +15,7 @@ const CHUNK_BYTES_MAX: u32 = 16 << 20;
 /// The most that sessions may have: above what the limits of any group allow.
 const SESSIONS_BYTES_MAX: u64 = 2 << 30;
 /// The key in a manifest's envelope.
-const KEY: &[u8] = b"quorate snapshot manifest";
+pub(super) const KEY: &[u8] = b"quorate snapshot manifest";
 
 /// A manifest that was checked, with the bytes that it was read from.
 #[derive(Clone, Debug, PartialEq, Eq)]

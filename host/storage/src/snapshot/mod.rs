@@ -13,6 +13,8 @@
 //! synced.
 
 mod folders;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod group_folder;
 mod incoming;
 mod incoming_tables;

@@ -12,6 +12,8 @@
 //! The last write of a segment says that it is, once the next segment exists. So a file that is missing, or has lost its
 //! end, is noticed.
 
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod replay;
 mod sectors;
 mod writer;

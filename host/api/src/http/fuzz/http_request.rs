@@ -1,0 +1,99 @@
+//! Routes, query strings and JSON bodies. An input is a request target, a newline and a body.
+
+use crate::http::{
+    methods::{METHODS, of_json, to_json},
+    query_string,
+    resource::Resource,
+};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use prost::Message;
+use prost_reflect::MessageDescriptor;
+use tonic::codegen::http::{Request, request::Parts};
+
+/// The routes that need no permission, or check it themselves.
+const OPEN_ROUTES: [&str; 4] = ["/healthz", "/readyz", "/metrics", "/openapi.json"];
+
+/// Valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let requests = [
+        "/v1/audit?tenant=shop",
+        "/v1/groups/shop/orders/commands",
+        "/v1/groups/shop/orders/queries?consistency=bounded&max_staleness_ms=50",
+        "/v1/groups/shop/orders/events?topic=a+b&topic=%C3%BC",
+        "/v1/groups/shop/orders/sessions?timeout_ms=1000",
+        "/v1/groups/shop/orders/sessions/5.17",
+        "/v1/plugins/shop/kv%401.0.0",
+        "/quorate.v1.Commands/Submit\n{\"group\":\"a/b\",\"command\":\"YQ==\",\"ticket\":{\"sequence\":\"1\"}}",
+    ];
+    let methods = METHODS.all().map(|(path, _)| format!("{path}\n{{}}").into_bytes());
+    OPEN_ROUTES.into_iter().chain(requests).map(Vec::from).chain(methods).collect()
+}
+
+/// Returns whether the request has a route and a valid body. Panics if a property is violated.
+pub fn run(input: &[u8]) -> bool {
+    let mut lines = input.splitn(2, |byte| *byte == b'\n');
+    let Some(parts) = lines.next().and_then(head) else { return false };
+    check_query(&parts);
+    let Some(resource) = Resource::of(&parts.uri) else { return false };
+    check_route(&resource, parts.uri.path());
+    match resource {
+        Resource::Method(method) => check_json(&method.input(), lines.next().unwrap_or_default()),
+        _ => true,
+    }
+}
+
+fn head(target: &[u8]) -> Option<Parts> {
+    Some(Request::get(target).body(()).ok()?.into_parts().0)
+}
+
+fn check_query(parts: &Parts) {
+    let pairs = query_string(parts);
+    let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+    let query: Vec<_> = pairs.iter().map(|(name, value)| [encode(name), encode(value)].join("=")).collect();
+    let again = head(format!("/?{}", query.join("&")).as_bytes()).expect("a valid target");
+    assert_eq!(query_string(&again), pairs);
+}
+
+/// The path must match the route's template, and the route must carry exactly the path's parameters.
+fn check_route(resource: &Resource, path: &str) {
+    let template = resource.path();
+    assert_eq!(resource.act().is_none(), OPEN_ROUTES.contains(&template.as_str()), "{template}");
+    assert_eq!(path.split('/').count(), template.split('/').count());
+    let mut parameters = Vec::new();
+    for (segment, expected) in path.split('/').zip(template.split('/')) {
+        let segment = percent_decode_str(segment).decode_utf8_lossy().into_owned();
+        if expected.starts_with('{') {
+            parameters.push(segment);
+        } else {
+            assert_eq!(segment, expected);
+        }
+    }
+    let carried = match resource {
+        Resource::Commands { group }
+        | Resource::Queries { group }
+        | Resource::Events { group }
+        | Resource::Sessions { group } => group.clone(),
+        Resource::Session { group, id } => format!("{group}/{id}"),
+        Resource::Plugin { reference } => reference.clone(),
+        _ => String::new(),
+    };
+    assert_eq!(carried, parameters.join("/"));
+}
+
+fn check_json(descriptor: &MessageDescriptor, body: &[u8]) -> bool {
+    let normalize = |body: &[u8]| {
+        let message = of_json(descriptor.clone(), body).ok()?.encode_to_vec();
+        Some(to_json(descriptor.clone(), message.into()).expect("it was just encoded"))
+    };
+    let Some(json) = normalize(body) else { return false };
+    let again = normalize(json.to_string().as_bytes());
+    assert_eq!(again, Some(json));
+    true
+}
+
+#[test]
+fn seeds_are_accepted() {
+    for seed in seeds() {
+        assert!(run(&seed), "{}", seed.escape_ascii());
+    }
+}

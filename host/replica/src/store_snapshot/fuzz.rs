@@ -1,0 +1,164 @@
+//! Fuzz target for the contents of a snapshot: store blocks, sessions and log entries. See `tests/fuzz/README.md`.
+
+use super::format::{Block, BlockReader, Encoder, StreamDecoder};
+use crate::{Command, CommittedEntry, EntryBody, execution::Skipped, ports::Sessions, tail};
+use bytes::Bytes;
+use quorate_types::SessionId;
+
+type Blocks = Vec<Vec<(Bytes, Bytes)>>;
+
+// The first byte of an input.
+const STORE: u8 = 0;
+const STORE_WITH_REPAIRED_CHECKSUMS: u8 = 1;
+const SESSIONS: u8 = 2;
+const TAIL: u8 = 3;
+const ENTRY: u8 = 4;
+
+/// Valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let pair = |key: &'static str, value: &'static str| (Bytes::from(key), Bytes::from(value));
+    let store = encode(&vec![vec![pair("", "1"), pair("a", "")], vec![pair("b", "two")]]);
+    let sessions: [&[u8]; 6] = [
+        &[SESSIONS, 16, 0, 0, 0],
+        &[1; 16],
+        &[2, 0, 0, 0, 8, 9],
+        &[24, 0, 0, 0],
+        &[1; 24],
+        b"\x04\0\0\0\x2a\x02ok",
+    ];
+    let mut seeds = vec![
+        [&[STORE, 3][..], &store].concat(),
+        [&[STORE_WITH_REPAIRED_CHECKSUMS, 40][..], &store].concat(),
+        sessions.concat(),
+    ];
+    let close = Command::CloseSession { session: SessionId { term: 2, number: 1 } };
+    for body in [
+        EntryBody::commands(5, [Command::new("put a 1")]),
+        EntryBody::commands(5, [Command::new("put a 1"), close]),
+        EntryBody::VerifyDigest { time_ms: 5, index: 3, digest: [7; 32], agreed: 2 },
+    ] {
+        seeds.push([&[ENTRY][..], &body.encode()[..]].concat());
+        let mut seed = vec![TAIL];
+        tail::write(&mut seed, &CommittedEntry { index: 2, term: 1, body }, &Skipped::default())
+            .expect("memory");
+        seeds.push(seed);
+    }
+    seeds
+}
+
+/// Returns whether the input was accepted. Panics if a property is violated.
+pub fn run(input: &[u8]) -> bool {
+    match *input {
+        [STORE, piece, ref stream @ ..] => check_store(stream, usize::from(piece) + 1),
+        [STORE_WITH_REPAIRED_CHECKSUMS, piece, ref stream @ ..] => {
+            let mut stream = stream.to_vec();
+            repair_checksums(&mut stream);
+            check_store(&stream, usize::from(piece) + 1)
+        }
+        [SESSIONS, ref rows @ ..] => check_sessions(rows),
+        [TAIL, ref entry @ ..] => check_tail(entry),
+        [ENTRY, ref entry @ ..] => check_entry(entry),
+        _ => false,
+    }
+}
+
+fn encode(blocks: &Blocks) -> Vec<u8> {
+    let (mut encoder, magic) = Encoder::begin();
+    let mut stream = magic.to_vec();
+    for pairs in blocks {
+        let mut block = Block::with_capacity(0);
+        pairs.iter().for_each(|(key, value)| block.add(key, value));
+        stream.extend_from_slice(&encoder.block(block).expect("inputs are small"));
+    }
+    stream.extend_from_slice(&encoder.end());
+    stream
+}
+
+/// Recomputes checksums as far as the framing is intact, so that mutations reach the code behind them.
+fn repair_checksums(stream: &mut [u8]) -> Option<()> {
+    let (mut rest, mut total) = (stream.get_mut(8..)?, 0);
+    loop {
+        let (length, body) = rest.split_first_chunk_mut::<4>()?;
+        if *length == [0; 4] {
+            let (count, checksum) = body.split_at_mut_checked(8)?;
+            *checksum.first_chunk_mut::<4>()? = crc32c::crc32c_append(total, count).to_le_bytes();
+            return Some(());
+        }
+        let (checksum, body) = body.split_first_chunk_mut::<4>()?;
+        let (pairs, next) = body.split_at_mut_checked(u32::from_le_bytes(*length) as usize)?;
+        *checksum = crc32c::crc32c(pairs).to_le_bytes();
+        total = crc32c::crc32c_append(total, &checksum[..]);
+        rest = next;
+    }
+}
+
+/// Decodes as from a file. Returns `None` if the stream is invalid.
+fn read(mut stream: &[u8], blocks: &mut Blocks) -> Option<()> {
+    let mut reader = BlockReader::begin(&mut stream).ok()?;
+    while let Some(block) = reader.next().ok()? {
+        blocks.push(block);
+    }
+    Some(())
+}
+
+/// Decodes as from the network. With `resumes`, the transfer is interrupted and resumed after each block.
+fn receive(stream: &[u8], piece_bytes: usize, resumes: bool, blocks: &mut Blocks) -> Option<()> {
+    let mut decoder = StreamDecoder::default();
+    while let Some(piece) = stream[usize::try_from(decoder.received()).ok()?..].chunks(piece_bytes).next() {
+        decoder.push(Bytes::copy_from_slice(piece));
+        while let Some(block) = decoder.next_block().ok()? {
+            blocks.push(block);
+            if resumes {
+                decoder = StreamDecoder::new(decoder.mark().clone());
+            }
+        }
+    }
+    decoder.has_ended().then_some(())
+}
+
+fn check_store(stream: &[u8], piece_bytes: usize) -> bool {
+    let mut blocks = Blocks::new();
+    let is_valid = read(stream, &mut blocks).is_some();
+    for resumes in [false, true] {
+        let mut received = Blocks::new();
+        assert_eq!(receive(stream, piece_bytes, resumes, &mut received).is_some(), is_valid);
+        assert_eq!(received, blocks);
+    }
+    assert!(blocks.iter().flatten().is_sorted_by(|left, right| left.0 < right.0));
+    assert_eq!(encode(&blocks) == stream, is_valid, "exactly the encoder's output is valid");
+    is_valid
+}
+
+fn check_sessions(rows: &[u8]) -> bool {
+    let (mut sessions, mut again) = (Sessions::default(), Sessions::default());
+    if sessions.decode(Bytes::copy_from_slice(rows)).is_err() {
+        return false;
+    }
+    again.decode(sessions.encode()).expect("they were just encoded");
+    assert_eq!(again, sessions);
+    true
+}
+
+fn check_tail(mut bytes: &[u8]) -> bool {
+    let Ok((entry, skipped)) = tail::read(&mut bytes, 2) else { return false };
+    let mut written: Vec<u8> = Vec::new();
+    tail::write(&mut written, &entry, &skipped).expect("memory");
+    let (again, skipped_again) = tail::read(&mut written.as_slice(), 2).expect("it was just written");
+    assert_eq!((again, skipped_again.of_entry(2)), (entry, skipped.of_entry(2)));
+    true
+}
+
+fn check_entry(bytes: &[u8]) -> bool {
+    let Ok(body) = EntryBody::decode(&Bytes::copy_from_slice(bytes)) else { return false };
+    let encoded = body.encode();
+    assert_eq!(EntryBody::peek_time_ms(&encoded), body.time_ms());
+    assert_eq!(EntryBody::decode(&encoded).expect("it was just encoded"), body);
+    true
+}
+
+#[test]
+fn seeds_are_accepted() {
+    for seed in seeds() {
+        assert!(run(&seed), "{}", seed.escape_ascii());
+    }
+}
