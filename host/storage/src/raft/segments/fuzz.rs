@@ -189,3 +189,23 @@ fn seeds_are_accepted() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }
 }
+
+#[test]
+fn a_write_of_length_zero_is_refused_instead_of_replayed_forever() {
+    assert!(!run(&[FORGE, 0, 0, 0, 0]));
+}
+
+#[test]
+fn entries_outside_their_write_or_the_index_range_are_refused() {
+    use quorate_proto::storage::v1::AppendedEntries;
+    let is_accepted = |first: u64, bytes: u32| {
+        let mut updates = Updates::default();
+        let entries = AppendedEntries { first, last_term: 1, record_bytes: vec![bytes; 2] };
+        updates.push(GROUP, Update::Appended(entries));
+        run(&[&[FORGE, 200, 0, 0, 0][..], &updates.write.encode_to_vec()].concat())
+    };
+    assert!(is_accepted(2, 20));
+    assert!(!is_accepted(2, 100));
+    assert!(!is_accepted(2, u32::MAX));
+    assert!(!is_accepted(u64::MAX, 20));
+}

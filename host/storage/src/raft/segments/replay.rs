@@ -7,9 +7,9 @@ use super::{
     HEAD_BYTES, Segment,
     sectors::{self, BLOCK_BYTES, SECTOR_BYTES},
 };
-use crate::{StorageError, disk::read_from_disk, record::unseal};
+use crate::{StorageError, disk::read_from_disk, raft::updates::each_update, record::unseal};
 use prost::Message;
-use quorate_proto::storage::v1::SegmentWrite;
+use quorate_proto::storage::v1::{SegmentWrite, replica_update::Update};
 use std::{io::ErrorKind, ops::Range};
 
 /// How a segment ends.
@@ -89,6 +89,24 @@ fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Foun
     let before_entries = HEAD_BYTES + u32::from_le_bytes(changes) as usize;
     let write = SegmentWrite::decode(unseal(&key, &content(HEAD_BYTES..before_entries))?)
         .map_err(|error| format!("a write cannot be read: {error}"))?;
+    check_bounds(&write, before_entries, u32::from_le_bytes(all))?;
     let entries = u32::try_from(start + before_entries).map_err(|_| "the file is too long")?;
     Ok(Some(Found { write, entries, bytes: bytes.next_multiple_of(BLOCK_BYTES) }))
+}
+
+/// Checksums do not prove that lengths are consistent. Replay advances by `content_bytes`, and readers allocate by
+/// the lengths of the entries.
+fn check_bounds(write: &SegmentWrite, before_entries: usize, content_bytes: u32) -> Result<(), String> {
+    let mut needed = before_entries as u64;
+    for (_, update) in each_update(write) {
+        let Update::Appended(entries) = update else { continue };
+        if entries.first.checked_add(entries.record_bytes.len() as u64).is_none() {
+            return Err(format!("the entries from index {} exceed the largest index", entries.first));
+        }
+        needed += entries.record_bytes.iter().copied().map(u64::from).sum::<u64>();
+    }
+    if needed > u64::from(content_bytes) {
+        return Err(format!("a write of {content_bytes} bytes declares {needed} bytes of records"));
+    }
+    Ok(())
 }
