@@ -35,6 +35,8 @@ mod unsupported;
 mod upgrade;
 mod upstream;
 
+#[cfg(any(test, fuzzing))]
+pub use http::fuzz;
 pub use program::{command, main};
 
 /// What Nacos' clients send over gRPC.

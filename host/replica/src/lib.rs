@@ -43,5 +43,7 @@ pub use replica::{
     BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart,
 };
 
+#[cfg(any(test, fuzzing))]
+pub use store_snapshot::fuzz;
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamMark};
 pub use timer_traps::{TimerTraps, TrappedTimer};
