@@ -1,11 +1,15 @@
 //! What clients write in JSON: any field may be missing, null, or of a related type.
 
-use crate::masking::contains_token;
 use crate::refusal::{Kind, Refusal};
 use nacos_rules::naming::{Instance, ServiceName};
 use nacos_rules::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
+use quorate_client::mask_tokens;
 use serde_json::Value;
 use std::collections::BTreeMap;
+
+pub(crate) fn contains_token(text: &str) -> bool {
+    mask_tokens(text) != text
+}
 
 /// The largest page size or offset. Plugins count in 32 bits.
 pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;

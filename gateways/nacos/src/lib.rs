@@ -18,7 +18,6 @@ mod health_checks;
 mod http;
 mod import;
 mod log_interval;
-mod masking;
 mod naming;
 mod network;
 mod nodes;

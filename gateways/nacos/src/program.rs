@@ -1,8 +1,8 @@
 //! What the program `quorate-nacos` does when it is called.
 
 use crate::arguments::{Arguments, Command, read_password};
+use crate::fields::contains_token;
 use crate::import::{Imported, import};
-use crate::masking::{contains_token, mask_tokens};
 use crate::serve::serve;
 use crate::upgrade::upgrade;
 use clap::{CommandFactory, FromArgMatches};
@@ -44,13 +44,6 @@ pub fn main(release: &'static str) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(&error.to_string()),
     }
-}
-
-/// Masks tokens in a usage error, which quotes the invalid argument.
-fn masked(error: clap::Error) -> clap::Error {
-    let text = error.to_string();
-    let masked = mask_tokens(&text);
-    if masked == text { error } else { clap::Error::raw(error.kind(), masked.trim_start_matches("error: ")) }
 }
 
 #[tokio::main]

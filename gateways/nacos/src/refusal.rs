@@ -1,8 +1,8 @@
 //! Why something is not done, in the words of each protocol.
 
-use crate::masking::mask_tokens;
 use crate::upgrade;
 use nacos_rules::{config, naming};
+use quorate_client::mask_tokens;
 use quorate_client::{ClientError, reason};
 use tonic::Code;
 

@@ -9,11 +9,11 @@ pub(crate) use secret::{Secret, SecretDigest};
 
 use crate::connections::Connections;
 use crate::guarded::Guarded;
-use crate::masking::mask_tokens;
 use crate::nodes::Nodes;
 use crate::refusal::{Kind, Refusal, is_of_rights};
 use nacos_rules::config::By;
 use quorate_client::ClientError;
+use quorate_client::mask_tokens;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -34,7 +34,7 @@ pub(crate) fn refused(name: &str, refusal: &Refusal, fields: Value) -> Payload {
 
 /// Trouble with the connection, which clients take as a reason to try again, perhaps elsewhere.
 pub(crate) fn failed(code: u16, message: &str) -> Payload {
-    let message = crate::masking::mask_tokens(message);
+    let message = quorate_client::mask_tokens(message);
     let fields = json!({ "resultCode": 500, "errorCode": code, "success": false, "message": message });
     payload("ErrorResponse", &fields)
 }

@@ -27,7 +27,7 @@ impl Asked<'_> {
             "accessToken": password,
             "tokenTtl": identity.ends_ms().map_or(TOKEN_SECONDS, |ends_ms| left(ends_ms).min(TOKEN_SECONDS)),
             "globalAdmin": identity.is_admin(),
-            "username": crate::masking::mask_tokens(user),
+            "username": quorate_client::mask_tokens(user),
         })
         .into())
     }
