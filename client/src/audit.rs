@@ -9,7 +9,7 @@ pub enum Audited {
     Changed(AuditRecord),
     /// The watched node has refused something, or did something of which no entry of the catalog tells.
     Refused(Refusal),
-    /// The watcher was too slow: so many of the latter were dropped.
+    /// The watcher was too slow: this many refusals were dropped. 0: changes that are no longer retained were skipped.
     Missed(u64),
 }
 

@@ -1,9 +1,10 @@
 //! What was changed and refused, told as it happens.
 
-use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
+use super::{ApiError, access::is_of, gate::Gate, tenancy, validate, watch};
 use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
 use quorate_runtime::{Held, NodeHandle};
+use quorate_types::GroupId;
 use std::time::Duration;
 use tokio::{
     sync::{broadcast::error::RecvError, mpsc},
@@ -33,6 +34,8 @@ pub(super) fn start(
         return Err(validate::invalid("after_ordinal", "it requires `after_index`"));
     }
     let inside = gate.enter()?;
+    // The catalog emits no events, but its stream ends when this node stops receiving changes.
+    let mut catalog = node.requests.watch(GroupId::CATALOG)?;
     let mut refusals = node.rights.refusals.subscribe();
     let mut seen = match after_index {
         0 => last(&node.tenants.known()).unwrap_or_default(),
@@ -61,6 +64,13 @@ pub(super) fn start(
                     Err(RecvError::Lagged(count)) => vec![Some(Message::Missed(v1::EventsMissed { count }))],
                     Err(RecvError::Closed) => return,
                 },
+                item = catalog.recv() => {
+                    if item == Err(RecvError::Closed) {
+                        gate.send(&sender, Err(watch::ended(GroupId::CATALOG))).await;
+                        return;
+                    }
+                    Vec::new()
+                }
                 error = gate.closed() => {
                     gate.send(&sender, Err(error)).await;
                     return;
@@ -86,8 +96,12 @@ fn changes(
 ) -> Vec<Option<Message>> {
     let records = state.audit_behind(Some(*seen));
     let Some(last) = records.last() else { return Vec::new() };
+    let gap = state.audit_has_gap_after(*seen).then_some(Message::Missed(v1::EventsMissed { count: 0 }));
     *seen = (last.position.index, last.position.ordinal);
     let view = state.audit_view(reader);
     let wanted = records.into_iter().filter(|record| view.shows(record) && is_of(&record.tenant, tenant));
-    wanted.map(|record| Some(Message::Change(tenancy::audit_record(record)))).collect()
+    gap.into_iter()
+        .chain(wanted.map(|record| Message::Change(tenancy::audit_record(record))))
+        .map(Some)
+        .collect()
 }

@@ -62,6 +62,12 @@ pub(super) fn catch_up(recent: Option<Vec<GroupEvent>>) -> Vec<Message> {
     recent.into_iter().map(|event| Message::Event(convert::event(event))).collect()
 }
 
+/// The error that ends a watch when its replica delivers no more events.
+pub(super) fn ended(group: GroupId) -> ApiError {
+    let why = "its replica on this node was closed, or is not receiving the log from a leader".to_owned();
+    RequestError::GroupNotReady { group, why }.into()
+}
+
 /// Tells that so many events are lost.
 fn missed(count: u64) -> Message {
     Message::Missed(v1::EventsMissed { count })
@@ -127,11 +133,7 @@ async fn next(
         messages.extend(match events.recv().await {
             Ok(event) => told(event),
             Err(RecvError::Lagged(count)) => Some(missed(count)),
-            Err(RecvError::Closed) => {
-                let why = "its replica on this node was closed, or is not receiving the log from a leader"
-                    .to_owned();
-                return Err(RequestError::GroupNotReady { group, why }.into());
-            }
+            Err(RecvError::Closed) => return Err(ended(group)),
         });
     }
     while messages.len() < MESSAGES_TOGETHER_MAX {

@@ -136,6 +136,16 @@ impl CatalogState {
         behind
     }
 
+    /// Whether the limit on the number of audit records may have evicted some after this index and ordinal.
+    #[must_use]
+    pub fn audit_has_gap_after(&self, seen: (u64, u32)) -> bool {
+        let full = [&self.audit, &self.own_audit]
+            .into_iter()
+            .filter(|records| records.len() >= crate::limits::AUDIT_RECORDS_MAX);
+        full.filter_map(|records| records.front())
+            .any(|oldest| (oldest.position.index, oldest.position.ordinal) > seen)
+    }
+
     /// How many replicas each node holds, without the catalog's own; every node is in it.
     #[must_use]
     pub fn replicas_by_node(&self) -> BTreeMap<NodeId, usize> {

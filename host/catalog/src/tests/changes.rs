@@ -326,11 +326,13 @@ fn tombstones_and_the_audit_trail_forget_the_oldest_and_nodes_push_out_nothing_t
         state.apply(Position { index: 10, ordinal: 0, time_ms }, &command).expect("in order");
     };
     drain_for_ada(&mut state, 3, 1_234);
+    assert!(!state.audit_has_gap_after((1, 0)));
     for _ in 0..TOMBSTONES_MAX.max(AUDIT_RECORDS_MAX) + 1 {
         must(&mut state, [create("acme/a", "acme/kv@1", &[1]), delete("acme/a")]);
     }
     assert_eq!((state.tombstones().count(), state.audit().count()), (TOMBSTONES_MAX, AUDIT_RECORDS_MAX + 1));
     assert_eq!(state.tombstones().next().map(|tombstone| tombstone.id), Some(GroupId(2)));
+    assert!(state.audit_has_gap_after((1, 0)) && !state.audit_has_gap_after((10, 0)));
     assert!(state.was_deleted(GroupId(1)), "known without its tombstone");
     let by_people = |state: &CatalogState| -> Vec<String> {
         state.audit_behind(Some((9, 1))).iter().map(|record| record.change.clone()).collect()

@@ -58,10 +58,12 @@ async fn an_isolated_node_ends_its_watches_and_refuses_new_ones_until_it_has_a_l
     let cluster = cluster("").await;
     let client = client(&cluster, 1);
     let mut watch = client.watch(GROUP, ["changed"]).await.expect("begins");
+    let mut audit = client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("begins");
     cluster.node(2).pause();
     cluster.node(3).pause();
     let ended = timeout(PATIENCE, watch.next()).await.expect("the watch ends").expect("with an error");
     assert_eq!(ended.expect_err("no event").reason, reason::GROUP_NOT_READY);
+    timeout(PATIENCE, async { while audit.next().await.is_ok() {} }).await.expect("the audit stream ends");
     let again = timeout(Duration::from_millis(200), client.watch(GROUP, ["changed"])).await;
     assert!(!matches!(again, Ok(Ok(_))), "the isolated node accepted a watch");
     cluster.node(2).resume();

@@ -60,6 +60,9 @@ pub(super) async fn follow(
                     output.print(&row)?;
                 }
             }
+            Audited::Missed(0) => {
+                note(&format!("node {node} may have skipped changes that are no longer retained"))
+            }
             Audited::Missed(count) => {
                 note(&format!("node {node} had {count} more to tell, which `quorate audit list` shows"));
             }
