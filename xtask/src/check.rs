@@ -1,16 +1,12 @@
 //! `cargo xtask check`: format, lints, documentation and dependencies.
 
 use crate::{
-    cargo::{self, cargo, plain_cargo, say},
-    place, setup,
+    cargo::{self, cargo, say},
+    place, setup, tools,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-    thread,
-};
+use std::{path::Path, process::Command, thread};
 
 /// The version of cargo-deny that is installed when the machine has none.
 const CARGO_DENY_VERSION: &str = "0.20.2";
@@ -24,7 +20,7 @@ pub(crate) fn run() -> Result<()> {
     }
     // Most of the time one crate at a time writes into the index of the documentation, which leaves a core idle.
     let deny = thread::scope(|scope| {
-        let deny = scope.spawn(cargo_deny);
+        let deny = scope.spawn(|| tools::find_or_install("cargo-deny", &["--version", CARGO_DENY_VERSION]));
         documentation()?;
         deny.join().expect("installing does not panic")
     })?;
@@ -61,24 +57,4 @@ fn advisories_are_reachable() -> bool {
             .args(["https://github.com/rustsec/advisory-db", "HEAD"])
             .env("GIT_TERMINAL_PROMPT", "0"),
     )
-}
-
-/// cargo-deny of the machine, or our own in the cache.
-fn cargo_deny() -> Result<PathBuf> {
-    if cargo::succeeds(Command::new("cargo-deny").arg("--version")) {
-        return Ok("cargo-deny".into());
-    }
-    let root = place::cache()?.join("tools");
-    let binary = root.join("bin/cargo-deny");
-    if !cargo::succeeds(Command::new(&binary).arg("--version")) {
-        cargo::run(
-            plain_cargo("install", &["cargo-deny", "--locked", "--version", CARGO_DENY_VERSION, "--root"])?
-                .arg(&root)
-                .env("CARGO_TARGET_DIR", place::cache()?.join("tools-target"))
-                // It runs for seconds: optimising it would take minutes.
-                .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
-                .env("CARGO_PROFILE_RELEASE_LTO", "off"),
-        )?;
-    }
-    Ok(binary)
 }

@@ -1,5 +1,5 @@
 //! The commands of the repository: `cargo xtask setup | demo | test | sim | bench | profile | endurance |
-//! dashboard | release | package | check | fix`.
+//! dashboard | docs | release | package | check | fix`.
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
 
@@ -8,6 +8,7 @@ mod cargo;
 mod check;
 mod cores;
 mod demo;
+mod docs;
 mod failed_tests;
 mod fix;
 mod go;
@@ -23,6 +24,7 @@ mod rocksdb;
 mod setup;
 mod sim;
 mod test;
+mod tools;
 mod workspaces;
 
 use clap::{Parser, Subcommand};
@@ -85,6 +87,8 @@ enum Command {
     },
     /// Draw the dashboard into the manual, from Prometheus and three nodes of which one dies and comes back
     Dashboard,
+    /// Build the manual as a searchable website with mdBook
+    Docs,
     /// Build an optimised `quorate`, with its debug lines in a file beside it
     Release,
     /// Build a tarball and a Debian package
@@ -111,6 +115,7 @@ fn main() -> anyhow::Result<()> {
             bench::run(&iter::once("endurance".to_owned()).chain(arguments).collect::<Vec<_>>())
         }
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
+        Command::Docs => docs::run(),
         Command::Release => release::run(),
         Command::Package(arguments) => package::run(arguments),
         Command::Check => check::run(),

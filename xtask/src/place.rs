@@ -69,6 +69,11 @@ pub(crate) fn plugins() -> Result<PathBuf> {
     Ok(cache()?.join("plugins"))
 }
 
+/// Where `cargo xtask docs` writes the website.
+pub(crate) fn manual() -> Result<PathBuf> {
+    Ok(cache()?.join("manual"))
+}
+
 /// Where binaries to copy elsewhere are put.
 pub(crate) fn release() -> Result<PathBuf> {
     Ok(cache()?.join("release"))

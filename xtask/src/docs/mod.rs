@@ -1,0 +1,31 @@
+//! `cargo xtask docs`: builds the manual as a website.
+
+mod book;
+#[cfg(test)]
+mod tests;
+
+use crate::{cargo, place, tools};
+use anyhow::{Context, Result};
+use std::{fs, process::Command};
+
+/// The version of mdBook that is installed when the machine has none.
+const MDBOOK_VERSION: &str = "0.5.2";
+
+pub(crate) fn run() -> Result<()> {
+    let staging = tempfile::tempdir()?;
+    for (path, content) in book::assemble(place::checkout())? {
+        let path = staging.path().join("src").join(path);
+        fs::create_dir_all(path.parent().expect("it is below the staging directory"))?;
+        fs::write(path, content)?;
+    }
+    fs::write(staging.path().join("book.toml"), include_str!("book.toml"))?;
+    fs::write(staging.path().join("manual.css"), include_str!("manual.css"))?;
+
+    let install = ["--version", MDBOOK_VERSION, "--no-default-features", "--features", "search"];
+    let mdbook = tools::find_or_install("mdbook", &install)?;
+    let site = place::manual()?;
+    cargo::run(Command::new(mdbook).arg("build").arg(staging.path()).arg("--dest-dir").arg(&site))
+        .with_context(|| format!("cannot build the manual, which is written for mdBook {MDBOOK_VERSION}"))?;
+    cargo::say(&format!("open {}", site.join("index.html").display()));
+    Ok(())
+}
