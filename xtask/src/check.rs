@@ -20,7 +20,7 @@ pub(crate) fn run() -> Result<()> {
     }
     // Most of the time one crate at a time writes into the index of the documentation, which leaves a core idle.
     let deny = thread::scope(|scope| {
-        let deny = scope.spawn(|| tools::find_or_install("cargo-deny", &["--version", CARGO_DENY_VERSION]));
+        let deny = scope.spawn(|| tools::find_or_install("cargo-deny", CARGO_DENY_VERSION));
         documentation()?;
         deny.join().expect("installing does not panic")
     })?;

@@ -21,8 +21,7 @@ pub(crate) fn run() -> Result<()> {
     fs::write(staging.path().join("book.toml"), include_str!("book.toml"))?;
     fs::write(staging.path().join("manual.css"), include_str!("manual.css"))?;
 
-    let install = ["--version", MDBOOK_VERSION, "--no-default-features", "--features", "search"];
-    let mdbook = tools::find_or_install("mdbook", &install)?;
+    let mdbook = tools::find_or_install("mdbook", MDBOOK_VERSION)?;
     let site = place::manual()?;
     cargo::run(Command::new(mdbook).arg("build").arg(staging.path()).arg("--dest-dir").arg(&site))
         .with_context(|| format!("cannot build the manual, which is written for mdBook {MDBOOK_VERSION}"))?;
