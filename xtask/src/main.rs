@@ -1,5 +1,4 @@
-//! The commands of the repository: `cargo xtask setup | demo | test | sim | fuzz | bench | profile | endurance |
-//! dashboard | release | package | check | fix`.
+//! The commands of the repository; `cargo xtask --help` lists them.
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
 
@@ -8,6 +7,7 @@ mod cargo;
 mod check;
 mod cores;
 mod demo;
+mod docs;
 mod failed_tests;
 mod fix;
 mod fuzz;
@@ -89,6 +89,8 @@ enum Command {
     },
     /// Draw the dashboard into the manual, from Prometheus and three nodes of which one dies and comes back
     Dashboard,
+    /// Build the manual as a searchable website with mdBook
+    Docs,
     /// Build an optimised `quorate`, with its debug lines in a file beside it
     Release,
     /// Build a tarball and a Debian package
@@ -116,6 +118,7 @@ fn main() -> anyhow::Result<()> {
             bench::run(&iter::once("endurance".to_owned()).chain(arguments).collect::<Vec<_>>())
         }
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
+        Command::Docs => docs::run(),
         Command::Release => release::run(),
         Command::Package(arguments) => package::run(arguments),
         Command::Check => check::run(),
