@@ -47,8 +47,8 @@ pub fn run(input: &[u8]) -> bool {
     is_accepted
 }
 
-fn form(query: &str, _content_type: &str, body: &[u8]) -> Option<Value> {
-    Some(super::request::Asked::all(query, &body.to_vec().into()))
+fn form(query: &str, content_type: &str, body: &[u8]) -> Option<Value> {
+    super::form::parameters(query, content_type, body).ok()
 }
 
 /// Encoding the parameters again, in the query or in the body, must not change them.

@@ -1,7 +1,7 @@
 //! Tickets, event IDs, names and trace contexts. The first line of an input is given to every parser.
 
 use crate::http::{audit, commands, events::last_seen};
-use crate::watch::Seen as EventId;
+use quorate_runtime::EventId;
 use quorate_types::{GroupName, PluginDigest, PluginReference, SessionId, TraceContext};
 use std::{fmt::Debug, str::FromStr};
 use tonic::codegen::http::{HeaderMap, HeaderValue};
@@ -16,6 +16,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "5.17.3\n2",
         "18446744073709551615.4294967295.4294967295",
         "12.0",
+        "12.0.1.1700000000000",
         "3-17",
         "shop/orders",
         "shop/kv@1.0.0",
@@ -78,7 +79,8 @@ fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
     let change = last_seen(&headers, audit::change).ok().map(|id| id.expect("an ID is never ignored"));
     assert_eq!(change.map(|(index, ordinal)| vec![index, u64::from(ordinal)]), numbers(text, &[U64, U32]));
 
-    let event_fields = |text: &str| numbers(text, &[U64, U32, U32]);
+    let event_fields =
+        |text: &str| numbers(text, &[U64, U32, U32]).or_else(|| numbers(text, &[U64, U32, U32, U64]));
     let event = text.parse::<EventId>().ok().map(|id| event_fields(&id.to_string()).expect("a valid ID"));
     assert_eq!(event, event_fields(text));
     Some(ticket.is_some() || change.is_some() || event.is_some())

@@ -38,11 +38,11 @@ pub fn run(input: &[u8]) -> bool {
 fn reference(file: &[u8], bytes_max: usize) -> Vec<Line> {
     let mut lines = Vec::new();
     for (number, line) in (1_u64..).zip(file.split(|byte| *byte == b'\n')) {
-        let line = line.strip_prefix(MARK).filter(|_| number == 1).unwrap_or(line);
+        let line = line.strip_prefix(MARK).unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.len() > bytes_max {
             lines.push(Line { number, command: None });
-        } else if !line.is_empty() {
+        } else if line.iter().any(|byte| !b" \t".contains(byte)) {
             lines.push(Line { number, command: Some(Bytes::copy_from_slice(line)) });
         }
     }
