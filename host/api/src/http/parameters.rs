@@ -8,6 +8,7 @@ use super::{
     resource::Resource,
 };
 use crate::deadline;
+use percent_encoding::percent_decode_str;
 use std::collections::BTreeSet;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
 
@@ -28,6 +29,9 @@ pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), Refus
         return Ok(());
     }
     check_headers(resource, &parts.headers)?;
+    if percent_decode_str(parts.uri.query().unwrap_or_default()).decode_utf8().is_err() {
+        return refuse("the query string", "it is not valid UTF-8");
+    }
     let has_parameters = !matches!(
         resource,
         Resource::Commands { .. } | Resource::Session { .. } | Resource::Plugin { .. } | Resource::Method(_)

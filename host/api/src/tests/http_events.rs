@@ -113,6 +113,7 @@ async fn a_browser_that_is_refused_for_a_moment_comes_back() {
     let browser = "accept: text/event-stream\r\n";
     let told = ask(&served.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
     assert_eq!(told.status, 404, "it need not come back: {told:?}");
+    assert_eq!(ask(&served.address, &format!("GET {GROUP}?topic=%FF"), browser, b"").await.status, 400);
     let _only = Watcher::of(&served, GROUP, None).await;
     let first = format!("GET {GROUP}");
     let told = ask(&served.address, &first, "", b"").await;
