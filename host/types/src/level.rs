@@ -28,7 +28,8 @@ impl Level {
     pub const MEMORY: Self = Self(8);
     /// Groups have execution versions, and are reconfigured by log entries.
     pub const EXECUTION: Self = Self(9);
-    /// Session IDs are scoped to their group, and trapped timers can be retried.
+    /// Session IDs are scoped to their group, trapped timers can be retried, quotas limit memory machines, and the
+    /// replacement of a broken replica keeps its priority.
     pub const SAFEGUARDS: Self = Self(10);
     /// What this version reads.
     pub const READ: Self = Self::SAFEGUARDS;
