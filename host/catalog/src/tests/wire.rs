@@ -87,16 +87,15 @@ fn commands_read_back_as_they_were_written() {
 
 #[test]
 fn every_limit_of_a_group_is_carried() {
-    let mut wire = v1::Command::from(&CatalogCommand {
-        actor: "ada".into(),
-        change: create("acme/a", "acme/kv@1", &[1]),
-        requester: None,
-    });
+    let mut change = create("acme/a", "acme/kv@1", &[1]);
+    let Change::CreateGroup { limits, .. } = &mut change else { panic!("it creates a group") };
+    limits.timer_retry_ms_max = 1;
+    let mut wire = v1::Command::from(&CatalogCommand { actor: "ada".into(), change, requester: None });
     let Some(v1::command::Change::CreateGroup(create)) = &mut wire.change else {
         panic!("it creates a group")
     };
     let defaults = create.limits.expect("limits");
-    // Were one left out, it would be 0, which no default of a limit is.
+    // Were one left out, it would be 0, which none of these limits is.
     for field in format!("{defaults:?}").split(',') {
         assert!(!field.trim_end_matches([' ', '}']).ends_with(": 0"), "{field}");
     }
