@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, plain_cargo, say},
-    place, setup,
+    components, place, setup,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -17,6 +17,7 @@ const CARGO_DENY_VERSION: &str = "0.20.2";
 
 pub(crate) fn run() -> Result<()> {
     workspaces::format(&["--check"])?;
+    components::check()?;
     setup::ready()?;
     for manifest in workspaces::all() {
         let arguments = ["--locked", "--workspace", "--all-targets", "--", "--deny", "warnings"];

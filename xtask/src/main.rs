@@ -1,11 +1,12 @@
 //! The commands of the repository: `cargo xtask setup | demo | test | sim | bench | profile | endurance |
-//! dashboard | release | package | check | fix`.
+//! dashboard | release | package | components | check | fix`.
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
 
 mod bench;
 mod cargo;
 mod check;
+mod components;
 mod cores;
 mod demo;
 mod failed_tests;
@@ -89,6 +90,12 @@ enum Command {
     Release,
     /// Build a tarball and a Debian package
     Package(package::Arguments),
+    /// Rebuild the built-in plugins whose sources have changed
+    Components {
+        /// Only fail if one is stale, as `check` does
+        #[arg(long)]
+        check: bool,
+    },
     /// Check format, lints, documentation and dependencies; writes to no source
     Check,
     /// Mend format and what clippy can mend: the only command that writes to sources
@@ -113,6 +120,8 @@ fn main() -> anyhow::Result<()> {
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
         Command::Release => release::run(),
         Command::Package(arguments) => package::run(arguments),
+        Command::Components { check: true } => components::check(),
+        Command::Components { check: false } => components::rebuild(),
         Command::Check => check::run(),
         Command::Fix => fix::run(),
     }

@@ -71,7 +71,7 @@ pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
     Ok(folder)
 }
 
-fn build_one(source: &str, component: &Path) -> Result<()> {
+pub(crate) fn build_one(source: &str, component: &Path) -> Result<()> {
     say(&format!("building {source}"));
     quorate_toolchain::build_plugin(&place::checkout().join(source), component, &mut |progress| {
         say(&format!("{source}: {progress}"));
