@@ -5,6 +5,7 @@
 mod bench;
 mod cargo;
 mod check;
+mod components;
 mod cores;
 mod demo;
 mod docs;
@@ -95,6 +96,12 @@ enum Command {
     Release,
     /// Build a tarball and a Debian package
     Package(package::Arguments),
+    /// Rebuild the built-in plugins whose sources have changed
+    Components {
+        /// Only fail if one is stale, as `check` does
+        #[arg(long)]
+        check: bool,
+    },
     /// Check format, lints, documentation and dependencies; writes to no source
     Check,
     /// Mend format and what clippy can mend: the only command that writes to sources
@@ -121,6 +128,8 @@ fn main() -> anyhow::Result<()> {
         Command::Docs => docs::run(),
         Command::Release => release::run(),
         Command::Package(arguments) => package::run(arguments),
+        Command::Components { check: true } => components::check(),
+        Command::Components { check: false } => components::rebuild(),
         Command::Check => check::run(),
         Command::Fix => fix::run(),
     }
