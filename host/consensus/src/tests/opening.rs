@@ -78,7 +78,7 @@ fn opening_again_closes_first() {
 fn a_replica_that_joins_waits_for_a_leader() {
     let mut lone = Lone::closed(config());
     lone.open(RaftState::joining(GROUP, ReplicaId(1)));
-    assert_eq!(lone.ticks(100), [crate::Effect::ReplicationStalled { group: GROUP, is_stalled: true }]);
+    assert_eq!(lone.ticks(100), [Effect::ReplicationStalled { group: GROUP, is_stalled: true }]);
     // And answers one that it does not know.
     let heartbeat = super::lone::message(crate::RaftMessageType::Heartbeat, 7, 3);
     let effects = lone.step_and_persist(vec![Input::Message(heartbeat)]);
