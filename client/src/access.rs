@@ -13,10 +13,10 @@ fn no_tenant() -> ClientError {
 }
 
 impl Client {
-    /// Creates a tenant. One that exists stays as it is.
+    /// Creates a tenant and returns it. An existing tenant is left unchanged.
     ///
     /// # Errors
-    /// When it was not created.
+    /// Fails if the cluster refuses to create the tenant, or the catalog cannot be updated before the deadline.
     pub async fn create_tenant(&self, name: &str) -> Result<Tenant, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(CreateTenantRequest { name: name.to_owned() });
@@ -26,10 +26,10 @@ impl Client {
         response.tenant.ok_or_else(no_tenant)
     }
 
-    /// All tenants in the order of their names, or the one of this name. A tenant's token sees its own alone.
+    /// Lists all tenants sorted by name, or only the tenant `name`. A tenant's token can list only its own tenant.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_tenants(&self, name: Option<&str>) -> Result<Vec<Tenant>, ClientError> {
         let run = |attempt: Attempt| {
             let name = name.unwrap_or_default().to_owned();
@@ -39,10 +39,10 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().tenants)
     }
 
-    /// Changes a tenant; what is missing stays. Returns it as it is then.
+    /// Updates a tenant and returns the result. Settings that `request` omits keep their values.
     ///
     /// # Errors
-    /// When it was not changed.
+    /// Fails if the cluster refuses the change, or the catalog cannot be updated before the deadline.
     pub async fn change_tenant(&self, request: ChangeTenantRequest) -> Result<Tenant, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
@@ -52,10 +52,11 @@ impl Client {
         response.tenant.ok_or_else(no_tenant)
     }
 
-    /// Deletes a tenant that has no groups any more, with its plugins and tokens.
+    /// Deletes a tenant, including its plugins and tokens. The tenant must have no groups.
     ///
     /// # Errors
-    /// When it was not deleted, or when that is not known.
+    /// Fails if the tenant could not be deleted. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn delete_tenant(&self, name: &str) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(DeleteTenantRequest { name: name.to_owned() });
@@ -64,10 +65,10 @@ impl Client {
         self.call(self.anywhere(Repeat::Once), run).await.map(drop)
     }
 
-    /// Has a group take no commands and no queries, or take them again. Its sessions live on.
+    /// Pauses or resumes a group. A paused group refuses commands and queries, but keeps its sessions.
     ///
     /// # Errors
-    /// When there is no such group, or the catalog could not be changed in time.
+    /// Fails if the group does not exist, or the catalog cannot be updated before the deadline.
     pub async fn pause_group(&self, name: &str, paused: bool) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(PauseGroupRequest { name: name.to_owned(), paused });
@@ -76,10 +77,11 @@ impl Client {
         self.call(self.anywhere(Repeat::Harmless), run).await.map(drop)
     }
 
-    /// Makes a token. Its text is in the answer and nowhere else.
+    /// Creates a token. The response contains the only copy of its secret.
     ///
     /// # Errors
-    /// When none was made, or when that is not known.
+    /// Fails if the token could not be created. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn create_token(
         &self,
         request: CreateTokenRequest,
@@ -91,10 +93,10 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner())
     }
 
-    /// All tokens in the order of their numbers, or those of one tenant.
+    /// Lists all tokens, or only those of `tenant`, sorted by ID. Secrets are not included.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_tokens(&self, tenant: Option<&str>) -> Result<Vec<Token>, ClientError> {
         let run = |attempt: Attempt| {
             let tenant = tenant.unwrap_or_default().to_owned();
@@ -104,10 +106,11 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().tokens)
     }
 
-    /// What the token is that this client shows; none if it shows none and is served all the same.
+    /// Describes the token that this client authenticates with. Returns `None` if the client has no token and the
+    /// cluster allows unauthenticated clients.
     ///
     /// # Errors
-    /// When the token is of no use, or the cluster asks for one, or no node could answer in time.
+    /// Fails if the token is invalid, a required token is missing, or no node can respond before the deadline.
     pub async fn caller(&self) -> Result<Option<Token>, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(GetCallerRequest {});
@@ -116,10 +119,11 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().token)
     }
 
-    /// Gives a token another role in its tenant, or in the cluster. Returns it as it is then.
+    /// Changes a token's role within its scope (a tenant or the cluster), and returns the updated token.
     ///
     /// # Errors
-    /// When there is no such token, it cannot have that role, or the catalog could not be changed in time.
+    /// Fails if the token does not exist, the role is not allowed for it, or the catalog cannot be updated before the
+    /// deadline.
     pub async fn change_token(&self, id: u64, role: TokenRole) -> Result<Token, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(ChangeTokenRequest { id, role: role.into() });
@@ -129,10 +133,11 @@ impl Client {
         response.token.ok_or_else(|| ClientError::unexpected("the node's answer names no token"))
     }
 
-    /// Revokes a token. What is open with it ends within 5 seconds on every node that reaches the catalog.
+    /// Revokes a token. Streams opened with it end within 5 seconds on every node that can reach the catalog.
     ///
     /// # Errors
-    /// When there is no such token, or when it is not known whether it was revoked.
+    /// Fails if the token does not exist. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn revoke_token(&self, id: u64) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(RevokeTokenRequest { id });
@@ -141,10 +146,11 @@ impl Client {
         self.call(self.anywhere(Repeat::Once), run).await.map(drop)
     }
 
-    /// What the node at this address does with clients that show no token, and which it has served.
+    /// Returns the policy of the node at `address` for unauthenticated clients, and the unauthenticated clients that
+    /// the node has served.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn security_at(&self, address: &str) -> Result<GetSecurityResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(GetSecurityRequest {});
@@ -153,19 +159,21 @@ impl Client {
         Ok(self.call_at(address, run).await?.into_inner())
     }
 
-    /// Says what all nodes do with clients that show no token.
+    /// Sets the cluster-wide policy for unauthenticated clients.
     ///
     /// # Errors
-    /// When a node has yet to hear that clients may be refused, or the catalog could not be changed in time.
+    /// Fails if a node has not yet recorded that tokens may become required, or the catalog cannot be updated before
+    /// the deadline.
     pub async fn set_security(&self, step: SecurityStep) -> Result<(), ClientError> {
         self.set_security_without(step, &[]).await
     }
 
-    /// The same, without waiting for these nodes: each of them may serve clients without a token when it is started
-    /// later, until it reaches the others.
+    /// Like [`Client::set_security`], but does not wait for the nodes whose IDs are in `nodes`.
+    ///
+    /// If such a node starts later, it may serve unauthenticated clients until it reaches the rest of the cluster.
     ///
     /// # Errors
-    /// As [`Client::set_security`].
+    /// See [`Client::set_security`].
     pub async fn set_security_without(&self, step: SecurityStep, nodes: &[u64]) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let without_nodes = nodes.to_vec();
@@ -175,11 +183,13 @@ impl Client {
         self.call(self.anywhere(Repeat::Harmless), run).await.map(drop)
     }
 
-    /// The latest changes of the catalog, the latest last: so many, or all that are remembered; of one
-    /// tenant, or of all.
+    /// Lists the most recent catalog changes, oldest first.
+    ///
+    /// `tenant` restricts the records to one tenant. `count` limits their number, and `None` returns all retained
+    /// records.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_audit(
         &self,
         tenant: Option<&str>,
@@ -193,11 +203,13 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner().records)
     }
 
-    /// What the node at this address has not let others do, and logins that failed there, the latest last: so
-    /// many, or all that are kept; of one tenant, or of all.
+    /// Lists the most recent denied requests and failed logins on the node at `address`, oldest first.
+    ///
+    /// The list also includes actions that the catalog does not record, such as leadership transfers. `tenant`
+    /// restricts the records to one tenant. `count` limits their number, and `None` returns all retained records.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn refusals_at(
         &self,
         address: &str,

@@ -3,62 +3,63 @@ use bytes::Bytes;
 use quorate_proto::v1::{self, outcome};
 use std::time::Duration;
 
-/// What the plugin made of a command or a query. All three are answers; a failure to get one is a
-/// [`ClientError`].
+/// The result of running a command or query in the plugin.
+///
+/// Every variant is a definite result. A failure to obtain one is a [`ClientError`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It did it; the bytes are its own.
+    /// The plugin accepted the request. The payload's format is defined by the plugin.
     Reply(Bytes),
-    /// It refused; the state is unchanged and the bytes are its own.
+    /// The plugin rejected the request, and the state is unchanged. The payload's format is defined by the plugin.
     Rejection(Bytes),
-    /// It trapped; the state is as if it had never been asked.
+    /// The plugin trapped, and the state is unchanged.
     Trapped {
-        /// What kind of trap.
+        /// The kind of trap.
         kind: TrapKind,
-        /// What the engine says about it, for people.
+        /// The WebAssembly engine's human-readable description of the trap.
         message: String,
     },
 }
 
-/// A command that was applied (or rejected, or that trapped).
+/// The result of a command that the group ran, including one that was rejected or trapped.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Submitted {
-    /// Where it stands in the group's log; of a repeat: where it was applied.
+    /// The command's position in the group's log. For a deduplicated retry, this is the original position.
     pub position: Position,
-    /// What the plugin made of it.
+    /// The plugin's reply, rejection or trap.
     pub outcome: Outcome,
-    /// Fuel that it cost.
+    /// The fuel that the command consumed: about one unit per WebAssembly instruction.
     pub fuel: u64,
-    /// It was applied before, by an attempt of the same command whose answer was lost.
+    /// Whether this is a deduplicated retry: an earlier attempt, whose response was lost, had already been applied.
     pub repeated: bool,
 }
 
-/// A query that was answered.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Queried {
-    /// The index up to which the state that it saw was applied.
+    /// The applied log index of the state that the query read.
     pub applied: u64,
-    /// What the plugin made of it.
+    /// The plugin's reply, rejection or trap.
     pub outcome: Outcome,
-    /// Fuel that it cost.
+    /// The fuel that the query consumed: about one unit per WebAssembly instruction.
     pub fuel: u64,
 }
 
-/// How fresh the state must be that a query sees.
+/// The consistency level of a query, which determines how stale its result may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Consistency {
-    /// Everything that was answered anywhere before the query was sent.
+    /// The query reflects every request that any node answered before the query was sent. This is the default.
     #[default]
     Linearizable,
-    /// The same as long as the clocks of the nodes run alike: a leader that holds a lease answers without
-    /// asking anybody.
+    /// The query is linearizable provided that the nodes' clocks run at the same rate. A leader that holds a lease
+    /// responds without contacting a quorum.
     Lease,
-    /// Everything that was answered anywhere until so long before the query was sent.
+    /// The query reflects every request that any node answered at least `max_staleness` before the query was sent.
     Bounded {
-        /// How long: from a millisecond to an hour, in whole milliseconds.
+        /// The staleness bound, from 1 millisecond to 1 hour. It is rounded down to whole milliseconds.
         max_staleness: Duration,
     },
-    /// What the asked node has applied, however old. Works without a majority.
+    /// The query reads the contacted node's applied state, which may be arbitrarily stale. It needs no quorum.
     Local,
 }
 

@@ -2,18 +2,21 @@ use crate::{AuditRecord, Client, ClientError, Refusal, attempt::Attempt, failed:
 use quorate_proto::v1::{WatchAuditRequest, WatchAuditResponse, watch_audit_response::Message};
 use tonic::{Request, Status, Streaming};
 
-/// Something that has happened in a cluster.
+/// An audit event returned by [`AuditWatch::next`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Audited {
     /// The catalog was changed.
     Changed(AuditRecord),
-    /// The watched node has refused something, or did something of which no entry of the catalog tells.
+    /// The watched node denied a request, or performed an action that the catalog does not record.
     Refused(Refusal),
-    /// The watcher was too slow: this many refusals were dropped. 0: changes that are no longer retained were skipped.
+    /// The consumer fell behind, and this many [`Audited::Refused`] events were dropped. A count of 0 means that
+    /// catalog changes were skipped because they are no longer retained.
     Missed(u64),
 }
 
-/// What one node tells of what is changed and refused, until it stops or the token is of no use any more.
+/// A stream of catalog changes and denied requests from one node, opened by [`Client::watch_audit_at`].
+///
+/// The stream ends when the node stops, the connection breaks or the token becomes invalid.
 #[derive(Debug)]
 pub struct AuditWatch {
     address: String,
@@ -21,11 +24,13 @@ pub struct AuditWatch {
 }
 
 impl Client {
-    /// Watches what is changed in the cluster and refused by the node at this address, of one tenant or of all:
-    /// from now on, or behind the last change that is known.
+    /// Watches the cluster's catalog changes and the requests denied by the node at `address`.
+    ///
+    /// `tenant` restricts the events to one tenant. Catalog changes resume after the record `known`. If `known` is
+    /// `None`, the watch reports only new events.
     ///
     /// # Errors
-    /// When that node does not begin in time.
+    /// Fails if the node does not start the watch before the deadline.
     pub async fn watch_audit_at(
         &self,
         address: &str,
@@ -51,10 +56,10 @@ impl Client {
 }
 
 impl AuditWatch {
-    /// What happens next.
+    /// Waits for the next audit event.
     ///
     /// # Errors
-    /// When nothing more will come.
+    /// Fails if the stream has ended. No events follow an error.
     pub async fn next(&mut self) -> Result<Audited, ClientError> {
         loop {
             let next = self.messages.message().await;

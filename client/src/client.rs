@@ -12,7 +12,9 @@ use std::{
     time::Duration,
 };
 
-/// Speaks to a cluster. Clones share connections and what is known of leaders.
+/// A client for a Quorate cluster.
+///
+/// Cloning is cheap. Clones share connections, credentials and the cache of group leaders.
 #[derive(Clone, Debug)]
 pub struct Client {
     /// At least one.
@@ -27,19 +29,23 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of the cluster whose nodes are at these addresses (`host:port`); some of them are enough.
-    /// Succeeds once one of them can be reached.
+    /// Connects to a cluster with the default configuration, without TLS or a token.
+    ///
+    /// `addresses` lists some or all of the nodes as `host:port`. The client tries them in order, and returns as soon
+    /// as one is reachable.
     ///
     /// # Errors
-    /// When an address is none, or no node can be reached.
+    /// Returns `INVALID_ARGUMENT` if `addresses` is empty or contains a malformed address. Returns `UNREACHABLE` if no
+    /// node is reachable.
     pub async fn connect(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self, ClientError> {
         Self::connect_with(addresses, ClientConfig::default()).await
     }
 
-    /// Like [`Client::connect`], with limits and times of one's own.
+    /// Like [`Client::connect`], but with custom timeouts and limits.
     ///
     /// # Errors
-    /// When an address is none, or no node can be reached.
+    /// Returns `INVALID_ARGUMENT` if `addresses` is empty or contains a malformed address. Returns `UNREACHABLE` if no
+    /// node is reachable.
     pub async fn connect_with(
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
@@ -47,12 +53,13 @@ impl Client {
         Self::lazy(addresses, config)?.connected().await
     }
 
-    /// Like [`Client::connect_with`], for a cluster that asks for tokens. The token is the text that
-    /// `quorate token create` gives out.
+    /// Like [`Client::connect_with`], but authenticates with `token`, the secret that `quorate token create` prints.
+    ///
+    /// Connecting does not verify the token. If the cluster does not accept it, the first call fails.
     ///
     /// # Errors
-    /// When an address or the token is none, or no node can be reached. Whether the token is taken the first
-    /// call tells.
+    /// Returns `INVALID_ARGUMENT` if `addresses` is empty or contains a malformed address, or if `token` is not a valid
+    /// header value. Returns `UNREACHABLE` if no node is reachable.
     pub async fn connect_with_token(
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
@@ -63,11 +70,14 @@ impl Client {
         client.connected().await
     }
 
-    /// Like [`Client::connect_with_token`], over TLS: with nodes that one of these authorities has certified for
-    /// the address by which they are called. They are a text in PEM.
+    /// Like [`Client::connect_with_token`], but uses TLS, and the token is optional.
+    ///
+    /// `authorities` contains the trusted CA certificates in PEM format. A node's certificate must be issued by one of
+    /// these CAs, and be valid for the address that the client connects to.
     ///
     /// # Errors
-    /// When an address, the authorities or the token are none, or no node can be reached.
+    /// Returns `INVALID_ARGUMENT` if `addresses` is empty, or if an address, `authorities` or `token` is malformed.
+    /// Returns `UNREACHABLE` if no node with a trusted certificate is reachable.
     pub async fn connect_with_tls(
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
@@ -82,20 +92,22 @@ impl Client {
         client.connected().await
     }
 
-    /// Has this client and all its clones open connections over TLS from now on, and believe nodes that one of
-    /// these authorities has certified. What is open already goes on to its end.
+    /// Replaces the trusted CA certificates of this client and all its clones, and enables TLS for new connections.
+    ///
+    /// Calls in flight and open streams continue on their existing connections.
     ///
     /// # Errors
-    /// When there is no authority in the text, which is in PEM.
+    /// Returns `INVALID_ARGUMENT` if `authorities` contains no CA certificate in PEM format.
     pub fn replace_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
         self.connections.replace_authorities(authorities)
     }
 
-    /// Has this client and all its clones show another token from now on, so that the old one can be revoked
-    /// while they run. Watches that are open go on with the new one once the old one is of no use any more.
+    /// Replaces the token of this client and all its clones, so that the old token can be revoked without a restart.
+    ///
+    /// An open [`Watch`](crate::Watch) resumes with the new token when the old one becomes invalid.
     ///
     /// # Errors
-    /// When it is not the text of a token.
+    /// Returns `INVALID_ARGUMENT` if `token` is not a valid header value. Surrounding whitespace is ignored.
     pub fn replace_token(&self, token: &str) -> Result<(), ClientError> {
         self.connections.replace_token(token)
     }
@@ -115,10 +127,10 @@ impl Client {
         Err(last.unwrap_or_else(|| ClientError::invalid("no address of a node is given")))
     }
 
-    /// A client that connects when it is first used.
+    /// Creates a client that connects on first use.
     ///
     /// # Errors
-    /// When an address is none, or there is none.
+    /// Returns `INVALID_ARGUMENT` if `addresses` is empty or contains a malformed address.
     pub fn lazy(
         addresses: impl IntoIterator<Item = impl AsRef<str>>,
         config: ClientConfig,
@@ -143,21 +155,23 @@ impl Client {
         })
     }
 
-    /// The same client, whose calls may take this long.
+    /// Returns a clone with both [`ClientConfig::deadline`] and [`ClientConfig::upload_deadline`] set to `deadline`.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         let config = ClientConfig::clone(&self.config);
         self.with_config(ClientConfig { deadline, upload_deadline: deadline, ..config })
     }
 
-    /// The same client with other limits and times. Connections that are open stay as they are.
+    /// Returns a clone that uses `config`. Existing connections keep their settings.
     #[must_use]
     pub fn with_config(&self, config: ClientConfig) -> Self {
         Self { config: Arc::new(config), ..self.clone() }
     }
 
-    /// The same client, whose calls belong to a trace: these are the values that W3C's Trace Context has for
-    /// the headers of the same names. What is not well formed belongs to none.
+    /// Returns a clone whose calls are part of a distributed trace.
+    ///
+    /// `traceparent` and `tracestate` are the values of the W3C Trace Context headers. If `traceparent` is malformed,
+    /// the calls carry no trace context.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
@@ -180,13 +194,13 @@ impl Client {
         Self { addresses: [address.to_owned()].into(), turn: Arc::default(), ..self.clone() }
     }
 
-    /// The addresses that it was given.
+    /// Returns the node addresses that the client was created with, normalized to `host:port` and deduplicated.
     #[must_use]
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// Its limits and times.
+    /// Returns the client's configuration.
     #[must_use]
     pub fn config(&self) -> &ClientConfig {
         &self.config

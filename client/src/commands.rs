@@ -3,20 +3,24 @@ use bytes::Bytes;
 use quorate_proto::v1::{QueryRequest, SubmitRequest};
 
 impl Client {
-    /// Submits a command to a group (`tenant/name`) and waits until it is applied.
+    /// Submits a command to `group` (`tenant/name`) and waits until it is applied.
+    ///
+    /// The command is applied at most once. It is not retried after a lost response; for that, use a
+    /// [`Session`](crate::Session).
     ///
     /// # Errors
-    /// When it was not applied; or when its answer is lost, which [`ClientError::outcome_unknown`] tells.
+    /// If [`ClientError::outcome_unknown`] returns `true`, the command may have been applied, or may be applied later.
+    /// After any other error, the command was not applied and will not be.
     pub async fn submit(&self, group: &str, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = command.into();
         let request = || SubmitRequest { group: group.to_owned(), command: command.clone(), ticket: None };
         self.ask(self.at_leader(group, Repeat::Once), request).await?.try_into()
     }
 
-    /// Asks a group's machine, without changing it.
+    /// Runs a read-only query on the state machine of `group` (`tenant/name`), at the given consistency level.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if the group does not exist, or no node can answer the query before the deadline.
     pub async fn query(
         &self,
         group: &str,

@@ -1,38 +1,41 @@
 use std::time::Duration;
 
-/// How patient a client is, and how much it holds.
+/// The timeouts, retry delays and size limits of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientConfig {
-    /// How long a call may take, all its attempts together.
+    /// The time limit for a call, including all retries. Default: 10 s.
     pub deadline: Duration,
-    /// How long an upload may take, all its attempts together.
+    /// The time limit for a plugin upload, including all retries. Default: 120 s.
     pub upload_deadline: Duration,
-    /// No attempt is started with less time left than this: it could hardly succeed, and a command might be
-    /// applied with nobody there to hear of it.
+    /// The minimum time that must remain before the deadline to start another attempt. Default: 50 ms.
+    ///
+    /// A shorter attempt is unlikely to succeed, and could apply a command after the caller has stopped waiting.
     pub attempt_time_min: Duration,
-    /// How long connecting to a node, and its first word, may take while there are others to ask.
+    /// The time limit for connecting to a node. If the client has other addresses to try, it also limits the wait for
+    /// the node's first response. Default: 2 s.
     pub connect_timeout: Duration,
-    /// The wait before a second attempt; doubled with every further one.
+    /// The initial retry delay, which doubles with each further retry. Default: 20 ms.
     pub backoff_min: Duration,
-    /// The longest wait between attempts.
+    /// The maximum retry delay. Default: 1 s.
     pub backoff_max: Duration,
-    /// The longest wait between attempts while a group's leader is looked for. An election is over after
-    /// little more than an election timeout, and whoever waits longer than this between two looks may wait
-    /// for nothing.
+    /// The maximum retry delay during leader discovery. Default: 100 ms.
+    ///
+    /// An election takes little more than one election timeout, so a longer delay can add needless failover latency.
     pub leader_wait_max: Duration,
-    /// How often a silent connection is probed.
+    /// The interval between keep-alive pings on an idle connection. Default: 5 s.
     pub keep_alive_interval: Duration,
-    /// How long a probe may stay unanswered before the connection counts as broken.
+    /// The time to wait for a keep-alive response before the connection is considered broken. Default: 5 s.
     pub keep_alive_timeout: Duration,
-    /// The largest answer that is taken.
+    /// The maximum size of a response, in bytes. Default: 64 MiB.
     pub answer_bytes_max: usize,
-    /// How many commands of a pipeline may be without an answer.
+    /// The maximum number of commands in flight in one pipeline. Default: 256.
     pub pipeline_commands_max: usize,
-    /// How many bytes of commands of a pipeline may be without an answer. A larger command waits until it is
-    /// alone.
+    /// The maximum total size of the commands in flight in one pipeline, in bytes. A command that exceeds this limit
+    /// waits until no other is in flight. Default: 8 MiB.
     pub pipeline_bytes_max: usize,
-    /// Whether commands and queries of all callers travel together, on one stream to each node. Otherwise each
-    /// is a call of its own: for a proxy between client and node that looks at single calls.
+    /// Whether the commands and queries of all callers are batched on one stream per node. Default: `true`.
+    ///
+    /// If `false`, each request is a separate gRPC call. Use that with a proxy that inspects individual calls.
     pub batches: bool,
 }
 

@@ -6,28 +6,28 @@ use std::{collections::BTreeMap, error::Error, fmt, time::Duration};
 use tonic::{Code, Status, TimeoutExpired};
 use tonic_types::StatusExt;
 
-/// Why a call failed: what happened, why, and what to do.
+/// The error of a failed call, with its cause and a suggested remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientError {
     /// The gRPC status code.
     pub code: Code,
-    /// The stable code that programs tell errors apart by: one of [`crate::reason`], each with a page that
-    /// says more.
+    /// The stable, machine-readable error code: one of the constants in [`crate::reason`]. The manual's error reference
+    /// describes each code.
     pub reason: String,
-    /// What happened.
+    /// A human-readable description of the failure.
     pub message: String,
-    /// Why such a thing happens.
+    /// The typical cause of this error.
     pub cause: String,
-    /// What to do about it.
+    /// The suggested remedy.
     pub cure: String,
-    /// What else the node said, by key. Boxed, since most errors say nothing else.
+    /// Additional details from the node, as key-value pairs. The map is boxed because most errors have none.
     pub metadata: Box<BTreeMap<String, String>>,
 }
 
 impl ClientError {
-    /// Whether the request may have taken effect, or still may. After any other error, a command was not applied and
-    /// will not be.
+    /// Returns `true` if the request may have taken effect, or may do so later. After any other error, a command was
+    /// not applied and will not be.
     ///
     /// A management call has no such guarantee. It can fail after its change is committed, and the client retries
     /// idempotent calls after a lost response. Repeat such a call, or read the state.

@@ -60,7 +60,10 @@ impl Failed {
     }
 }
 
-/// Whether a status of gRPC says that no node began with the request, so that it may be made again.
+/// Returns `true` if a gRPC status proves that no node started to process the request, so a retry is safe.
+///
+/// This is the case if connecting failed, the connection closed before the request was written, or the peer refused the
+/// HTTP/2 stream.
 #[must_use]
 pub fn never_processed(status: &Status) -> bool {
     let mut source = status.source();

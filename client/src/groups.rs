@@ -13,10 +13,13 @@ use quorate_proto::v1::{
 pub(crate) const PAGE_SIZE: u32 = 500;
 
 impl Client {
-    /// Creates a group; returns once it takes commands. Fill in `name` and `plugin`; the rest has defaults.
+    /// Creates a group and waits until it accepts commands.
+    ///
+    /// The request's `name` and `plugin` fields are required. The other fields have defaults.
     ///
     /// # Errors
-    /// When it was not created, or when that is not known.
+    /// Fails if the group could not be created. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn create_group(&self, request: CreateGroupRequest) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
@@ -26,10 +29,12 @@ impl Client {
         response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
     }
 
-    /// All groups in the order of their names, or those of one tenant.
+    /// Lists all groups, or only those of `tenant`, sorted by name.
+    ///
+    /// The client fetches all pages. The deadline applies to each page separately.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_groups(&self, tenant: Option<&str>) -> Result<Vec<Group>, ClientError> {
         let mut groups = Vec::new();
         let mut page_token = String::new();
@@ -50,10 +55,11 @@ impl Client {
         }
     }
 
-    /// The same, as the node at this address knows them: it knows the leaders of those that it holds.
+    /// Like [`Client::list_groups`], but asks only the node at `address`. That node knows the leader of each group for
+    /// which it holds a replica.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn list_groups_at(
         &self,
         address: &str,
@@ -62,10 +68,10 @@ impl Client {
         self.only(&normal(address)?).list_groups(tenant).await
     }
 
-    /// A group, and the replica of it on the node that answers.
+    /// Describes a group, and its replica on the responding node if that node holds one.
     ///
     /// # Errors
-    /// When there is no such group, or no node could answer in time.
+    /// Fails if the group does not exist, or no node can respond before the deadline.
     pub async fn describe_group(&self, name: &str) -> Result<DescribeGroupResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(DescribeGroupRequest { name: name.to_owned() });
@@ -74,10 +80,10 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Read), run).await?.into_inner())
     }
 
-    /// A group, and the replica of it on the node at this address.
+    /// Describes a group, and its replica on the node at `address` if that node holds one.
     ///
     /// # Errors
-    /// When there is no such group, or that node does not answer in time.
+    /// Fails if the group does not exist, or the node does not respond before the deadline.
     pub async fn describe_group_at(
         &self,
         address: &str,
@@ -90,10 +96,11 @@ impl Client {
         Ok(self.call_at(address, run).await?.into_inner())
     }
 
-    /// Deletes a group with all its data; returns the number that it had. There is no way back.
+    /// Deletes a group and all its data, and returns the group's ID. This cannot be undone.
     ///
     /// # Errors
-    /// When it was not deleted, or when that is not known.
+    /// Fails if the group could not be deleted. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn delete_group(&self, name: &str) -> Result<u64, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(DeleteGroupRequest { name: name.to_owned() });
@@ -102,10 +109,10 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner().id)
     }
 
-    /// Takes a snapshot of a group at its leader now.
+    /// Takes a snapshot of a group on its leader immediately.
     ///
     /// # Errors
-    /// When none was taken.
+    /// Fails if the leader cannot take the snapshot before the deadline.
     pub async fn snapshot_group(&self, name: &str) -> Result<SnapshotGroupResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(SnapshotGroupRequest { name: name.to_owned() });
@@ -114,11 +121,12 @@ impl Client {
         Ok(self.call(self.at_leader(name, Repeat::Harmless), run).await?.into_inner())
     }
 
-    /// Asks for other members of a group; returns the group with the change once it is recorded. The
-    /// group's leader carries it out: [`Client::describe_group`] shows how far it is.
+    /// Requests a membership change. Returns the group, including the change, once the request is recorded.
+    ///
+    /// The group's leader performs the change asynchronously. [`Client::describe_group`] reports its progress.
     ///
     /// # Errors
-    /// When it was not recorded.
+    /// Fails if the cluster refuses the change, or the catalog cannot be updated before the deadline.
     pub async fn change_members(&self, request: ChangeMembersRequest) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
@@ -128,12 +136,14 @@ impl Client {
         response.group.ok_or_else(|| ClientError::unexpected("the node's answer names no group"))
     }
 
-    /// Says which published version of a plugin a group is to run; returns the group once that is recorded.
-    /// Its leader carries it out: [`Client::describe_group`] shows how far it is, and what came of it under
-    /// the number `upgrades_asked`.
+    /// Requests an upgrade of a group to the published version `plugin`. Returns the group once the request is
+    /// recorded.
+    ///
+    /// The group's leader performs the upgrade asynchronously. [`Client::describe_group`] reports its progress, and
+    /// lists its outcome under the number in the returned group's `upgrades_asked` field.
     ///
     /// # Errors
-    /// When it was not recorded.
+    /// Fails if the cluster refuses the upgrade, or the catalog cannot be updated before the deadline.
     pub async fn upgrade_group(&self, name: &str, plugin: &str) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let (name, plugin) = (name.to_owned(), plugin.to_owned());
@@ -144,11 +154,13 @@ impl Client {
         response.group.ok_or_else(|| ClientError::unexpected("the node's answer names no group"))
     }
 
-    /// Tries a published version in a copy of a group, at its leader: the entries behind its newest snapshot
-    /// are replayed with the version that it runs and with this one, and compared. The group is not changed.
+    /// Tests the published version `plugin` on a copy of a group, without changing the group.
+    ///
+    /// The leader replays the log entries after its latest snapshot with both the current version and `plugin`, and
+    /// compares the outcomes.
     ///
     /// # Errors
-    /// When it could not be tried.
+    /// Fails if the verification could not be run.
     pub async fn verify_upgrade(
         &self,
         name: &str,
@@ -162,11 +174,14 @@ impl Client {
         Ok(self.call(self.at_leader(name, Repeat::Harmless), run).await?.into_inner())
     }
 
-    /// Has a group go back to the version that it ran before the last upgrade that was not rolled back;
-    /// returns as [`Client::upgrade_group`] does.
+    /// Requests a rollback to the plugin version that a group ran before its last upgrade, not counting upgrades that
+    /// were already rolled back.
+    ///
+    /// Like [`Client::upgrade_group`], this returns the group once the request is recorded.
     ///
     /// # Errors
-    /// When it was not recorded, or when that is not known.
+    /// Fails if the request could not be recorded. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is
+    /// not retried.
     pub async fn rollback_group(&self, name: &str) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(RollbackGroupRequest { name: name.to_owned() });
@@ -176,10 +191,11 @@ impl Client {
         response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
     }
 
-    /// Gives up an upgrade that is not in the group's log yet.
+    /// Cancels an upgrade that is not yet in the group's log, and returns the group.
     ///
     /// # Errors
-    /// When none is under way, or it is not known whether it was given up.
+    /// Fails if no upgrade is in progress. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
+    /// retried.
     pub async fn cancel_upgrade(&self, name: &str) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(CancelUpgradeRequest { name: name.to_owned() });
@@ -189,10 +205,10 @@ impl Client {
         response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
     }
 
-    /// Has a frozen group take commands again; returns once it does.
+    /// Unfreezes a group and waits until it accepts commands again. A group that is not frozen is left unchanged.
     ///
     /// # Errors
-    /// When it is not known whether it does.
+    /// Fails if the change is not confirmed before the deadline, in which case it may still take effect.
     pub async fn unfreeze_group(&self, name: &str) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(UnfreezeGroupRequest { name: name.to_owned() });
@@ -202,12 +218,13 @@ impl Client {
         Ok(())
     }
 
-    /// Requests another execution version or other limits for a group. Returns once the request is recorded;
-    /// [`Client::describe_group`] shows its outcome among the upgrades, under the returned number.
+    /// Requests a change of a group's execution version or limits, and returns once the request is recorded.
+    ///
+    /// [`Client::describe_group`] lists the outcome among the upgrades, under the returned number.
     ///
     /// # Errors
-    /// `NOT_FINALIZED` before the cluster is finalized, `CHANGE_IN_PROGRESS` during another upgrade or reconfiguration,
-    /// and `INVALID_ARGUMENT` or `QUOTA_EXCEEDED` for a limit that is not allowed.
+    /// Returns `NOT_FINALIZED` before the cluster is finalized, `CHANGE_IN_PROGRESS` during another upgrade or
+    /// reconfiguration, and `INVALID_ARGUMENT` or `QUOTA_EXCEEDED` for a limit that is not allowed.
     pub async fn reconfigure_group(
         &self,
         request: ReconfigureGroupRequest,
@@ -219,10 +236,10 @@ impl Client {
         Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
     }
 
-    /// Says how the checkpoints of a group with a memory machine are taken from now on.
+    /// Sets the mode for future checkpoints of a group that runs a memory machine, and returns the group.
     ///
     /// # Errors
-    /// When it is not known whether it was done.
+    /// Fails if the change is not confirmed before the deadline, in which case it may still take effect.
     pub async fn set_checkpoints(&self, name: &str, mode: CheckpointMode) -> Result<Group, ClientError> {
         let run = |attempt: Attempt| {
             let (name, checkpoints) = (name.to_owned(), mode.into());
@@ -233,11 +250,12 @@ impl Client {
         response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
     }
 
-    /// Says after how many traps in a row a group takes no more commands; 0: it goes on whatever traps.
-    /// Returns once that is replicated.
+    /// Sets the number of consecutive traps that freezes a group, and waits until the setting is replicated.
+    ///
+    /// A frozen group refuses commands. If `freeze_after_traps` is 0, the group never freezes.
     ///
     /// # Errors
-    /// When it is not known whether it was done.
+    /// Fails if the change is not confirmed before the deadline, in which case it may still take effect.
     pub async fn set_poison_policy(&self, name: &str, freeze_after_traps: u32) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let name = name.to_owned();
@@ -248,11 +266,14 @@ impl Client {
         Ok(())
     }
 
-    /// Hands the leadership of a group to a node, or to the best of its other voters; returns once that
-    /// leads. A group that the node leads already stays as it is.
+    /// Transfers a group's leadership and waits until the new leader has taken over.
+    ///
+    /// `to_node` is the target's node ID, and `None` selects the most suitable other voter. If the target is already
+    /// the leader, nothing changes.
     ///
     /// # Errors
-    /// When the leadership stays where it is, or when that is not known.
+    /// Fails if leadership was not transferred, or the outcome is unknown. The call is retried after a lost response
+    /// only if it names a target.
     pub async fn transfer_group(
         &self,
         name: &str,
@@ -270,13 +291,14 @@ impl Client {
         Ok(moved)
     }
 
-    /// Says how much a group prefers the replica on a node as its leader; returns once that is replicated.
-    /// The leader hands over to a voter of a higher priority, and one of priority 0 never leads; all begin
-    /// with 100.
+    /// Sets the leader priority of a group's replica on `node`, and waits until the setting is replicated.
+    ///
+    /// The leader transfers leadership to a voter with a higher priority. A replica with priority 0 never leads. The
+    /// default priority is 100.
     ///
     /// # Errors
-    /// When the node holds no replica of the group, no voter would be left to lead, or it is not known
-    /// whether it was done.
+    /// Fails if the node holds no replica of the group, or no voter would remain eligible to lead. Also fails if the
+    /// change is not confirmed before the deadline, in which case it may still take effect.
     pub async fn set_priority(&self, name: &str, node: u64, priority: u32) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(SetPriorityRequest { name: name.to_owned(), node, priority });

@@ -1,4 +1,4 @@
-//! The Rust client: finds leaders, retries what is safe, pipelines commands.
+//! The Rust client for Quorate. It discovers leaders, retries requests when that is safe, and pipelines commands.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quorate_client::ClientError> {
@@ -14,21 +14,32 @@
 //! # }
 //! ```
 //!
-//! # What is retried
-//! A call is repeated until its deadline while that is safe: when the node says that nothing was done (it
-//! does not lead the group, is not ready, is overloaded, shuts down, found no quorum), or could not be
-//! connected to, or is connected to and does not say a word, as a process that is stopped. What only reads is
-//! repeated also when an answer is lost, and asked of other nodes while one takes long. A command whose
-//! answer is lost is **not** submitted again, since it may have been applied: the call fails and
-//! [`ClientError::outcome_unknown`] says so. In a [`Session`] it is: the group applies it once, however often
-//! it is submitted.
+//! # Retries
+//! The client retries a call until its [deadline](ClientConfig::deadline) if the request certainly had no effect:
 //!
-//! The plugin's own verdict is no error: see [`Outcome`].
+//! - The node refused the request because it is not the group's leader, is not ready, is overloaded, is shutting down
+//!   or has no quorum.
+//! - The client could not connect to the node.
+//! - The node accepted the connection but did not respond to a health check, as happens with a suspended process.
 //!
-//! # Tokens
-//! In a cluster that asks for tokens a client is made by [`Client::connect_with_token`].
-//! [`Client::replace_token`] gives another one to it and all its clones while they run. [`Client::connect_with_tls`]
-//! and [`Client::replace_authorities`] do the same for TLS.
+//! Reads and idempotent management calls are also retried after a lost response. Reads are hedged: if one node is slow,
+//! the client sends the request to other nodes as well.
+//!
+//! A command is **not** retried after a lost response, because it may have been applied. The call fails, and
+//! [`ClientError::outcome_unknown`] returns `true`. Use a [`Session`] to retry such commands safely: the group applies
+//! each command of a session at most once, however often it is submitted.
+//!
+//! # Errors
+//! A failed call returns a [`ClientError`]. In addition to the errors that each method lists, a call can fail because
+//! its deadline expires, an argument is invalid, or the token is invalid or lacks permission. A management call that
+//! fails may still have taken effect: see [`ClientError::outcome_unknown`].
+//!
+//! A plugin's rejection or trap is an [`Outcome`], not an error.
+//!
+//! # Authentication and TLS
+//! Use [`Client::connect_with_token`] if the cluster requires tokens, and [`Client::connect_with_tls`] for TLS.
+//! [`Client::replace_token`] and [`Client::replace_authorities`] rotate the token and the trusted CA certificates of a
+//! running client and all its clones.
 
 #![deny(missing_docs)] // Strangers build on this crate.
 
@@ -66,9 +77,9 @@ pub use error::ClientError;
 pub use failed::never_processed;
 pub use pipeline::{Pipeline, Submission};
 pub use plugins::UploadProgress;
-/// The codes in [`ClientError::reason`].
+/// The stable error codes used in [`ClientError::reason`].
 pub use quorate_proto::reason;
-/// Answers that are the same as on the wire.
+/// A type re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
     AuditRecord, CatchUpResponse, ChangeMembersRequest, ChangeTenantRequest, ClusterVersionResponse,
     CreateGroupRequest, CreateTokenRequest, CreateTokenResponse, DescribeGroupResponse, Event,

@@ -20,11 +20,13 @@ fn first_page() -> NodeStatusRequest {
 }
 
 impl Client {
-    /// The nodes of the cluster, as a node that takes part knows them. When none does, as the first that answers
-    /// knows them.
+    /// Lists the nodes of the cluster.
+    ///
+    /// The client prefers the view of a node that is participating in the cluster. If it finds no such node, it returns
+    /// the first response.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_nodes(&self) -> Result<ListNodesResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(ListNodesRequest {});
@@ -48,10 +50,10 @@ impl Client {
         Ok(first)
     }
 
-    /// Says whether a node may be given replicas. Those that it has stay.
+    /// Sets whether new replicas may be placed on a node. The node keeps its existing replicas.
     ///
     /// # Errors
-    /// When there is no such node, or the catalog could not be changed in time.
+    /// Fails if the node does not exist, or the catalog cannot be updated before the deadline.
     pub async fn set_node_use(&self, node: u64, wanted: NodeUse) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(SetNodeUseRequest { node, r#use: wanted.into() });
@@ -61,10 +63,10 @@ impl Client {
         Ok(())
     }
 
-    /// Removes a node that holds nothing, running or not. Its number is never used again.
+    /// Removes a node that holds no replicas, whether or not it is running. Its node ID is never reused.
     ///
     /// # Errors
-    /// When there is no such node, it holds a replica, or the catalog could not be changed in time.
+    /// Fails if the node does not exist, it holds a replica, or the catalog cannot be updated before the deadline.
     pub async fn remove_node(&self, node: u64) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(RemoveNodeRequest { node });
@@ -74,10 +76,10 @@ impl Client {
         Ok(())
     }
 
-    /// The state of a node that answers first.
+    /// Returns the status of the first node that responds, including all its replicas.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn node_status(&self) -> Result<NodeStatusResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(first_page());
@@ -88,19 +90,21 @@ impl Client {
         self.with_other_pages(&address, first).await
     }
 
-    /// The state of the node at this address.
+    /// Returns the status of the node at `address`, including all its replicas.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn node_status_at(&self, address: &str) -> Result<NodeStatusResponse, ClientError> {
         let first = self.page_of_status(address, first_page()).await?;
         self.with_other_pages(address, first).await
     }
 
-    /// Makes the node at this address read its configuration again and apply it, all or nothing.
+    /// Reloads the configuration of the node at `address`. The node applies either all changes or none.
     ///
     /// # Errors
-    /// If the configuration is invalid, a changed key needs a restart, or the node does not answer in time.
+    /// Returns `CONFIG_INVALID` if the configuration is invalid, and `RESTART_REQUIRED` if a changed key is not
+    /// reloadable. Also fails if the node does not respond before the deadline. If the response is lost, the call
+    /// returns `OUTCOME_UNKNOWN` and is not retried.
     pub async fn reload_node_at(&self, address: &str) -> Result<ReloadNodeResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(ReloadNodeRequest {});

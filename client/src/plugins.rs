@@ -15,24 +15,29 @@ use std::sync::Arc;
 /// The size of the chunks that a plugin is sent in.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// How far an upload is.
+/// The progress of a plugin upload, reported by [`Client::upload_plugin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UploadProgress {
-    /// How many bytes were handed to the connection. All of them does not mean that it is done: the nodes
-    /// check, compile and copy the plugin first. Starts again when the upload is.
+    /// The number of bytes passed to the connection. The count restarts if the upload is retried.
+    ///
+    /// Reaching `total_bytes` does not complete the upload: the nodes must still validate, compile and replicate the
+    /// plugin.
     pub sent_bytes: u64,
-    /// How many there are.
+    /// The size of the plugin, in bytes.
     pub total_bytes: u64,
 }
 
 type OnProgress = Arc<dyn Fn(UploadProgress) + Send + Sync>;
 
 impl Client {
-    /// Uploads a plugin under a reference (`tenant/name@version`); returns once it is checked, published, and
-    /// held by a majority of the nodes. The same bytes again under the same reference are no error.
+    /// Uploads a plugin as `reference` (`tenant/name@version`), and waits until it is validated, published and stored
+    /// on a majority of the nodes.
+    ///
+    /// Uploading the same bytes under the same reference again succeeds. `on_progress` is called for each chunk sent.
     ///
     /// # Errors
-    /// When the plugin is refused, or no node could take it in time.
+    /// Fails if the cluster refuses the plugin, or the upload does not complete within the configured
+    /// `upload_deadline`.
     pub async fn upload_plugin(
         &self,
         reference: &str,
@@ -60,11 +65,12 @@ impl Client {
         response.plugin.ok_or_else(|| ClientError::unexpected("the node's answer names no plugin"))
     }
 
-    /// Removes a published version (`tenant/name@version`).
+    /// Removes a published plugin version (`tenant/name@version`).
     ///
     /// # Errors
-    /// `PLUGIN_NOT_FOUND` if it is not published, and `PLUGIN_IN_USE` while a group runs it, is being upgraded to it or
-    /// can be rolled back to it. A call whose answer is lost is not repeated.
+    /// Returns `PLUGIN_NOT_FOUND` if the version is not published, and `PLUGIN_IN_USE` while a group runs it, is being
+    /// upgraded to it or can be rolled back to it. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is
+    /// not retried.
     pub async fn remove_plugin(&self, reference: &str) -> Result<(), ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(RemovePluginRequest { reference: reference.to_owned() });
@@ -74,10 +80,12 @@ impl Client {
         Ok(())
     }
 
-    /// All published plugins in the order of their references, or those of one tenant.
+    /// Lists all published plugins, or only those of `tenant`, sorted by reference.
+    ///
+    /// The client fetches all pages. The deadline applies to each page separately.
     ///
     /// # Errors
-    /// When no node could answer in time.
+    /// Fails if no node can respond before the deadline.
     pub async fn list_plugins(&self, tenant: Option<&str>) -> Result<Vec<Plugin>, ClientError> {
         let mut plugins = Vec::new();
         let mut page_token = String::new();

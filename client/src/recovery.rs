@@ -4,13 +4,14 @@ use crate::{
 use quorate_proto::v1::RecoverGroupRequest;
 
 impl Client {
-    /// Goes on with the replicas on these nodes alone of a group that has lost a majority of its voters for
-    /// good: **what only the lost ones had is lost.** The node at this address must be one of them, and the
-    /// one that has most of the log.
+    /// Forces a group that has permanently lost its quorum to continue with only the replicas on `survivor_nodes`.
+    ///
+    /// **Data that only the lost replicas held is lost.** The node at `address` must be the survivor with the most
+    /// complete log.
     ///
     /// # Errors
-    /// When the group can help itself, another survivor has more, one of them does not answer, or it is not
-    /// known whether the group goes on.
+    /// Fails if the group still has a quorum, another survivor has a more complete log, or a survivor does not respond.
+    /// If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not retried.
     pub async fn recover_group_at(
         &self,
         address: &str,

@@ -12,13 +12,14 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// A client's identity within a group: the group applies each command of it once, so that a command whose
-/// answer is lost is submitted again until there is an answer.
+/// A client's identity within a group, used to deduplicate retries. Created by [`Client::open_session`].
 ///
-/// Commands may be submitted at the same time, and are applied in the order in which they reach the group's
-/// log. A session ends when it was not used for as long as its time-out says: see [`Session::keep_alive`].
-/// Once it has ended, commands fail with `SESSION_EXPIRED` and are not applied. A command with an unanswered
-/// earlier attempt fails with `OUTCOME_UNKNOWN` instead.
+/// The group applies each command of a session at most once, so the client retries commands after a lost response.
+/// Commands may be submitted concurrently, and are applied in the order in which they reach the group's log.
+///
+/// A session expires when it has been idle for its timeout. The client sends no keep-alives automatically: see
+/// [`Session::keep_alive`]. Once the session has ended, commands fail with `SESSION_EXPIRED` and are not applied. A
+/// command with an unanswered earlier attempt fails with `OUTCOME_UNKNOWN` instead.
 #[derive(Debug)]
 pub struct Session {
     shared: Arc<Shared>,
@@ -43,8 +44,9 @@ struct Sequences {
     pending: BTreeSet<u64>,
 }
 
-/// A command of a session, to be submitted until its outcome is known. Dropped before that, its answer is
-/// given up.
+/// A session command that can be resubmitted until its outcome is known. Created by [`Session::command`].
+///
+/// Dropping it before then abandons the result, but does not cancel an attempt in flight.
 #[derive(Debug)]
 pub struct OnceCommand {
     shared: Arc<Shared>,
@@ -87,11 +89,12 @@ impl Shared {
 }
 
 impl Client {
-    /// Opens a session of a group (`tenant/name`), which ends when it was not used for so long (whole
-    /// milliseconds; a second or more, and as much as the group allows).
+    /// Opens a session in `group` (`tenant/name`) that expires after being idle for `timeout`.
+    ///
+    /// `timeout` is rounded down to whole milliseconds. It must be between 1 second and the group's maximum.
     ///
     /// # Errors
-    /// When none was opened in time, or the group has as many as it may.
+    /// Fails if the group has reached its session limit, or no session can be opened before the deadline.
     pub async fn open_session(&self, group: &str, timeout: Duration) -> Result<Session, ClientError> {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX).max(1);
         let request = OpenSessionRequest { group: group.to_owned(), timeout_ms };
@@ -116,25 +119,30 @@ impl Client {
 }
 
 impl Session {
-    /// Submits a command, again and again until its outcome is known or the client's deadline is over.
+    /// Submits a command, and retries until its outcome is known or the client's deadline expires.
+    ///
+    /// To be able to retry beyond the deadline, use [`Session::command`] instead.
     ///
     /// # Errors
-    /// When it was not applied; or when nobody could tell in time, which [`ClientError::outcome_unknown`]
-    /// tells. To go on asking after that, use [`Session::command`].
+    /// [`ClientError::outcome_unknown`] returns `true` if the outcome could not be determined before the deadline or
+    /// the end of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         self.command(command).await.submit().await
     }
 
-    /// Gives a command its place, once fewer wait than the group allows.
+    /// Assigns the next sequence number to a command, without submitting it.
+    ///
+    /// Waits while the session's window of pending commands is full. The group sets the size of the window, which
+    /// starts at the oldest [`OnceCommand`] that has not been dropped.
     pub async fn command(&self, command: impl Into<Bytes>) -> OnceCommand {
         let sequence = self.shared.take().await;
         OnceCommand { shared: self.shared.clone(), sequence, command: command.into(), may_be_done: false }
     }
 
-    /// Uses the session without a command, so that it does not end. Every command does as much.
+    /// Resets the session's idle timer without submitting a command. Every command also resets the timer.
     ///
     /// # Errors
-    /// When it has ended, or nobody answered in time.
+    /// Fails if the session has ended, or the leader does not respond before the deadline.
     pub async fn keep_alive(&self) -> Result<(), ClientError> {
         let Shared { client, group, id, .. } = &*self.shared;
         let answered_below = self.shared.sequences().answered_below();
@@ -146,10 +154,10 @@ impl Session {
         client.call(client.at_leader(group, Repeat::Harmless), run).await.map(drop)
     }
 
-    /// Ends the session. Commands in flight are still applied if they reach the log first.
+    /// Closes the session. Commands in flight are still applied if they reach the log first.
     ///
     /// # Errors
-    /// When nobody answered in time; then it ends by itself.
+    /// Fails if the leader does not respond before the deadline. The session then expires after its timeout.
     pub async fn close(self) -> Result<(), ClientError> {
         let Shared { client, group, id, .. } = &*self.shared;
         let request = CloseSessionRequest { group: group.clone(), session: Some(*id) };
@@ -160,13 +168,13 @@ impl Session {
         client.call(client.at_leader(group, Repeat::Harmless), run).await.map(drop)
     }
 
-    /// Its id, as logs and tickets name it: the term in which it was opened, and its number.
+    /// Returns the session ID used in logs and tickets: the Raft term in which the session was opened, and its number.
     #[must_use]
     pub fn id(&self) -> (u64, u64) {
         (self.shared.id.term, self.shared.id.number)
     }
 
-    /// It ends when it was not used for so long.
+    /// Returns the idle time after which the session expires.
     #[must_use]
     pub fn timeout(&self) -> Duration {
         self.shared.timeout
@@ -174,18 +182,19 @@ impl Session {
 }
 
 impl OnceCommand {
-    /// Which of the session's commands it is, counted from 1.
+    /// Returns the command's sequence number within its session, starting at 1.
     #[must_use]
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// Submits the command, again and again until its outcome is known or the client's deadline is over. May
-    /// be called again after an error that says that the outcome is not known.
+    /// Submits the command, and retries until its outcome is known or the client's deadline expires.
+    ///
+    /// It is safe to call this method again after an unknown outcome.
     ///
     /// # Errors
-    /// When it was not applied; or when nobody could tell in time, which [`ClientError::outcome_unknown`]
-    /// tells.
+    /// [`ClientError::outcome_unknown`] returns `true` if the outcome could not be determined before the deadline or
+    /// the end of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&mut self) -> Result<Submitted, ClientError> {
         let Shared { client, group, id, .. } = &*self.shared;
         let (sequence, command) = (self.sequence, self.command.clone());

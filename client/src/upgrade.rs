@@ -7,10 +7,12 @@ use crate::{
 use quorate_proto::v1::{CatchUpRequest, ClusterVersionRequest, FinalizeClusterRequest};
 
 impl Client {
-    /// The upgrade state of the cluster, as the node at this address knows it.
+    /// Returns the cluster's upgrade state, as seen by the node at `address`.
+    ///
+    /// The node must run release 0.3.0 or later.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn cluster_version_at(&self, address: &str) -> Result<ClusterVersionResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(ClusterVersionRequest {});
@@ -19,11 +21,13 @@ impl Client {
         Ok(self.call_at(address, run).await?.into_inner())
     }
 
-    /// Finalizes the upgrade to the release of the node at this address. Afterwards no node can go back to an earlier
-    /// release. Repeating the call is safe.
+    /// Finalizes the cluster's upgrade to the release that the node at `address` runs.
+    ///
+    /// After finalization, no node can be rolled back to an earlier release. The call is idempotent. The node must run
+    /// release 0.3.0 or later.
     ///
     /// # Errors
-    /// `FINALIZATION_BLOCKED` while a node is unreachable or runs an older release.
+    /// Returns `FINALIZATION_BLOCKED` while a node is unreachable or runs an older release.
     pub async fn finalize_cluster_at(&self, address: &str) -> Result<FinalizeClusterResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(FinalizeClusterRequest {});
@@ -32,11 +36,12 @@ impl Client {
         Ok(self.only(&normal(address)?).call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
     }
 
-    /// Whether the replicas of the node at this address have caught up since it started. The first call starts the
-    /// check, so poll until they have.
+    /// Reports whether the replicas on the node at `address` have caught up with their leaders since the node started.
+    ///
+    /// The first call starts the check, so poll until `caught_up` is `true`. The node must run release 0.3.0 or later.
     ///
     /// # Errors
-    /// When that node does not answer in time.
+    /// Fails if the node does not respond before the deadline.
     pub async fn catch_up_at(&self, address: &str) -> Result<CatchUpResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(CatchUpRequest {});

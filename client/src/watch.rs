@@ -19,19 +19,23 @@ const LAST_EVENT_ID: &str = "last-event-id";
 /// The time of that event, which tells it from one at the same index in a re-created group.
 const LAST_EVENT_TIME: &str = "last-event-time";
 
-/// What a watcher is told.
+/// An item of a [`Watch`] stream.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Watched {
     /// The plugin emitted an event.
     Event(Event),
-    /// A gap of at least this many events, of any topic; 0 if the number is unknown. The watcher was too slow, or the
-    /// replica was restored from a snapshot. Query the state to catch up.
+    /// At least this many events, of any topic, were missed. The count is 0 if the number is unknown.
+    ///
+    /// The consumer fell behind, or the replica was restored from a snapshot. Query the state to catch up.
     Missed(u64),
 }
 
-/// A group's events from when it was opened on, as a stream. It ends with an error when the connection breaks
-/// or the node stops; events until it is opened again are missed, so look at the state after opening it
-/// again. When its token is of no use any more it goes on with the one that the client shows by then.
+/// A stream of the events that a group emits after the watch is opened. Created by [`Client::watch`].
+///
+/// The stream ends with an error when the connection breaks or the node stops. Events emitted before a new watch is
+/// opened are missed, so query the state after reopening it.
+///
+/// If its token becomes invalid, the watch resumes with the client's current token: see [`Client::replace_token`].
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
@@ -87,11 +91,13 @@ impl Open {
 }
 
 impl Client {
-    /// Watches the events that a group's plugin emits, of these topics or of all if there are none. Every
-    /// event that is applied after this returns will be told, or counted as missed.
+    /// Watches the events that a group's plugin emits on `topics`, or on all topics if `topics` is empty.
+    ///
+    /// Until the watch ends, every matching event applied after this call returns is either delivered or reported by
+    /// [`Watched::Missed`].
     ///
     /// # Errors
-    /// When no node could begin the watch in time.
+    /// Fails if no node can start the watch before the deadline.
     pub async fn watch(
         &self,
         group: &str,
@@ -106,7 +112,7 @@ impl Client {
 }
 
 impl Watch {
-    /// The next event; after an error there is none.
+    /// Waits for the next event or gap. An error ends the stream, and later calls return `None`.
     pub async fn next(&mut self) -> Option<Result<Watched, ClientError>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

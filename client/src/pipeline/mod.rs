@@ -18,16 +18,15 @@ use tokio::{
 };
 use waiting::Waiting;
 
-/// Submits commands to one group in order, without waiting for one before the next.
+/// An ordered stream of commands to one group, sent without waiting for each reply. Created by [`Client::pipeline`].
 ///
-/// Commands are applied in the order in which they were given, and so are the answers. What was certainly not
-/// applied (because the leader changed, or the node was overloaded) is submitted again in the same order,
-/// until the client's deadline. A command that a plugin rejects or traps on is answered, and the pipeline
-/// goes on.
+/// Commands are applied, and their results delivered, in submission order. Commands that were certainly not applied,
+/// for example after a leader change or overload, are retried in the same order until the client's deadline. A
+/// rejection or trap is a normal result and does not stop the pipeline.
 ///
-/// When a command fails for good, or its outcome is not known, the pipeline ends: what comes behind it is not
-/// submitted any more and fails with `BEHIND_FAILURE`, except what was on its way already. Only a command
-/// that is wrong in itself (too large) fails alone.
+/// The pipeline ends when a command fails permanently or its outcome is unknown. Commands already in flight report
+/// their own results. Later commands are not sent, and fail with `BEHIND_FAILURE`. The only exception is an invalid
+/// command, such as one that is too large, which fails without affecting the others.
 #[derive(Debug)]
 pub struct Pipeline {
     commands: mpsc::UnboundedSender<Waiting>,
@@ -37,7 +36,7 @@ pub struct Pipeline {
     running: JoinHandle<()>,
 }
 
-/// A command of a pipeline on its way: a future of what becomes of it.
+/// A future that resolves to the result of a pipelined command. Dropping it does not cancel the command.
 #[derive(Debug)]
 #[must_use = "what becomes of the command is told here only"]
 pub struct Submission {
@@ -45,7 +44,10 @@ pub struct Submission {
 }
 
 impl Client {
-    /// A pipeline of commands to a group (`tenant/name`). It connects with the first command.
+    /// Creates a pipeline to `group` (`tenant/name`). The pipeline connects when the first command is submitted.
+    ///
+    /// # Panics
+    /// Panics if called outside a Tokio runtime.
     #[must_use]
     pub fn pipeline(&self, group: &str) -> Pipeline {
         let config = self.config();
@@ -65,10 +67,12 @@ impl Client {
 }
 
 impl Pipeline {
-    /// Gives the next command, once there is room for it. The answer comes by the submission.
+    /// Enqueues a command and returns a [`Submission`] that resolves to its result.
+    ///
+    /// Waits for capacity if the command would exceed the configured `pipeline_commands_max` or `pipeline_bytes_max`.
     ///
     /// # Errors
-    /// When the pipeline has ended because a command before it failed. The command was not submitted.
+    /// Returns `BEHIND_FAILURE` if an earlier failure has ended the pipeline. The command was not submitted.
     pub async fn submit(&mut self, command: impl Into<Bytes>) -> Result<Submission, ClientError> {
         let command = command.into();
         // A command that is larger than the whole waits until it is alone.
@@ -86,7 +90,7 @@ impl Pipeline {
         Ok(Submission { answer })
     }
 
-    /// Waits until every command is answered.
+    /// Closes the pipeline and waits until every command has a result. Each [`Submission`] reports its own error.
     pub async fn finish(self) {
         drop(self.commands);
         // It ends when all is answered; if it panicked, the submissions tell.
