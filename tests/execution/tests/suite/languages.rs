@@ -39,7 +39,8 @@ fn check_frozen(language: &str) {
 
 fn run(component: &[u8], check: impl Fn(Results, ExecutionVersion)) {
     let mut native_depth = 0;
-    for version in ExecutionVersion::ALL {
+    // Newest first, so that an engine that fails version 1 has been checked against the others.
+    for version in ExecutionVersion::ALL.into_iter().rev() {
         let (subject, mut results) = (Subject::compile(component, version), Results::default());
         for command in COMMANDS {
             results.add(command, subject.measure(command.as_bytes(), &GroupLimits::default()));

@@ -120,7 +120,8 @@ static GENERATED: LazyLock<(Vec<String>, Vec<u8>)> = LazyLock::new(|| {
 #[test]
 fn every_operator_gives_the_recorded_results() {
     let (names, component) = &*GENERATED;
-    for version in ExecutionVersion::ALL {
+    // Newest first, so that an engine that fails version 1 has been checked against the others.
+    for version in ExecutionVersion::ALL.into_iter().rev() {
         let (subject, mut results) = (Subject::compile(component, version), Results::default());
         for (index, name) in (0_u32..).zip(names) {
             let calls = on_plugin_stack(|| {

@@ -136,7 +136,8 @@ fn log() -> Vec<EntryBody> {
 
 #[test]
 fn every_case_has_the_recorded_outcome() {
-    for version in ExecutionVersion::ALL {
+    // Newest first, so that an engine that fails version 1 has been checked against the others.
+    for version in ExecutionVersion::ALL.into_iter().rev() {
         let mut results = Results::default();
         for (name, instructions) in CASES {
             results.add(name, Subject::compile(&guest(instructions), version).measure(b"x", &limits()));
