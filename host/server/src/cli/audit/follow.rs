@@ -61,7 +61,7 @@ pub(super) async fn follow(
                 }
             }
             Audited::Missed(0) => {
-                note(&format!("node {node} may have skipped changes that are no longer retained"))
+                note(&format!("node {node} may have skipped changes that are no longer retained"));
             }
             Audited::Missed(count) => {
                 note(&format!("node {node} had {count} more to tell, which `quorate audit list` shows"));
