@@ -121,7 +121,9 @@ impl Registry<'_> {
     /// Removes the instances of a closed connection. Addresses that exceed the budget remain in `owned`.
     pub(crate) fn remove_owned(&mut self, owned: &mut Owned) {
         let owner = Owner::Connection { gateway: &owned.gateway, connection: owned.connection };
-        while !self.defers_cleanup() && let Some(address) = owned.addresses.pop() {
+        while !self.defers_cleanup()
+            && let Some(address) = owned.addresses.pop()
+        {
             self.change_at(&owned.service, &address, |registry| {
                 registry.store.delete(keys::published(&owned.service, &address, owner));
             });

@@ -46,7 +46,7 @@ impl<'call> Registry<'call> {
             services: BTreeMap::new(),
             changed: BTreeSet::new(),
             unfinished: false,
-budget: Budget::default(),
+            budget: Budget::default(),
         }
     }
 
@@ -58,10 +58,10 @@ budget: Budget::default(),
     pub(crate) fn service(&mut self, name: &ServiceName) -> &mut Option<Service> {
         let load = || {
             let before: Option<Service> = read(self.store, &keys::service(name));
-if let Some(settings) = before.as_ref().and_then(|service| service.settings.as_ref()) {
-let bytes = settings.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
-self.budget.charge_record(bytes, settings.metadata.len());
-}
+            if let Some(settings) = before.as_ref().and_then(|service| service.settings.as_ref()) {
+                let bytes = settings.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
+                self.budget.charge_record(bytes, settings.metadata.len());
+            }
             Loaded { now: before.clone(), before }
         };
         &mut self.services.entry(name.clone()).or_insert_with(load).now

@@ -137,7 +137,9 @@ impl Registry<'_> {
         let due: Vec<_> = self.endings().take_while(is_due).take(ENDINGS_PER_CALL_MAX).collect();
         self.unfinished |= due.len() == ENDINGS_PER_CALL_MAX;
         for pair in due {
-if self.defers_cleanup() { break; }
+            if self.defers_cleanup() {
+                break;
+            }
             self.store.delete(&pair.key);
             self.clock.ended_ms = keys::read_number(&pair.key);
             let is_over =
@@ -146,8 +148,7 @@ if self.defers_cleanup() { break; }
                 Some(Ending { service, address: Some(address) }) => {
                     let key = keys::overridden(&service, &address);
                     if self.newest(&service, &address).is_none()
-                        && self.read_override(&key)
-                            .is_some_and(|unused| is_over(unused.unused_since_ms))
+                        && self.read_override(&key).is_some_and(|unused| is_over(unused.unused_since_ms))
                     {
                         self.store.delete(&key);
                     }
