@@ -14,8 +14,8 @@ use std::{
 
 /// The package in `plugins/` and the component of each built-in plugin.
 const BUILT_IN: [(&str, &str); 4] = [
-    ("counter", "tests/demo/components/counter.wasm"),
-    ("kv", "tests/demo/components/kv.wasm"),
+    ("counter", "host/demo/components/counter.wasm"),
+    ("kv", "host/demo/components/kv.wasm"),
     ("config", "gateways/nacos/components/config.wasm"),
     ("naming", "gateways/nacos/components/naming.wasm"),
 ];

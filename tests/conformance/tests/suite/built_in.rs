@@ -90,7 +90,7 @@ fn behaviour(subject: &Subject, requests: &Requests) -> Vec<String> {
 
 #[track_caller]
 fn does_as_its_source(name: &str, requests: &Requests) {
-    let file = format!("tests/demo/components/{name}.wasm");
+    let file = format!("host/demo/components/{name}.wasm");
     let built_in = compiled(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file));
     let now = behaviour(&component(&format!("{name}.wasm")), requests);
     for (built_in, now) in behaviour(&built_in, requests).iter().zip(&now) {
