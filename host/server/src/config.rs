@@ -105,7 +105,7 @@ impl Source<'_> {
     /// The number of a node, counted from 1.
     fn node_id(&self, key: &str, number: &Spanned<u64>) -> Result<NodeId, ConfigError> {
         match *number.get_ref() {
-            0 => Err(self.refuse(number, format!("{key} is 0, and must be 1 to {}", u64::MAX))),
+            0 => Err(self.refuse(number, format!("{key} is 0, but must be 1 to {}", u64::MAX))),
             number => Ok(NodeId(number)),
         }
     }
@@ -120,7 +120,8 @@ impl Source<'_> {
         };
         let Some(own_address) = founders.get(&own).or(advertised.as_ref()).cloned() else {
             let why = format!(
-                "node {own} is not among [[nodes]]: add an entry with id = {own} if it founds the cluster, or `advertise` if it joins it"
+                "node {own} is not among [[nodes]]: add an entry with id = {own} to bootstrap a new \
+                 cluster, or set `advertise` to join an existing one"
             );
             return Err(self.refuse(&file.node, why));
         };
@@ -157,8 +158,10 @@ impl Source<'_> {
         }
         for host in &section.hosts {
             if host.get_ref().is_empty() || host.get_ref().contains(['/', ':']) {
-                let why =
-                    format!("hosts has {:?}, and must have names without scheme and port", host.get_ref());
+                let why = format!(
+                    "invalid hosts entry {:?}: expected a name without scheme and port",
+                    host.get_ref()
+                );
                 return Err(self.refuse(host, why));
             }
             node.http_hosts.push(host.get_ref().clone());
@@ -169,7 +172,7 @@ impl Source<'_> {
             });
             if !fits {
                 let why = format!(
-                    "origins has {:?}, and must have pages such as https://console.example",
+                    "invalid origins entry {:?}: expected an origin such as https://console.example",
                     origin.get_ref()
                 );
                 return Err(self.refuse(origin, why));
@@ -179,7 +182,7 @@ impl Source<'_> {
         for proxy in &section.trusted_proxies {
             let text = proxy.get_ref();
             let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            let why = || format!("trusted_proxies has {text:?}, which is not an IP address or a CIDR range");
+            let why = || format!("invalid trusted_proxies entry {text:?}: not an IP address or a CIDR range");
             node.http_trusted_proxies.push(network.map_err(|_| self.refuse(proxy, why()))?);
         }
         Ok(())
@@ -190,7 +193,7 @@ impl Source<'_> {
             plain
                 .get_ref()
                 .parse::<Plain>()
-                .map_err(|error| self.refuse(plain, format!("plain is {:?}, and {error}", plain.get_ref())))
+                .map_err(|error| self.refuse(plain, format!("plain is {:?}: {error}", plain.get_ref())))
         });
         let files = [&section.public_certificate, &section.public_certificate_key]
             .map(|file| file.as_ref().filter(|file| !file.get_ref().as_os_str().is_empty()));
@@ -226,7 +229,7 @@ impl Source<'_> {
             section.collector.as_ref().filter(|collector| !collector.get_ref().is_empty())
         {
             let Some(address) = collector.get_ref().strip_prefix("http://") else {
-                let why = format!("collector is {:?}, and must begin with http://", collector.get_ref());
+                let why = format!("collector is {:?}, but must begin with http://", collector.get_ref());
                 return Err(self.refuse(collector, why));
             };
             let address = Spanned::new(collector.span(), address.to_owned());
@@ -234,7 +237,7 @@ impl Source<'_> {
         }
         if let Some(begun) = &section.begun_per_million {
             if *begun.get_ref() > MILLION {
-                let why = format!("begun_per_million is {}, and must be 0 to {MILLION}", begun.get_ref());
+                let why = format!("begun_per_million is {}, but must be 0 to {MILLION}", begun.get_ref());
                 return Err(self.refuse(begun, why));
             }
             node.traces_begun_per_million = *begun.get_ref();
@@ -254,7 +257,7 @@ impl Source<'_> {
     fn folder(&self, folder: &Spanned<PathBuf>) -> Result<PathBuf, ConfigError> {
         if folder.get_ref().as_os_str().is_empty() {
             return Err(
-                self.refuse(folder, "folder is empty: name the folder where this node keeps its data")
+                self.refuse(folder, "folder is empty: set it to the path of this node's data directory")
             );
         }
         Ok(self.beside(folder))
@@ -263,7 +266,10 @@ impl Source<'_> {
     fn founders(&self, nodes: &Spanned<Vec<NodeEntry>>) -> Result<BTreeMap<NodeId, String>, ConfigError> {
         let entries = nodes.get_ref();
         if entries.is_empty() || entries.len() > FOUNDING_NODES_MAX {
-            let why = format!("there are {} [[nodes]], and must be 1 to {FOUNDING_NODES_MAX}", entries.len());
+            let why = format!(
+                "found {} [[nodes]] entries, but there must be 1 to {FOUNDING_NODES_MAX}",
+                entries.len()
+            );
             return Err(self.refuse(nodes, why));
         }
         let mut founders = BTreeMap::new();
@@ -271,13 +277,11 @@ impl Source<'_> {
             let id = self.node_id("id", &entry.id)?;
             let address = self.reachable("address", &entry.address)?;
             if let Some((other, _)) = founders.iter().find(|(_, known)| **known == address) {
-                let why = format!("{address} is the address of node {other} already");
+                let why = format!("{address} is already the address of node {other}");
                 return Err(self.refuse(&entry.address, why));
             }
             if founders.insert(id, address).is_some() {
-                return Err(
-                    self.refuse(&entry.id, format!("id {id} is used by another of [[nodes]] already"))
-                );
+                return Err(self.refuse(&entry.id, format!("duplicate id {id} in [[nodes]]")));
             }
         }
         Ok(founders)
@@ -307,8 +311,7 @@ impl Source<'_> {
     fn reachable(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = self.address(key, address)?;
         if text.ends_with(":0") || text.starts_with("0.0.0.0:") || text.starts_with("[::]:") {
-            let why =
-                format!("{key} {text:?} cannot be connected to by others: name this node's own address");
+            let why = format!("{key} {text:?} is not a reachable address: specify this node's own address");
             return Err(self.refuse(address, why));
         }
         Ok(text)

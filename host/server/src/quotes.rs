@@ -16,5 +16,5 @@ pub(crate) fn quotes_remedy(text: &str, error: &toml::de::Error) -> Option<&'sta
     let line = SourceLocation::of(text, error.span()?).text;
     // Every second part stands within plain quotes, where all are allowed.
     let is_mistaken = line.split('"').step_by(2).any(|part| part.contains(TYPOGRAPHIC));
-    is_mistaken.then_some("the quotes are those of a text processor: write plain ones (\")")
+    is_mistaken.then_some("typographic quotes are not valid; use straight quotes (\")")
 }

@@ -26,21 +26,21 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 /// What the catalog is called where groups are named.
 pub(crate) const CATALOG: &str = "quorate/catalog";
 
-/// Runs replicated state machines that are uploaded as WebAssembly components.
+/// Run replicated state machines, deployed as WebAssembly components.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = crate::release::RELEASE, propagate_version = true, after_help = super::exit::HELP)]
 pub(crate) struct Arguments {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// How to print results: tables for people, or JSON with stable field names.
+    /// Output format.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: OutputFormat,
-    /// What to log to standard error: a level (error, warn, info, debug, trace), or levels by module as in
-    /// `warn,quorate_server=debug`. [default: info for serve, warn for everything else]
+    /// Filter for the log on standard error: a level (error, warn, info, debug, trace), or levels per
+    /// module, such as `warn,quorate_server=debug`. [default: info for serve, otherwise warn]
     #[arg(long, global = true, value_name = "FILTER")]
     pub(crate) log: Option<String>,
-    /// How to log.
+    /// Log format.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: LogFormat,
     /// Options that have no effect on this command line.
@@ -65,7 +65,7 @@ impl Arguments {
             };
             if usage.contains("<COMMAND>") && of_server.get_arguments().any(names_it) {
                 let tip =
-                    format!("'{option}' goes behind the command, as in 'quorate node list {option} ...'");
+                    format!("'{option}' must follow the command, as in 'quorate node list {option} ...'");
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
@@ -77,87 +77,87 @@ impl Arguments {
 /// How results are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Human,
-    /// For programs.
+    /// JSON with stable field names.
     Json,
 }
 
 /// How the log is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Human,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Runs one node of a cluster.
+    /// Run a cluster node.
     Serve(ServeArguments),
-    /// Runs a cluster of one node, to try things out.
+    /// Run a single-node cluster for development.
     Dev(DevArguments),
-    /// Shows three nodes and a leader that is killed.
+    /// Demonstrate failover: start three local nodes and kill a leader.
     Demo(DemoArguments),
-    /// Creates, builds, checks, uploads, lists and removes plugins.
+    /// Create, build, test and publish plugins.
     #[command(subcommand)]
     Plugin(PluginCommand),
-    /// Creates, lists, describes, changes and deletes groups.
+    /// Manage groups (replicated state machines).
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Submits commands to a group.
+    /// Submit commands (writes) to a group.
     // Made by clap, it would have the group last, behind what one of several arguments gives.
     #[command(override_usage = "quorate submit [OPTIONS] <GROUP> <COMMAND|--file <FILE>|--lines <FILE>>")]
     Submit(SubmitArguments),
-    /// Asks a group's plugin.
+    /// Send a query (a read) to a group.
     #[command(override_usage = "quorate query [OPTIONS] <GROUP> <REQUEST|--file <FILE>>")]
     Query(QueryArguments),
-    /// Prints the events of a group as they happen.
+    /// Stream a group's events.
     Watch(WatchArguments),
-    /// Lists nodes, shows how they are, and empties them.
+    /// Inspect, reload, drain and remove nodes.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Creates, lists, limits, pauses and deletes tenants: teams that share a cluster.
+    /// Manage tenants and their quotas.
     #[command(subcommand)]
     Tenant(TenantCommand),
-    /// Makes, lists and revokes tokens, by which clients say who they are.
+    /// Manage authentication tokens.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Shows and finalizes upgrades of Quorate, and turns authentication on or off.
+    /// Inspect and finalize rolling upgrades, and enable or disable authentication.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Shows what was changed, and by whom.
+    /// Read the audit log.
     #[command(subcommand)]
     Audit(AuditCommand),
-    /// Makes certificates, by which nodes prove who they are over TLS.
+    /// Generate TLS certificates for nodes.
     #[command(subcommand)]
     Certificates(CertificatesCommand),
-    /// Prints a shell completion script.
+    /// Print a shell completion script.
     Completions(CompletionsArguments),
-    /// Writes the man pages of quorate and quorate-nacos to a directory.
+    /// Write the man pages for quorate and quorate-nacos to a directory.
     ManPages(ManPagesArguments),
 }
 
 /// Which cluster to talk to, and how long to wait for it.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ServerArguments {
-    /// Nodes of the cluster, as host:port; one that answers is enough. [default: the environment variable
+    /// Node addresses, as host:port. One reachable node is enough. [default: the environment variable
     /// QUORATE_SERVER, or 127.0.0.1:7300]
     #[arg(long, short, value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) server: Vec<String>,
-    /// How long to wait for an answer, such as 500ms, 10s or 2min.
+    /// How long to wait for a response, such as 500ms, 10s or 2min.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "10s")]
     pub(crate) timeout: Duration,
-    /// A file that holds the token to show. [default: the environment variable QUORATE_TOKEN, which holds the
-    /// token itself]
+    /// File that contains the authentication token. [default: the token in the environment variable
+    /// QUORATE_TOKEN]
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// Speak TLS with nodes that the authorities in this file have certified. [default: the environment
-    /// variable QUORATE_AUTHORITIES, which names the file; without it, no TLS]
+    /// Connect with TLS, trusting the CA certificates in this file. [default: the file named by the
+    /// environment variable QUORATE_AUTHORITIES; if unset, no TLS]
     #[arg(long, value_name = "FILE")]
     pub(crate) authorities: Option<PathBuf>,
 }
@@ -165,7 +165,7 @@ pub(crate) struct ServerArguments {
 /// How long a change is waited for.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct WaitArguments {
-    /// End once the change is recorded, and do not wait until the group's leader has carried it out.
+    /// Exit once the change is recorded, without waiting for the group's leader to complete it.
     #[arg(long)]
     pub(crate) no_wait: bool,
 }

@@ -21,21 +21,20 @@ const DONE: &str = "done";
 /// `quorate audit`
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Lists the latest changes of tenants, tokens, groups, plugins and nodes, what else was done to them, with who
-    /// did it, and what others were not let do.
+    /// Show the audit log: administrative actions, who performed them, and denied requests.
     List(AuditListArguments),
 }
 
 /// `quorate audit list`
 #[derive(Args, Debug)]
 pub(crate) struct AuditListArguments {
-    /// Only those of this tenant.
+    /// Filter by tenant.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
-    /// So many, the latest; 0: all that are kept.
+    /// Number of most recent records to show. 0 shows all retained records.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     pub(crate) count: u32,
-    /// Go on with what happens, a line each, until nobody reads it any more.
+    /// Keep printing new records, one per line, until interrupted or standard output is closed.
     #[arg(long)]
     pub(crate) follow: bool,
     #[command(flatten)]
@@ -172,7 +171,7 @@ struct UnansweredNode {
 
 impl fmt::Display for UnansweredNode {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "node {} does not say what it has refused: {}", self.node, self.error.message)
+        write!(formatter, "failed to get denied requests from node {}: {}", self.node, self.error.message)
     }
 }
 
@@ -187,7 +186,7 @@ struct AuditList {
 
 impl Report for AuditList {
     fn human(&self) -> String {
-        let mut table = table(&["TIME", "WHO", "FROM", "WHAT", "OUTCOME"]);
+        let mut table = table(&["TIME", "ACTOR", "FROM", "ACTION", "OUTCOME"]);
         for record in &self.records {
             table.add_row(record.cells());
         }

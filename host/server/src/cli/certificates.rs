@@ -36,33 +36,30 @@ const VALIDITY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
 /// `quorate certificates`
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertificatesCommand {
-    /// Makes an authority for a cluster, and certificates for the nodes in a configuration file. What is there
-    /// stays.
+    /// Generate a cluster CA, and certificates for the nodes in a configuration file. Existing files are
+    /// kept.
     Create(CertificatesCreateArguments),
 }
 
 /// `quorate certificates create`
 #[derive(Args, Debug)]
-#[command(
-    after_help = "Give each node its own certificate and key, and all of them authorities.pem. Keep authority.key away from \
-                  them: whoever has it can pass for any node."
-)]
+#[command(after_help = "Copy authorities.pem to every node, along with that node's certificate and key. Do \
+         not store authority.key on the nodes: anyone who has it can impersonate any node.")]
 pub(crate) struct CertificatesCreateArguments {
-    /// The configuration file of a node: those in it have certificates made.
+    /// A node's configuration file. A certificate is issued for each node that it lists.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Where the files are, or are to be.
+    /// Directory for the CA, certificates and keys.
     #[arg(long, value_name = "FOLDER", default_value = "certificates")]
     pub(crate) folder: PathBuf,
-    /// Another name or IP address by which clients call the nodes, such as that of a load balancer; may be given
-    /// several times.
+    /// Additional DNS name or IP address that clients use to reach the nodes, such as a load balancer's;
+    /// may be repeated.
     #[arg(long = "name", value_name = "NAME", value_parser = parse_name)]
     pub(crate) names: Vec<String>,
-    /// For how long the certificates of the nodes hold, such as 90d.
+    /// Validity period of the node certificates, such as 90d.
     #[arg(long, value_name = "TIME", value_parser = parse_validity, default_value = "365d")]
     pub(crate) valid: Duration,
-    /// Make the certificates of the nodes anew, with the names that they had. Nodes that run take them over by
-    /// themselves.
+    /// Reissue the node certificates, keeping their names. Running nodes reload them automatically.
     #[arg(long)]
     pub(crate) renew: bool,
 }
@@ -184,13 +181,13 @@ fn authority(folder: &Path, cluster: &str, made: &mut Vec<PathBuf>) -> Result<Au
             Ok(authority)
         }
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            let message = format!("{} cannot be read: it is not in UTF-8", key.display());
+            let message = format!("failed to read {}: not valid UTF-8", key.display());
             Err(Failure::new(reason::FILE_FAILED, message).cure("save it as UTF-8"))
         }
         Err(error) => {
-            let message = format!("{} cannot be read: {error}", key.display());
+            let message = format!("failed to read {}: {error}", key.display());
             Err(Failure::new(reason::FILE_FAILED, message)
-                .cure("put the key of the authority there, or name another folder for a new authority"))
+                .cure("restore the CA's private key, or specify another directory to create a new CA"))
         }
     }
 }
@@ -215,14 +212,14 @@ fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
 }
 
 fn unwritten(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(reason::FILE_FAILED, format!("{} cannot be written: {error}", path.display()))
-        .cure("name a folder that you may write to")
+    Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
+        .cure("specify a writable directory")
 }
 
 #[allow(clippy::needless_pass_by_value)] // So that it can be named where errors are mapped.
 fn unmade(error: TlsError) -> Failure {
     Failure::new(reason::INVALID_ARGUMENT, error.to_string())
-        .cure("check the names, and that the folder has the authority of this cluster")
+        .cure("check the names, and that the directory contains this cluster's CA")
 }
 
 /// `certificates create`

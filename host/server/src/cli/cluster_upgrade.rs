@@ -20,9 +20,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Shows the release of each node, and whether the last upgrade is finalized.
+    /// Show each node's release, and whether the last upgrade is finalized.
     Version(ClusterArguments),
-    /// Finalizes an upgrade once all nodes run the new release. There is no way back afterwards.
+    /// Finalize a rolling upgrade once all nodes run the new release. This cannot be undone.
     Finalize(ClusterArguments),
 }
 
@@ -175,7 +175,8 @@ impl Report for VersionReport {
             Some(level) if self.finalized => write!(text, "the cluster is finalized at level {level}"),
             Some(level) if self.blockers.is_empty() => write!(
                 text,
-                "the cluster is at level {level}, and can still go back to the previous release; `quorate cluster finalize` completes the upgrade"
+                "the cluster is at level {level}, and can still be rolled back to the previous release; \
+                 `quorate cluster finalize` completes the upgrade"
             ),
             Some(level) => write!(text, "the cluster is at level {level}, and cannot be finalized yet:"),
         };

@@ -21,16 +21,16 @@ use std::{
 /// `quorate demo`
 #[derive(Args, Debug)]
 pub(crate) struct DemoArguments {
-    /// A folder with the built plugins counter.wasm and kv.wasm. [default: those in this binary]
+    /// Directory that contains counter.wasm and kv.wasm. [default: the built-in plugins]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) plugins: Option<PathBuf>,
-    /// A Cargo.lock, whose packages are the input; - for standard input. [default: that of Quorate itself]
+    /// Cargo.lock file whose packages serve as sample data; - for standard input. [default: Quorate's own]
     #[arg(long, value_name = "FILE")]
     pub(crate) input: Option<PathBuf>,
-    /// How many times the counter is incremented.
+    /// Number of times to increment the counter.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = value_parser!(u64).range(100..))]
     pub(crate) increments: u64,
-    /// Keep the folder with the data and the logs of the nodes, also when all went well.
+    /// Keep the nodes' data and logs even if the demo succeeds.
     #[arg(long)]
     pub(crate) keep: bool,
 }
@@ -40,8 +40,8 @@ const INPUT_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exit, Failure> {
     let binary = env::current_exe().map_err(|error| {
-        Failure::new(reason::INTERNAL, format!("this binary cannot be found: {error}"))
-            .cure("check that it is still where it was when it was started")
+        Failure::new(reason::INTERNAL, format!("failed to locate the quorate executable: {error}"))
+            .cure("check that the executable was not moved or deleted")
     })?;
     let demo = Demo {
         binary,
@@ -62,8 +62,9 @@ pub(super) async fn run(arguments: &DemoArguments, output: Output) -> Result<Exi
 
 fn read_plugins(folder: &Path) -> Result<Plugins, Failure> {
     let read = |name: &str| -> Result<Bytes, Failure> {
-        lines::read_whole(&folder.join(name), COMPONENT_BYTES_MAX)
-            .map_err(|failure| failure.cure("name a folder with both plugins, or leave --plugins out"))
+        lines::read_whole(&folder.join(name), COMPONENT_BYTES_MAX).map_err(|failure| {
+            failure.cure("specify a directory that contains both plugins, or omit --plugins")
+        })
     };
     Ok(Plugins { counter: read("counter.wasm")?, kv: read("kv.wasm")? })
 }
@@ -72,10 +73,13 @@ fn read_packages(path: &Path) -> Result<Packages, Failure> {
     let bytes = lines::read_whole(path, INPUT_BYTES_MAX)?;
     let text = str::from_utf8(&bytes).map_err(|error| error.to_string());
     text.and_then(packages).map_err(|why| {
-        Failure::new(reason::FILE_FAILED, format!("{} is no Cargo.lock with packages", path.display()))
-            .cause(why)
-            .cure("name a Cargo.lock with --input, or leave that out")
-            .exit(Exit::Usage)
+        Failure::new(
+            reason::FILE_FAILED,
+            format!("{} is not a Cargo.lock file with packages", path.display()),
+        )
+        .cause(why)
+        .cure("pass a Cargo.lock file to --input, or omit the option")
+        .exit(Exit::Usage)
     })
 }
 
@@ -84,7 +88,7 @@ impl From<DemoFailure> for Failure {
         let DemoFailure { error, folder } = failure;
         let failure = Self::from(error);
         let Some(folder) = folder else { return failure };
-        let logs = format!("the data and the logs of the nodes are in {}", folder.display());
+        let logs = format!("node data and logs are in {}", folder.display());
         let cure = match &failure.cure {
             Some(cure) => format!("{cure}; {logs}"),
             None => logs,
@@ -100,8 +104,10 @@ impl From<DemoError> for Failure {
             DemoError::Client(error) => Self::from(*error),
             DemoError::Cluster(error) => of_cluster(error),
             DemoError::Unexpected { .. } => Self::new(reason::INTERNAL, message)
-                .cure("check that --plugins names the plugins of this release, or leave it out"),
-            DemoError::Interrupted(_) => Self::new(reason::INTERRUPTED, message).cure("start it again"),
+                .cure("check that --plugins points to the plugins of this release, or omit the option"),
+            DemoError::Interrupted(_) => {
+                Self::new(reason::INTERRUPTED, message).cure("run the command again")
+            }
             DemoError::Signals(_) => Self::new(reason::INTERNAL, message),
         }
     }
@@ -111,19 +117,19 @@ fn of_cluster(error: ClusterError) -> Failure {
     let message = error.to_string();
     match error {
         ClusterError::Folder(_) | ClusterError::Write { .. } => Failure::new(reason::FILE_FAILED, message)
-            .cure("make room there, or name another folder in TMPDIR"),
+            .cure("free disk space, or set TMPDIR to another directory"),
         ClusterError::Certificates(_) => Failure::new(reason::INTERNAL, message),
         ClusterError::Ports(_) => Failure::new(reason::ADDRESS_UNAVAILABLE, message)
-            .cure("check that the loopback interface is up, and that not all of its ports are taken"),
+            .cure("check that the loopback interface is up and has free ports"),
         ClusterError::Start { .. } => Failure::new(reason::INTERNAL, message)
-            .cure("check that this binary is still where it was when the demo began"),
+            .cure("check that the quorate executable was not moved or deleted during the demo"),
         ClusterError::Ended { log, .. } => Failure::new(reason::INTERNAL, message).cause(log),
         ClusterError::TimedOut(TimedOut { what, patience, last }) => Failure::new(
             reason::DEADLINE_EXCEEDED,
-            format!("waited {patience:?} in vain until {what}"),
+            format!("timed out after {patience:?} waiting until {what}"),
         )
         .cause(last)
-        .cure("try again when the machine is less busy; if it happens again, look at the logs of the nodes"),
+        .cure("retry when the machine is less busy; if the error persists, check the node logs"),
     }
 }
 

@@ -25,19 +25,20 @@ use std::{
 /// `quorate node drain`
 #[derive(Args, Debug)]
 #[command(
-    after_help = "What is under way when it ends, or is stopped, goes on by itself; ask again for what is left."
+    after_help = "Moves that are in progress continue after this command exits or is interrupted. Run \
+         it again to move the remaining replicas."
 )]
 pub(crate) struct NodeDrainArguments {
-    /// The node, by number.
+    /// The node ID.
     #[arg(value_name = "NODE")]
     pub(crate) node: u64,
-    /// Change so many groups at a time.
+    /// Number of groups to move concurrently.
     #[arg(long, value_name = "COUNT", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) at_once: u16,
     /// How long to wait for each group, such as 30s or 5min.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "5min")]
     pub(crate) wait: Duration,
-    /// Only show what would be done.
+    /// Show the plan without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -47,7 +48,7 @@ pub(crate) struct NodeDrainArguments {
 /// `quorate node activate`
 #[derive(Args, Debug)]
 pub(crate) struct NodeActivateArguments {
-    /// The node, by number.
+    /// The node ID.
     #[arg(value_name = "NODE")]
     pub(crate) node: u64,
     #[command(flatten)]
@@ -73,7 +74,7 @@ pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Res
     }
     let nodes = client.list_nodes().await?.nodes;
     let emptied = nodes.iter().find(|known| known.id == node).ok_or_else(|| {
-        Failure::new(reason::NODE_NOT_FOUND, format!("there is no node {node}"))
+        Failure::new(reason::NODE_NOT_FOUND, format!("node {node} not found"))
             .cure("list the nodes with `quorate node list`")
     })?;
     let (asked_for, leaving): (Vec<Leaving>, Vec<Leaving>) =
@@ -115,10 +116,10 @@ pub(super) async fn drain(arguments: &NodeDrainArguments, output: Output) -> Res
     match report.failure() {
         Some(first) => Err(Failure::new(
             first.reason.clone(),
-            format!("{} of {} replicas cannot leave node {node}", report.left(), report.moves.len()),
+            format!("failed to move {} of {} replicas off node {node}", report.left(), report.moves.len()),
         )
-        .cause("the message beside each says why")
-        .cure("drain the node again when what it says is mended")),
+        .cause("the output shows the error for each replica")
+        .cure("fix those errors, then drain the node again")),
         None => Ok(()),
     }
 }
@@ -186,9 +187,9 @@ fn chosen(leaving: &[Leaving], emptied: &Node, nodes: &[Node]) -> Vec<Result<u64
     let failure = |error: PlacementError| {
         let why = match error {
             PlacementError::TooFew { known: 0, .. } => {
-                "every other node holds one already; add a node".to_owned()
+                "every other node already has a replica of this group; add a node".to_owned()
             }
-            error => format!("no node can take it: {error}"),
+            error => format!("no node can accept the replica: {error}"),
         };
         Failure::new(reason::NOT_ENOUGH_NODES, why)
     };

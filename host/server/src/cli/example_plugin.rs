@@ -9,10 +9,10 @@ use std::{fs, path::PathBuf};
 /// `quorate plugin example`
 #[derive(Args, Debug)]
 pub(crate) struct PluginExampleArguments {
-    /// Which one.
+    /// The example plugin.
     #[arg(value_enum, value_name = "NAME")]
     pub(crate) name: ExampleArgument,
-    /// Where to write the component. [default: NAME.wasm in the current folder]
+    /// Output file for the component. [default: NAME.wasm in the current directory]
     #[arg(long, short, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -20,9 +20,10 @@ pub(crate) struct PluginExampleArguments {
 /// A plugin that is part of this binary.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ExampleArgument {
-    /// A number that many can add to: `add 3`, `subtract 1`; the query `get`.
+    /// A shared counter. Commands: `add 3`, `subtract 1`. Query: `get`.
     Counter,
-    /// Keys and values in order: `put KEY VALUE`, `delete KEY`; the queries `get KEY` and `scan PREFIX`.
+    /// An ordered key-value store. Commands: `put KEY VALUE`, `delete KEY`. Queries: `get KEY`, `scan
+    /// PREFIX`.
     Kv,
 }
 
@@ -34,8 +35,8 @@ pub(super) fn run(arguments: PluginExampleArguments, output: Output) -> Result<(
     };
     let file = arguments.out.unwrap_or_else(|| format!("{name}.wasm").into());
     fs::write(&file, &component).map_err(|error| {
-        Failure::new(reason::FILE_FAILED, format!("{} cannot be written: {error}", file.display()))
-            .cure("check the folder and its permissions, or name another file with --out")
+        Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", file.display()))
+            .cure("check the directory and its permissions, or specify another file with --out")
     })?;
     output.print(&ExampleReport { name, file, size_bytes: component.len() as u64 })
 }

@@ -20,19 +20,19 @@ pub(crate) enum Exit {
 /// What the exit codes mean, as the help shows it.
 pub(crate) const HELP: &str = "\
 Exit codes:
-  0  done
-  1  failed
-  2  the command line or the configuration file is not right
+  0  success
+  1  failure
+  2  invalid command line or configuration file
   3  the plugin rejected a command or a query
-  4  it is not known whether a command was applied
+  4  unknown outcome: the command may or may not have been applied
   5  the plugin trapped
-Of many commands (submit --lines) the gravest counts: 4, 1, 5, 3, 0.
+With submit --lines, the most severe code is returned, in this order: 4, 1, 5, 3, 0.
 
 `quorate help errors CODE` explains an error.
 
 Environment:
-  QUORATE_SERVER  addresses of nodes, separated by commas; --server goes before it
-  QUORATE_TOKEN   the token to show, if the cluster asks for one; --token-file goes before it";
+  QUORATE_SERVER  comma-separated node addresses; overridden by --server
+  QUORATE_TOKEN   the authentication token, if the cluster requires one; overridden by --token-file";
 
 impl Exit {
     /// The same, or a failure if all was done.

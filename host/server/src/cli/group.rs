@@ -32,21 +32,21 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 /// `quorate group`. Commands about one matter share a file, which lists them.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// Creates a group that runs a plugin.
+    /// Create a group that runs a plugin.
     Create(Box<GroupCreateArguments>),
-    /// Lists groups.
+    /// List groups.
     List(GroupListArguments),
-    /// Shows a group and all its replicas.
+    /// Show details of a group and its replicas.
     Describe(GroupNameArguments),
-    /// Deletes a group with all its data. There is no way back.
+    /// Delete a group and all its data. This cannot be undone.
     Delete(GroupNameArguments),
-    /// Changes the execution version or the limits of groups.
+    /// Change the execution version or limits of groups.
     Set(settings::GroupSetArguments),
     #[command(flatten)]
     Snapshots(snapshots::SnapshotsCommand),
     #[command(flatten)]
     Leadership(leadership::LeadershipCommand),
-    /// Hands leaderships over until the nodes lead equally many groups.
+    /// Distribute group leadership evenly across nodes.
     Rebalance(rebalance::RebalanceArguments),
     #[command(flatten)]
     Versions(versions::VersionsCommand),
@@ -54,9 +54,9 @@ pub(crate) enum GroupCommand {
     Traps(traps::TrapsCommand),
     #[command(flatten)]
     Pause(pause::PauseCommand),
-    /// Goes on with what is left of groups without a majority.
+    /// Recover groups from their surviving replicas after quorum loss. This can lose data.
     Recover(recovery::RecoverArguments),
-    /// Lists, adds, removes and promotes the members of a group.
+    /// List, add, remove and promote a group's members.
     #[command(subcommand)]
     Members(members::MembersCommand),
 }
@@ -85,30 +85,30 @@ pub(crate) struct GroupCreateArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The plugin that it runs: tenant/name@version.
+    /// The plugin to run: tenant/name@version.
     #[arg(long, value_name = "REFERENCE")]
     pub(crate) plugin: PluginReference,
-    /// How many replicas that hold data. [default: 3, or as many as there are founding nodes when they are
-    /// fewer, less the witnesses]
+    /// Number of data replicas. [default: 3, or the number of initial nodes if smaller, minus the
+    /// witnesses]
     #[arg(long, value_name = "COUNT")]
     pub(crate) replicas: Option<u32>,
-    /// The nodes that hold them, by number. [default: the cluster chooses]
+    /// IDs of the nodes for the data replicas. [default: chosen automatically]
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) nodes: Vec<u64>,
-    /// How many witnesses beside them, which vote and hold no data. [default: 0]
+    /// Number of witnesses: additional voters that store no data. [default: 0]
     #[arg(long, value_name = "COUNT")]
     pub(crate) witnesses: Option<u32>,
-    /// The nodes that hold the witnesses, by number. [default: the cluster chooses]
+    /// IDs of the nodes for the witnesses. [default: chosen automatically]
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) witness_nodes: Vec<u64>,
-    /// It takes no more commands once so many have trapped in a row. [default: it goes on whatever traps]
+    /// Freeze the group after this many consecutive traps. A frozen group refuses commands. [default:
+    /// never]
     #[arg(long, value_name = "TRAPS")]
     pub(crate) freeze_after: Option<u32>,
-    /// A limit other than the default, such as command_bytes_max=65536; may be given several times.
+    /// Override a default limit, such as command_bytes_max=65536; may be repeated.
     #[arg(long = "limit", value_name = "NAME=NUMBER", value_parser = limits::parse)]
     pub(crate) limits: Vec<(String, u64)>,
-    /// How the checkpoints of a memory machine are taken: while commands wait, or by another instance while
-    /// they go on.
+    /// Checkpoint mode, for a memory machine.
     #[arg(long, value_name = "MODE", value_enum, default_value = "inline")]
     pub(crate) checkpoints: snapshots::CheckpointModeArgument,
     #[command(flatten)]
@@ -118,7 +118,7 @@ pub(crate) struct GroupCreateArguments {
 /// `quorate group list`
 #[derive(Args, Debug)]
 pub(crate) struct GroupListArguments {
-    /// Only those of this tenant.
+    /// Filter by tenant.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
     #[command(flatten)]
@@ -218,7 +218,7 @@ pub(super) async fn gather(client: &Client, name: &str) -> Result<Gathered, Fail
     let described = client.describe_group(name).await?;
     let mut group = described
         .group
-        .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's answer says nothing of the group"))?;
+        .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's response does not include the group"))?;
     let mut replicas: Vec<_> = described.replica.into_iter().collect();
     let joining = group.change.iter().flat_map(|change| &change.wanted);
     let placed: BTreeSet<u64> = group.members.iter().chain(joining).map(|member| member.node).collect();

@@ -29,8 +29,8 @@ fn errors(code: Option<&str>) -> Result<&'static str, Failure> {
     let wanted = code.to_ascii_uppercase();
     let mut sections = PAGE.split(HEADING).skip(1);
     sections.find(|section| section.lines().next() == Some(&wanted)).ok_or_else(|| {
-        Failure::new(reason::INVALID_ARGUMENT, format!("there is no error {code:?}"))
-            .cure("`quorate help errors` prints all of them")
+        Failure::new(reason::INVALID_ARGUMENT, format!("unknown error code {code:?}"))
+            .cure("list all codes with `quorate help errors`")
             .exit(Exit::Usage)
     })
 }
@@ -41,7 +41,7 @@ mod tests {
     use clap::CommandFactory;
     use std::{env, fs, path::Path};
 
-    const TABLE_HEAD: &str = "| command | what it does |\n| --- | --- |\n";
+    const TABLE_HEAD: &str = "| Command | Description |\n| --- | --- |\n";
 
     #[test]
     fn only_questions_about_errors_are_answered() {

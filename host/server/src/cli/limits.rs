@@ -39,9 +39,9 @@ quorate_types::with_group_limits!(limits);
 
 /// Reads `NAME=NUMBER`; digits may be grouped by `_`.
 pub(crate) fn parse(text: &str) -> Result<(String, u64), String> {
-    let (name, number) = text.split_once('=').ok_or("it is not of the form NAME=NUMBER")?;
+    let (name, number) = text.split_once('=').ok_or("expected NAME=NUMBER")?;
     if !NAMES.contains(&name) {
-        return Err(format!("there is no limit {name:?}; there are {}", NAMES.join(", ")));
+        return Err(format!("unknown limit {name:?}; use one of: {}", NAMES.join(", ")));
     }
     let number = number.replace('_', "").parse().map_err(|_| format!("{number:?} is not a number"))?;
     Ok((name.to_owned(), number))

@@ -52,7 +52,7 @@ impl<R: BufRead> Lines<R> {
 
     fn next(&mut self) -> io::Result<Option<Line>> {
         if self.number == 0 && is_utf_16(self.reader.fill_buf()?) {
-            return Err(invalid("it is text in UTF-16; save it as UTF-8"));
+            return Err(invalid("the input is UTF-16; save it as UTF-8"));
         }
         loop {
             let mut line = Vec::new();
@@ -203,7 +203,7 @@ fn claim_stdin() -> Result<io::Stdin, Failure> {
     static CLAIMED: AtomicBool = AtomicBool::new(false);
     if CLAIMED.swap(true, Ordering::Relaxed) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, "two arguments read standard input")
-            .cure("give `-` for one of them, and a file for the other")
+            .cure("use `-` for only one of them, and a file for the other")
             .exit(Exit::Usage));
     }
     Ok(io::stdin())
@@ -231,7 +231,7 @@ pub(crate) fn read_whole(path: &Path, bytes_max: usize) -> Result<Bytes, Failure
     if bytes.len() > bytes_max {
         return Err(Failure::new(
             reason::FILE_FAILED,
-            format!("{name} has more than {bytes_max} bytes, which is more than any node takes"),
+            format!("{name} has more than {bytes_max} bytes, the maximum that any node accepts"),
         ));
     }
     Ok(bytes.into())
@@ -245,11 +245,11 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<String, Failure
     let bytes = read_whole(path, bytes_max)?;
     let bytes = bytes.strip_prefix(MARK).unwrap_or(&bytes);
     let why = match str::from_utf8(bytes) {
-        _ if is_utf_16(bytes) => "it is text in UTF-16".to_owned(),
+        _ if is_utf_16(bytes) => "the input is UTF-16".to_owned(),
         Ok(text) => return Ok(text.to_owned()),
         Err(error) => error.to_string(),
     };
-    Err(Failure::new(reason::INVALID_ARGUMENT, format!("{} cannot be read: {why}", name(path)))
+    Err(Failure::new(reason::INVALID_ARGUMENT, format!("failed to read {}: {why}", name(path)))
         .cure("save it as UTF-8"))
 }
 
@@ -270,10 +270,10 @@ pub(crate) fn read_commands(path: &Path) -> Result<Vec<Bytes>, Failure> {
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
     let name = name(path);
     let cure = match error.kind() {
-        io::ErrorKind::InvalidData => "give it one command a line",
+        io::ErrorKind::InvalidData => "put one command on each line",
         _ => "check the path and its permissions",
     };
-    Failure::new(reason::FILE_FAILED, format!("{name} cannot be read: {error}")).cure(cure)
+    Failure::new(reason::FILE_FAILED, format!("failed to read {name}: {error}")).cure(cure)
 }
 
 #[cfg(test)]

@@ -27,10 +27,10 @@ use tokio::{task::spawn_blocking, time::timeout};
 /// `quorate plugin build`
 #[derive(Args, Debug)]
 pub(crate) struct PluginBuildArguments {
-    /// The plugin's folder, which holds its Cargo.toml or quorate.toml.
+    /// The plugin's source directory, which contains its Cargo.toml or quorate.toml.
     #[arg(default_value = ".", value_name = "FOLDER")]
     pub(crate) folder: PathBuf,
-    /// Where to write the component. [default: NAME.wasm in the current folder]
+    /// Output file for the component. [default: NAME.wasm in the current directory]
     #[arg(long, short, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -38,11 +38,11 @@ pub(crate) struct PluginBuildArguments {
 /// `quorate plugin check`
 #[derive(Args, Debug)]
 pub(crate) struct PluginCheckArguments {
-    /// The component.
+    /// The WebAssembly component file.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Commands to try the plugin with, one a line; `-` for standard input. [default: derived ones, which few
-    /// plugins understand]
+    /// File of sample commands, one per line; `-` for standard input. [default: generated commands, which
+    /// most plugins reject]
     #[arg(long, value_name = "FILE")]
     pub(crate) commands: Option<PathBuf>,
 }
@@ -107,16 +107,15 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
 /// The name of the plugin's folder, in the current one.
 fn default_out(arguments: &PluginBuildArguments) -> Result<PathBuf, Failure> {
     let folder = arguments.folder.canonicalize().map_err(|error| {
-        let message = format!("the folder {} cannot be read: {error}", arguments.folder.display());
+        let message = format!("failed to read directory {}: {error}", arguments.folder.display());
         Failure::new(reason::FILE_FAILED, message)
-            .cure("name the folder that holds the plugin's Cargo.toml or quorate.toml")
+            .cure("specify the directory that contains the plugin's Cargo.toml or quorate.toml")
     })?;
     match folder.file_name() {
         // Appended: the folder `kv.v2` is not about a file `kv`.
         Some(name) => Ok(PathBuf::from([name, OsStr::new(".wasm")].into_iter().collect::<OsString>())),
-        None => {
-            Err(Failure::new(reason::FILE_FAILED, "the root folder is no plugin").cure("name its folder"))
-        }
+        None => Err(Failure::new(reason::FILE_FAILED, "the root directory cannot be a plugin directory")
+            .cure("specify the plugin's source directory")),
     }
 }
 
@@ -128,10 +127,10 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
         None => Vec::new(),
     };
     if arguments.commands.is_some() && commands.is_empty() {
-        tracing::warn!("the --commands file has no commands; using derived ones");
+        tracing::warn!("the --commands file has no commands; using generated ones");
     }
     let spinner = spinner();
-    spinner.set_message("checking, compiling and trying");
+    spinner.set_message("validating, compiling and running");
     let engine = trial_engine()?;
     let mut logs = PluginLines::default();
     let examined =
@@ -166,11 +165,9 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
             trapped: determinism.trapped,
             first_trap: determinism.first_trap,
             migration: determinism.migration.map(|migration| match migration {
-                Ok(()) => {
-                    "of its own state, as one of a former version, went the same way everywhere".to_owned()
-                }
+                Ok(()) => "from the plugin's own state gave the same result in every run".to_owned(),
                 Err(why) => {
-                    format!("of its own state, as one of a former version, was refused everywhere: {why}")
+                    format!("from the plugin's own state was refused in every run: {why}")
                 }
             }),
         },

@@ -23,11 +23,12 @@ pub(super) async fn call<Response: Message + Default>(
         spawn_blocking(move || exchange(&socket, &request))
     };
     let answer = asked.await.unwrap_or_else(|error| Err(error.into())).map_err(|error| {
-        let message = format!("the node of this folder cannot be asked at {}: {error}", socket.display());
+        let message = format!("failed to contact the node at {}: {error}", socket.display());
         Failure::new(reason::FILE_FAILED, message)
-            .cure("name the data folder of a node that runs, and be the user that it runs as")
+            .cure("specify the data directory of a running node, and run this command as the node's user")
     })?;
-    let nonsense = || Failure::new(reason::INTERNAL, "the node answered what this version does not know");
+    let nonsense =
+        || Failure::new(reason::INTERNAL, "the node sent a response that this version does not recognize");
     match answer.split_first() {
         Some((0, response)) => Response::decode(response).map_err(|_| nonsense()),
         Some((1, failure)) => {

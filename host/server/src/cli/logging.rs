@@ -43,14 +43,14 @@ pub(crate) fn start(
 ) -> Result<(), Failure> {
     let text = filter.unwrap_or(default);
     let filter = EnvFilter::try_new(text).map_err(|error| {
-        Failure::new(reason::INVALID_ARGUMENT, format!("--log {text:?} is not a filter: {error}"))
-            .cure("give a level, such as info, or levels by module, such as warn,quorate_server=debug")
+        Failure::new(reason::INVALID_ARGUMENT, format!("invalid --log filter {text:?}: {error}"))
+            .cure("specify a level, such as info, or levels per module, such as warn,quorate_server=debug")
             .exit(Exit::Usage)
     })?;
     let writer = match of {
         LogOf::Node => {
             write_queue().map_err(|error| {
-                Failure::new(reason::INTERNAL, format!("no thread can be started: {error}"))
+                Failure::new(reason::INTERNAL, format!("failed to start a thread: {error}"))
             })?;
             panic::set_hook(Box::new(log_panic));
             BoxMakeWriter::new(|| Masked(LogLine(&QUEUE)))
@@ -83,7 +83,7 @@ pub(crate) fn end(last_words: Option<&str>) {
 fn write_queue() -> io::Result<()> {
     // Of its own, since whoever holds the lock of the standard library's may wait for ever.
     let mut errors = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-    let tell = |lines| tracing::warn!(lines, "lines of the log are missing here: nobody read them in time");
+    let tell = |lines| tracing::warn!(lines, "log lines dropped: the log reader is too slow");
     let write = move || {
         loop {
             QUEUE.write_next(&mut errors, tell);

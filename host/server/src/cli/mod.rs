@@ -128,7 +128,7 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
     let runtime = builder
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(reason::INTERNAL, format!("no threads can be started: {error}")))?;
+        .map_err(|error| Failure::new(reason::INTERNAL, format!("failed to start threads: {error}")))?;
     let done = runtime.block_on(dispatch(arguments.command, output));
     runtime.shutdown_timeout(patience);
     done

@@ -16,8 +16,11 @@ const PROGRAM: &str = "quorate-nacos";
 pub(super) fn find() -> Result<PathBuf, Failure> {
     let program = env::current_exe().ok().and_then(|own| Some(own.parent()?.join(PROGRAM)));
     program.filter(|program| program.exists()).ok_or_else(|| {
-        Failure::new(reason::FILE_FAILED, format!("there is no {PROGRAM} beside this program"))
-            .cure(format!("copy {PROGRAM} there from where this program was built or installed"))
+        Failure::new(
+            reason::FILE_FAILED,
+            format!("{PROGRAM} was not found in the directory of the quorate executable"),
+        )
+        .cure(format!("copy {PROGRAM} into that directory from your Quorate build or installation"))
     })
 }
 

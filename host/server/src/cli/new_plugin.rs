@@ -14,18 +14,18 @@ use std::{
 /// `quorate plugin new`
 #[derive(Args, Debug)]
 pub(crate) struct PluginNewArguments {
-    /// The plugin, and the folder that is made in the current one: small letters, digits and `-`, beginning
+    /// Name of the plugin and of the subdirectory to create: lowercase letters, digits and `-`, starting
     /// with a letter.
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
-    /// The language it is written in.
+    /// The programming language.
     #[arg(long, value_enum, default_value_t, value_name = "LANGUAGE")]
     pub(crate) lang: PluginLanguageArgument,
-    /// Where it keeps its state.
+    /// Where the plugin keeps its state.
     #[arg(long, value_enum, default_value_t, value_name = "KIND")]
     pub(crate) kind: PluginKindArgument,
-    /// Of a plugin in Rust: the folder of the SDK, `guest-sdk/rust` of a clone of Quorate. [default: found in
-    /// the current folder or one above]
+    /// Rust only: path to the SDK, which is `guest-sdk/rust` in a clone of Quorate. [default: search the
+    /// current directory and its parents]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) sdk: Option<PathBuf>,
 }
@@ -50,10 +50,10 @@ pub(crate) enum PluginLanguageArgument {
 /// Where a plugin keeps its state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PluginKindArgument {
-    /// In the store of its group: the kind to begin with.
+    /// In the group's key-value store. Start with this kind.
     #[default]
     Store,
-    /// In its memory, saved in snapshots: for small state.
+    /// In the plugin's memory, saved in snapshots. Suitable for small states.
     Memory,
 }
 
@@ -143,19 +143,19 @@ const NAMES_TAKEN: [&str; 54] = [
 /// Why no plugin is begun.
 #[derive(Debug, thiserror::Error)]
 enum NewPluginError {
-    #[error("{0:?} cannot be the name of a plugin")]
+    #[error("invalid plugin name {0:?}")]
     Name(String),
-    #[error("{} is there already, and nothing in it was touched", .0.display())]
+    #[error("{} already exists, and was not modified", .0.display())]
     Exists(PathBuf),
-    #[error("no folder {SDK_IN_CLONE} is in {} or a folder above it", .0.display())]
+    #[error("{SDK_IN_CLONE} was not found in {} or any parent directory", .0.display())]
     NoSdk(PathBuf),
-    #[error("{} is not the SDK: it holds no Cargo.toml of the package quorate-guest", .0.display())]
+    #[error("{} is not the SDK: it has no Cargo.toml for the package quorate-guest", .0.display())]
     NotSdk(PathBuf),
-    #[error("only a plugin in Rust is told where its SDK is: others get a copy of it")]
+    #[error("--sdk applies only to Rust plugins; other languages get a copy of their SDK")]
     SdkOfOther,
-    #[error("the path {} of the SDK is not UTF-8, which a Cargo.toml must be", .0.display())]
+    #[error("the SDK path {} is not UTF-8, which Cargo.toml requires", .0.display())]
     SdkPath(PathBuf),
-    #[error("{} cannot be made: {source}", path.display())]
+    #[error("failed to create {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
 }
 
@@ -166,22 +166,25 @@ impl From<NewPluginError> for Failure {
             NewPluginError::Name(_) => (
                 reason::INVALID_NAME,
                 format!(
-                    "choose 1 to {NAME_PART_BYTES_MAX} of a-z, 0-9 and -, beginning with a letter, ending with a letter or a \
-                     digit, and for a plugin in Rust no word of the language nor a crate that it is built with"
+                    "use 1 to {NAME_PART_BYTES_MAX} characters from a-z, 0-9 and -, starting with a \
+                     letter and ending with a letter or digit; a Rust plugin cannot be named after a \
+                     keyword or a crate that it is built with"
                 ),
             ),
-            NewPluginError::Exists(_) => (reason::FILE_FAILED, "choose another name or folder".into()),
+            NewPluginError::Exists(_) => (reason::FILE_FAILED, "choose another name or directory".into()),
             NewPluginError::NoSdk(_) => (
                 reason::FILE_FAILED,
-                format!("say where it is with --sdk CLONE/{SDK_IN_CLONE}, or work in a clone of Quorate"),
+                format!("specify --sdk CLONE/{SDK_IN_CLONE}, or run this command in a clone of Quorate"),
             ),
             NewPluginError::NotSdk(_) => {
-                (reason::FILE_FAILED, format!("name the folder {SDK_IN_CLONE} of a clone of Quorate"))
+                (reason::FILE_FAILED, format!("specify the directory {SDK_IN_CLONE} in a clone of Quorate"))
             }
-            NewPluginError::SdkOfOther => (reason::INVALID_ARGUMENT, "leave --sdk out".into()),
-            NewPluginError::SdkPath(_) => (reason::FILE_FAILED, "put the clone into another folder".into()),
+            NewPluginError::SdkOfOther => (reason::INVALID_ARGUMENT, "omit --sdk".into()),
+            NewPluginError::SdkPath(_) => {
+                (reason::FILE_FAILED, "move the clone to a path that is valid UTF-8".into())
+            }
             NewPluginError::Io { .. } => {
-                (reason::FILE_FAILED, "check the folder's permissions and its disk".into())
+                (reason::FILE_FAILED, "check the directory's permissions and free disk space".into())
             }
         };
         Self::new(reason, message).cure(cure)

@@ -73,7 +73,7 @@ pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result
             Ok(Some(Progress::Waiting(why))) => why,
             Ok(None) => {
                 let kind = errors::NODE_NOT_FOUND;
-                return Err(Failure::new(kind.reason, format!("there is no node {node}")).cure(kind.remedy));
+                return Err(Failure::new(kind.reason, format!("node {node} not found")).cure(kind.remedy));
             }
             Err(error) if is_permanent(&error) => return Err(error.into()),
             Err(error) => error.message,

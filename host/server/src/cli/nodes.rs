@@ -19,29 +19,28 @@ use quorate_proto::reason;
 /// `quorate node`
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Lists the nodes of the cluster.
+    /// List the cluster's nodes.
     List(NodeListArguments),
-    /// Shows nodes and the replicas they hold.
+    /// Show the status of nodes and their replicas.
     Status(NodeStatusArguments),
-    /// Waits until a restarted node has caught up, so that the next one may be restarted.
+    /// Wait until a restarted node has caught up, so that the next one can be restarted.
     Wait(NodeWaitArguments),
-    /// Applies a changed configuration file to a running node, all or nothing.
+    /// Reload a running node's configuration file. Either all changes are applied, or none.
     Reload(NodeReloadArguments),
-    /// Moves every replica of a node to others, and gives it no more.
+    /// Move all replicas off a node, and stop placing new ones on it.
     Drain(NodeDrainArguments),
-    /// Has a node be given replicas again.
+    /// Allow replicas to be placed on a drained node again.
     Activate(NodeActivateArguments),
-    /// Removes a node for good, once it holds nothing.
+    /// Permanently remove a node that has no replicas.
     Remove(NodeRemoveArguments),
 }
 
 /// `quorate node remove`
 #[derive(Args, Debug)]
-#[command(
-    after_help = "Its number is never used again. To have the machine back, start it with an empty data folder and another number."
-)]
+#[command(after_help = "A removed node's ID cannot be reused. To add the machine again, start it with an \
+         empty data directory and a new ID.")]
 pub(crate) struct NodeRemoveArguments {
-    /// The node, by number.
+    /// The node ID.
     #[arg(value_name = "NODE")]
     pub(crate) node: u64,
     #[command(flatten)]
@@ -58,7 +57,7 @@ pub(crate) struct NodeListArguments {
 /// `quorate node status`
 #[derive(Args, Debug)]
 pub(crate) struct NodeStatusArguments {
-    /// The node, by number. [default: all of them]
+    /// The node ID. [default: all nodes]
     #[arg(value_name = "NODE")]
     pub(crate) node: Option<u64>,
     #[command(flatten)]
@@ -95,7 +94,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
     if let Some(wanted) = arguments.node {
         nodes.retain(|node| node.id == wanted);
         if nodes.is_empty() {
-            return Err(Failure::new(reason::NODE_NOT_FOUND, format!("there is no node {wanted}"))
+            return Err(Failure::new(reason::NODE_NOT_FOUND, format!("node {wanted} not found"))
                 .cure("list the nodes with `quorate node list`"));
         }
     }

@@ -98,7 +98,7 @@ pub(super) fn write(parts: &[&[u8]]) -> Result<(), Failure> {
         // Whoever read it has seen enough, as `head` has.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         Err(error) => {
-            Err(Failure::new(reason::FILE_FAILED, format!("standard output cannot be written: {error}")))
+            Err(Failure::new(reason::FILE_FAILED, format!("failed to write to standard output: {error}")))
         }
         Ok(()) => Ok(()),
     }

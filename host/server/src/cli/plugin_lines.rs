@@ -26,7 +26,7 @@ impl PluginLines {
         let mut text = vec![format!("{heading}:")];
         text.extend(self.lines.iter().cloned());
         if self.left_out > 0 {
-            text.push(format!("({} more lines are left out)", self.left_out));
+            text.push(format!("({} more lines omitted)", self.left_out));
         }
         (!self.lines.is_empty()).then(|| text.join("\n    "))
     }
@@ -52,7 +52,7 @@ mod tests {
         lines.add(&many);
         lines.add(&[line(0), line(0)]);
         let text = lines.below("it said").expect("there are some");
-        let end = format!("\n    info line {SHOWN_LINES_MAX}\n    (7 more lines are left out)");
+        let end = format!("\n    info line {SHOWN_LINES_MAX}\n    (7 more lines omitted)");
         assert!(text.ends_with(&end), "{text}");
         assert_eq!(serde_json::to_value(&lines).expect("a plain value")["left_out"], 7);
     }

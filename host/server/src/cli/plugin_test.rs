@@ -20,10 +20,10 @@ use std::path::PathBuf;
 /// `quorate plugin test`
 #[derive(Args, Debug)]
 pub(crate) struct PluginTestArguments {
-    /// The component.
+    /// The WebAssembly component file.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// The script: cases of what happens and what must come of it, in TOML.
+    /// The test script: a TOML file of test cases, with steps and expected results.
     #[arg(default_value = "tests.toml", value_name = "SCRIPT")]
     pub(crate) script: PathBuf,
 }
@@ -36,13 +36,13 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     let bytes = lines::read_whole(&arguments.file, COMPONENT_BYTES_MAX)?;
     let script = lines::read_text(&arguments.script, SCRIPT_BYTES_MAX)?;
     let script = Script::parse(&script).map_err(|error| {
-        let message = format!("{} is not a script: {error}", arguments.script.display());
+        let message = format!("{} is not a valid test script: {error}", arguments.script.display());
         let cure = match &error {
             ScriptError::Syntax(syntax) => quotes_remedy(&script, syntax),
             ScriptError::Step { .. } | ScriptError::Empty => None,
         };
         Failure::new(reason::INVALID_ARGUMENT, message)
-            .cure(cure.unwrap_or("write it as docs/plugins/testing.md says"))
+            .cure(cure.unwrap_or("see docs/plugins/testing.md for the format"))
     })?;
     let spinner = spinner();
     spinner.set_message("compiling and testing");
@@ -68,9 +68,8 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     spinner.finish_and_clear();
     let Summary { cases, steps, fuel } = outcome.map_err(|failures| {
         let all: Vec<String> = failures.iter().map(ToString::to_string).collect();
-        let message =
-            format!("{} of {} cases went otherwise:\n{}", all.len(), script.cases.len(), all.join("\n"));
-        Failure::new(reason::PLUGIN_TEST_FAILED, message).cure("correct the plugin, or the script")
+        let message = format!("{} of {} cases failed:\n{}", all.len(), script.cases.len(), all.join("\n"));
+        Failure::new(reason::PLUGIN_TEST_FAILED, message).cure("fix the plugin or the script")
     })?;
     output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, logs })
 }

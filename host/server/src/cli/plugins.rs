@@ -22,21 +22,21 @@ use std::{path::PathBuf, time::Duration};
 /// `quorate plugin`
 #[derive(Debug, Subcommand)]
 pub(crate) enum PluginCommand {
-    /// Makes a folder with the source of a small plugin.
+    /// Create a plugin project from a template.
     New(PluginNewArguments),
-    /// Writes a plugin that is built already.
+    /// Write a prebuilt example plugin to a file.
     Example(PluginExampleArguments),
-    /// Builds a plugin from its source.
+    /// Build a plugin from source.
     Build(PluginBuildArguments),
-    /// Runs a component through a script.
+    /// Run a test script against a component.
     Test(PluginTestArguments),
-    /// Checks a component as an upload does.
+    /// Validate a component locally, with the checks that an upload performs.
     Check(PluginCheckArguments),
-    /// Uploads a component and publishes it.
+    /// Upload a component and publish it as a plugin version.
     Upload(PluginUploadArguments),
-    /// Lists published plugins.
+    /// List published plugins.
     List(PluginListArguments),
-    /// Removes a published version that no group needs.
+    /// Remove a published version that no group needs.
     #[command(alias = "delete")]
     Remove(PluginRemoveArguments),
 }
@@ -73,7 +73,7 @@ pub(crate) struct PluginUploadArguments {
     /// The name to publish under: tenant/name@version.
     #[arg(value_name = "REFERENCE")]
     pub(crate) reference: PluginReference,
-    /// The component.
+    /// The WebAssembly component file.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub(crate) struct PluginUploadArguments {
 /// `quorate plugin list`
 #[derive(Args, Debug)]
 pub(crate) struct PluginListArguments {
-    /// Only those of this tenant.
+    /// Filter by tenant.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
     #[command(flatten)]
@@ -115,7 +115,7 @@ async fn upload(arguments: PluginUploadArguments, output: Output) -> Result<(), 
     let on_progress = move |progress_now: UploadProgress| {
         progress.set_position(progress_now.sent_bytes);
         if progress_now.sent_bytes == progress_now.total_bytes {
-            progress.set_message("checking, compiling and copying");
+            progress.set_message("validating, compiling and replicating");
         }
     };
     let uploaded = client.upload_plugin(&arguments.reference.to_string(), bytes, on_progress).await;

@@ -24,14 +24,14 @@ pub(crate) struct QueryArguments {
     pub(crate) group: GroupName,
     #[command(flatten)]
     pub(crate) input: QueryInput,
-    /// How fresh the state must be.
+    /// The read consistency level.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) consistency: ConsistencyArgument,
-    /// With --consistency bounded: how old the state may be, such as 500ms.
+    /// With --consistency bounded: the maximum age of the state, such as 500ms.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[arg(required_if_eq("consistency", "bounded"))]
     pub(crate) max_staleness: Option<Duration>,
-    /// Write a reply's bytes as they are and nothing else. A rejection or trap goes to standard error.
+    /// Write only the raw reply bytes to standard output. A rejection or trap goes to standard error.
     #[arg(long)]
     pub(crate) raw: bool,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub(crate) struct QueryInput {
     /// The request, as text.
     #[arg(value_name = "REQUEST")]
     pub(crate) request: Option<String>,
-    /// A file that is the request; - for standard input.
+    /// Read the request from a file; - for standard input.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 }
@@ -53,14 +53,15 @@ pub(crate) struct QueryInput {
 /// How fresh the state must be that a query sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ConsistencyArgument {
-    /// Everything that was answered before; needs a majority.
+    /// See every previously acknowledged command. Requires a quorum.
     #[default]
     Linearizable,
-    /// The same, from the leader's lease where there is one: no round of messages, and a trust in clocks.
+    /// Like linearizable, but use the leader lease if there is one. Saves a round trip, and relies on
+    /// clocks.
     Lease,
-    /// What was answered until --max-staleness ago.
+    /// See every command that was acknowledged at least --max-staleness ago.
     Bounded,
-    /// What the node that is asked has applied, however old.
+    /// Read the contacted node's state, however stale.
     Local,
 }
 
@@ -88,7 +89,7 @@ fn consistency(
         (ConsistencyArgument::Local, None) => Ok(Consistency::Local),
         _ => Err(Failure::new(
             reason::INVALID_ARGUMENT,
-            "--max-staleness and --consistency bounded belong together".to_owned(),
+            "--max-staleness and --consistency bounded must be used together".to_owned(),
         )),
     }
 }

@@ -27,7 +27,7 @@ use tokio::time::timeout;
                   nothing is applied."
 )]
 pub(crate) struct NodeReloadArguments {
-    /// The node, by ID.
+    /// The node ID.
     #[arg(value_name = "NODE", group = "target")]
     pub(crate) node: Option<u64>,
     /// The data directory of a node on this machine. Needs no token or TLS, but must be run as the node's
@@ -68,7 +68,7 @@ async fn reload_remote(id: u64, arguments: &ServerArguments) -> Result<ReloadNod
         Failure::new(reason::NODE_NOT_FOUND, message).cure("list the nodes with `quorate node list`")
     };
     let node =
-        nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("there is no node {id}")))?;
+        nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("node {id} not found")))?;
     // A replacement may have taken over the address.
     let answering = client.node_status_at(&node.address).await?.id;
     if answering != id {

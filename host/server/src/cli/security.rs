@@ -21,12 +21,12 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// `quorate cluster`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Shows what the nodes do with clients that show no token, and which they have served.
+    /// Show each node's authentication mode, and the unauthenticated clients that it has served.
     Security(ClusterArguments),
-    /// Has the cluster ask for tokens. First it lists clients that show none, and serves them; once none is
-    /// left, it refuses them.
+    /// Enable authentication. Clients without a token are first listed and still served; once none remain,
+    /// tokens are required.
     Secure(ClusterSecureArguments),
-    /// Has the cluster serve everybody again, with or without a token.
+    /// Disable authentication, so that clients are served with or without a token.
     Open(ClusterArguments),
     #[command(flatten)]
     Upgrade(super::cluster_upgrade::UpgradeCommand),
@@ -41,16 +41,16 @@ pub(crate) struct ClusterArguments {
 
 /// `quorate cluster secure`
 #[derive(Args, Debug)]
-#[command(after_help = "It may be stopped and run again at any time, and goes on where it was.")]
+#[command(after_help = "You can interrupt this command at any time. Run it again to resume.")]
 pub(crate) struct ClusterSecureArguments {
-    /// For how long no client without a token may have called before they are refused, such as 10min or 7d.
+    /// Require tokens only after this long without an unauthenticated request, such as 10min or 7d.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "1d")]
     pub(crate) quiet: Duration,
-    /// Do not wait for these nodes, by number. Started later, they may serve clients without a token until they reach
-    /// the others.
+    /// IDs of nodes not to wait for. If they start later, they may serve clients without a token until they
+    /// reach the other nodes.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) without: Vec<u64>,
-    /// Do the next step if it can be done, and do not wait for it.
+    /// Perform the next step if possible, and exit without waiting.
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
@@ -101,7 +101,7 @@ async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Ex
         if !output.is_json() {
             // Each once: clients call again and again, and this may last for days.
             let new = waits.into_iter().filter(|wait| told.insert(wait.on.clone()));
-            new.for_each(|wait| note(&format!("waits: {}", wait.why)));
+            new.for_each(|wait| note(&format!("waiting: {}", wait.why)));
         }
         tokio::time::sleep(LOOK_PAUSE).await;
         report = look(&client).await?;
@@ -110,10 +110,11 @@ async fn secure(arguments: &ClusterSecureArguments, output: Output) -> Result<Ex
 
 /// Whoever shows no token would wait for its own calls, and could not change back what it has done.
 fn nobody() -> Failure {
-    Failure::new(reason::TOKEN_MISSING, "only an admin with a token can have a cluster ask for tokens")
-        .cause("whoever has none would be refused from then on")
+    Failure::new(reason::TOKEN_MISSING, "enabling authentication requires an admin token")
+        .cause("without a token, you would be locked out")
         .cure(
-            "make one with `quorate token create root --role admin --out root.token`, and show it with --token-file",
+            "create one with `quorate token create root --role admin --out root.token`, and pass it \
+             with --token-file",
         )
 }
 
@@ -213,7 +214,7 @@ impl NodeSecurity {
     fn waits_for(&self, quiet: Duration) -> Vec<Wait> {
         let id = self.id;
         if let Some(error) = &self.error {
-            let why = format!("node {id} does not say whom it serves: {}", error.message);
+            let why = format!("failed to get unauthenticated clients from node {id}: {}", error.message);
             return vec![Wait { on: format!("word of node {id}"), why }];
         }
         if self.step == Some(name(SecurityStep::Required)) {
@@ -233,8 +234,10 @@ impl NodeSecurity {
         if waits.is_empty() && !self.listed_since_ms.is_some_and(is_long_ago) {
             let since = self.listed_since_ms.map_or_else(|| "just now".to_owned(), time);
             let quiet = humantime::format_duration(quiet);
-            let why =
-                format!("node {id} lists clients without a token since {since}, and {quiet} have to pass");
+            let why = format!(
+                "node {id} has listed clients without a token since {since}; the quiet period \
+                     of {quiet} has not elapsed"
+            );
             waits.push(Wait { on: format!("time at node {id}"), why });
         }
         waits
@@ -255,9 +258,9 @@ impl Report for SecurityReport {
         for node in &self.nodes {
             let step = match (node.step, &node.error) {
                 (_, Some(error)) => format!("no answer: {}", error.message),
-                (Some("open"), _) => "open: may do everything".to_owned(),
-                (Some("listed"), _) => "listed: may do everything, and are listed".to_owned(),
-                (Some("required"), _) => "required: are refused".to_owned(),
+                (Some("open"), _) => "open: full access".to_owned(),
+                (Some("listed"), _) => "listed: full access, and recorded".to_owned(),
+                (Some("required"), _) => "required: refused".to_owned(),
                 (step, _) => step.unwrap_or("unknown").to_owned(),
             };
             nodes.add_row([node.id.to_string(), step]);
@@ -277,11 +280,12 @@ impl Report for SecurityReport {
         let open: Vec<String> = open.map(|node| node.id.to_string()).collect();
         if !open.is_empty() {
             text += &format!(
-                "\n\nWhoever reaches the port of these nodes may pass for another node, until connections are encrypted: {}",
+                "\n\nUntil connections are encrypted, anyone who can connect to these nodes can \
+                 impersonate another node: {}",
                 open.join(", ")
             );
         }
-        text.extend(self.waits_for.iter().map(|reason| format!("\nwaits: {reason}")));
+        text.extend(self.waits_for.iter().map(|reason| format!("\nwaiting: {reason}")));
         text
     }
 }

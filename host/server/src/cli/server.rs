@@ -69,10 +69,11 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     // A node takes no notice of what is no token of ours, and would serve or refuse somebody without one. The
     // message does not say the text, which may be another secret.
     if !TokenText::is_meant(token) {
-        return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{from} holds no token"))
-            .cause("a token begins with `quorate_`, and nothing stands before it")
+        return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{from} does not contain a token"))
+            .cause("a token must start with `quorate_`")
             .cure(
-                "give the file that `quorate token create --out` has written, or the text that it has shown",
+                "use the token printed by `quorate token create`, or the file written by its --out \
+                 option",
             )
             .exit(Exit::Usage));
     }
@@ -94,7 +95,8 @@ pub(super) async fn answer<T>(
         Ok(answer) => answer.map_err(Failure::from),
         Err(_) => {
             let message = format!("the node at {} did not answer within {patience:?}", node.address);
-            Err(Failure::new(reason::UNREACHABLE, message).cure("check that a node runs there"))
+            Err(Failure::new(reason::UNREACHABLE, message)
+                .cure("check that a node is running at that address"))
         }
     }
 }
@@ -147,11 +149,11 @@ mod tests {
         }
         for text in ["", "root.token", "Bearer quorate_1", "QUORATE_TOKEN=quorate_1"] {
             let refused = read(text.as_bytes()).expect_err("whoever has this would call without a token");
-            assert!(refused.message.ends_with("token holds no token"), "{}", refused.message);
+            assert!(refused.message.ends_with("token does not contain a token"), "{}", refused.message);
         }
         let wide: Vec<u8> = "\u{feff}quorate_1".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let refused = read(&wide).expect_err("nobody gave that out");
-        assert!(refused.message.ends_with("it is text in UTF-16"), "{}", refused.message);
+        assert!(refused.message.ends_with("the input is UTF-16"), "{}", refused.message);
     }
 
     #[tokio::test]

@@ -33,11 +33,11 @@ pub(crate) struct ServeArguments {
     /// it, or replace it.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Where the native code of plugins is kept, which several nodes of one user may share. [default:
-    /// QUORATE_COMPILED of the environment, or the node's own folder]
+    /// Cache directory for compiled plugins. Nodes that run as the same user can share it. [default: the
+    /// environment variable QUORATE_COMPILED, or the node's data directory]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) compiled: Option<PathBuf>,
-    /// Stop when standard input ends, as it does when whoever holds its other end is gone.
+    /// Stop when standard input is closed, for example when the parent process exits.
     #[arg(long)]
     pub(crate) stop_with_input: bool,
 }
@@ -57,13 +57,13 @@ fn serve_help() -> String {
 /// `quorate dev`
 #[derive(Args, Debug)]
 pub(crate) struct DevArguments {
-    /// Where the node keeps its data. It is created when it is not there.
+    /// The data directory. It is created if it is missing.
     #[arg(long, value_name = "FOLDER", default_value = "quorate-dev")]
     pub(crate) folder: PathBuf,
-    /// Where to listen.
+    /// The address to listen on.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7300")]
     pub(crate) listen: String,
-    /// Also serve clients of Nacos, at 127.0.0.1:8848, by the program quorate-nacos beside this one.
+    /// Also serve Nacos clients at 127.0.0.1:8848. Requires quorate-nacos in the same directory as quorate.
     #[arg(long)]
     pub(crate) nacos: bool,
 }
@@ -106,7 +106,7 @@ pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), F
         let address = config.node.address.clone();
         serving = gateway.map(|program| nacos::start(&program, &address));
         if let Some(Err(error)) = &serving {
-            tracing::warn!("the gateway for Nacos cannot be started: {error}");
+            tracing::warn!("failed to start the Nacos gateway: {error}");
         }
         let nacos = matches!(serving, Some(Ok(_))).then_some(nacos::ADDRESS);
         let report = DevReport { address, folder: arguments.folder, nacos };
@@ -151,15 +151,15 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     let mut obstacles = Vec::new();
     if is_hidden(listen, bound) {
         obstacles.push(format!(
-            "{listen} stands for {bound}, where only this machine reaches the node: give `listen` the machine's own address, \
-             or correct its name in /etc/hosts"
+            "{listen} resolves to {bound}, which is reachable only from this machine; set `listen` to \
+             the machine's network address, or correct the host name in /etc/hosts"
         ));
     }
     let has_nodes_elsewhere = config.node.founders.iter().any(|(_, other)| !is_everybodys_own(other));
     if is_everybodys_own(address) && has_nodes_elsewhere {
         obstacles.push(format!(
-            "other nodes and clients are told to reach this node at {address}, which leads them to their own machine: give \
-             `advertise`, or its address in [[nodes]], the machine's own address"
+            "the advertised address {address} is not reachable from other machines; set `advertise`, or \
+             this node's address in [[nodes]], to the machine's network address"
         ));
     }
     obstacles
@@ -202,7 +202,7 @@ async fn run(
         listen = %config.listen,
         address = %config.node.address,
         folder = %config.node.data_folder.display(),
-        "the node runs"
+        "node started"
     );
     starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
     ready(&config);
@@ -210,7 +210,7 @@ async fn run(
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
     tokio::spawn(end_if_renumbered(node.renumbered(), ending.clone()));
     server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await;
-    tracing::info!("the node has stopped");
+    tracing::info!("node stopped");
     if ending.is_cancelled() && !stop.is_cancelled() {
         return Err(started_again());
     }
@@ -219,7 +219,7 @@ async fn run(
 
 /// Starts this node again after a pause. Whoever makes room on its disk need not think of the node.
 async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken) -> Result<(), Failure> {
-    tracing::error!("{error}: make room on that disk; the node tries again every {FULL_DISK_PAUSE:?}");
+    tracing::error!("{error}: free space on that disk; retrying every {FULL_DISK_PAUSE:?}");
     match stop.run_until_cancelled(tokio::time::sleep(FULL_DISK_PAUSE)).await {
         Some(()) => Err(started_again()),
         None => Ok(()),
@@ -230,13 +230,14 @@ async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken
 fn started_again() -> Failure {
     logging::end(None);
     let error = begin_anew();
-    Failure::new(reason::INTERNAL, format!("the node cannot begin anew: {error}")).cure("start it again")
+    Failure::new(reason::INTERNAL, format!("failed to restart the node: {error}"))
+        .cure("start the node again")
 }
 
 /// Ends a node that takes no part because its disk was full, once there is room: it can begin anew then.
 async fn end_if_there_is_room_again(node: NodeHandle, ending: CancellationToken) {
     if ending.run_until_cancelled(node.nodes.has_room_again()).await.is_some() {
-        tracing::info!("the disk has room again: the node begins anew");
+        tracing::info!("disk space is available again; restarting the node");
         ending.cancel();
     }
 }
@@ -264,11 +265,13 @@ impl Report for DevReport {
             "127.0.0.1:7300" => String::new(),
             other => format!("export QUORATE_SERVER={other}\n  "),
         };
-        let nacos =
-            self.nacos.map(|address| format!("Clients of Nacos find it at {address}.\n")).unwrap_or_default();
+        let nacos = self
+            .nacos
+            .map(|address| format!("Nacos clients can connect to {address}.\n"))
+            .unwrap_or_default();
         format!(
-            "A cluster of one node runs at {}. Its data is in {}. Ctrl-C stops it.\n\
-             Whoever reaches that address may do everything.\n{nacos}\
+            "A single-node cluster is running at {}. Its data is in {}. Press Ctrl-C to stop it.\n\
+             Anyone who can reach that address has full access.\n{nacos}\
              \n\
              In another terminal:\n  \
              {server}quorate plugin example counter\n  \
@@ -307,13 +310,13 @@ impl From<StartError> for Failure {
                 Self::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
             }
             StartError::Catalog { .. } => Self::new(reason::FOLDER_UNUSABLE, error.to_string()).cure(
-                "put the folder back as it was when the node was stopped; if that cannot be, leave this node off: the groups \
-                 go on while a majority of their replicas runs",
+                "restore the data directory to its state when the node stopped; otherwise leave this \
+                 node stopped: groups remain available while a majority of their replicas is running",
             ),
             StartError::Engine(error) => engine_failure(&error),
             StartError::Thread(_) => Self::new(reason::INTERNAL, error.to_string()).cure(
-                "let the node have more threads: raise `ulimit -u`, and the limit of its service or container (TasksMax of \
-                 systemd, pids of a container); if that is not it, the machine lacks memory",
+                "raise the thread limit: `ulimit -u`, and TasksMax in systemd or the container's pids \
+                 limit; if those are sufficient, the machine is out of memory",
             ),
         }
     }
@@ -326,8 +329,8 @@ fn engine_failure(error: &EngineError) -> Failure {
             Failure::new(reason::CONFIG_INVALID, error.to_string()).exit(Exit::Usage)
         }
         EngineError::CodeCache { .. } => Failure::new(reason::FOLDER_UNUSABLE, error.to_string()).cure(
-            "let the user who runs this read and write there, and see that the disk has room; or remove that folder, \
-             which holds nothing but code that is compiled anew",
+            "give the node's user read and write permission on that directory, and check free disk \
+             space; or delete the directory, which only caches compiled code",
         ),
     }
 }
@@ -357,7 +360,7 @@ mod tests {
             "quorate plugin example",
             "quorate group create",
             "quorate submit",
-            "Whoever reaches that address may do everything",
+            "Anyone who can reach that address has full access",
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }
@@ -365,7 +368,7 @@ mod tests {
         assert!(!text.contains("Nacos"));
         report.nacos = Some(nacos::ADDRESS);
         assert!(
-            report.human().contains("Clients of Nacos find it at 127.0.0.1:8848.\n\nIn another terminal")
+            report.human().contains("Nacos clients can connect to 127.0.0.1:8848.\n\nIn another terminal")
         );
         report.address = "127.0.0.1:9000".to_owned();
         assert!(report.human().contains("export QUORATE_SERVER=127.0.0.1:9000\n"));
@@ -400,14 +403,19 @@ mod tests {
         };
         let hidden = told("one:7300", "two:7300", "", "127.0.1.1");
         assert_eq!(hidden.len(), 1, "{hidden:?}");
-        assert!(hidden[0].starts_with("one:7300 stands for 127.0.1.1, ") && hidden[0].contains("/etc/hosts"));
+        assert!(
+            hidden[0].starts_with("one:7300 resolves to 127.0.1.1, ") && hidden[0].contains("/etc/hosts")
+        );
         // Others may know it by another address.
         assert_eq!(told("one:7300", "two:7300", "listen = \"0.0.0.0:7300\"", "0.0.0.0"), [""; 0]);
 
         let advertise = "listen = \"0.0.0.0:7300\"\nadvertise = \"127.0.0.1:7300\"";
         let hidden = told("one:7300", "two:7300", advertise, "0.0.0.0");
         assert_eq!(hidden.len(), 1, "{hidden:?}");
-        assert!(hidden[0].contains("at 127.0.0.1:7300, ") && hidden[0].contains("`advertise`"), "{hidden:?}");
+        assert!(
+            hidden[0].contains("address 127.0.0.1:7300 is") && hidden[0].contains("`advertise`"),
+            "{hidden:?}"
+        );
         assert_eq!(told("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all are here");
     }
 
@@ -432,7 +440,7 @@ mod tests {
         let refused = || io::Error::from(io::ErrorKind::PermissionDenied);
         let code = EngineError::CodeCache { path: "data/compiled".into(), source: refused() };
         for (error, part) in
-            [(StartError::Engine(code), "compiled anew"), (StartError::Thread(refused()), "ulimit -u")]
+            [(StartError::Engine(code), "caches compiled code"), (StartError::Thread(refused()), "ulimit -u")]
         {
             let failure = Failure::from(error);
             assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains(part)), "{failure:?}");

@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 /// Cancelled by the first SIGTERM, SIGINT or SIGHUP. The second ends the process at once.
 pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
     let hear = |kind| {
-        let failed = |error| Failure::new(reason::INTERNAL, format!("signals cannot be waited for: {error}"));
+        let failed =
+            |error| Failure::new(reason::INTERNAL, format!("failed to install signal handlers: {error}"));
         signal(kind).map_err(failed)
     };
     let mut terminate = hear(SignalKind::terminate())?;
@@ -33,11 +34,11 @@ pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
             };
             // Not when it stops for another reason: who ends its input may well send a signal, too.
             if std::mem::replace(&mut was_asked, true) {
-                tracing::warn!("stopped at once by a second {name}");
+                tracing::warn!("stopped immediately by a second {name}");
                 logging::end(None);
                 std::process::exit(i32::from(Exit::Failed.code()));
             }
-            tracing::info!("stopping, because of {name}; once more stops at once");
+            tracing::info!("received {name}, stopping; send it again to stop immediately");
             cancelled.cancel();
         }
     });
@@ -67,14 +68,14 @@ pub(super) fn stop_with(
     let read = move || {
         // An input that cannot be read is as good as ended.
         let _ = io::copy(&mut input, &mut io::sink());
-        tracing::info!("stopping, because standard input has ended");
+        tracing::info!("standard input closed, stopping");
         stop.cancel();
     };
     // Of its own: the runtime waits for its threads when it ends, and this one may wait for ever.
     let started = thread::Builder::new().name("input".to_owned()).spawn(read);
     started
         .map(drop)
-        .map_err(|error| Failure::new(reason::INTERNAL, format!("no thread can be started: {error}")))
+        .map_err(|error| Failure::new(reason::INTERNAL, format!("failed to start a thread: {error}")))
 }
 
 #[cfg(test)]

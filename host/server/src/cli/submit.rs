@@ -23,18 +23,18 @@ pub(crate) struct SubmitArguments {
     pub(crate) group: GroupName,
     #[command(flatten)]
     pub(crate) input: SubmitInput,
-    /// With --lines: how many commands may be on their way at a time.
+    /// With --lines: the maximum number of commands in flight.
     #[arg(long, value_name = "COUNT", default_value_t = 256, conflicts_with_all = ["command", "file"],
           value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub(crate) in_flight: u32,
-    /// With --lines: print what became of each command, in order, and not only the count.
+    /// With --lines: print each command's outcome, in order, as well as the summary.
     #[arg(long, conflicts_with_all = ["command", "file"])]
     pub(crate) replies: bool,
-    /// Write a reply's bytes as they are and nothing else. A rejection or trap goes to standard error.
+    /// Write only the raw reply bytes to standard output. A rejection or trap goes to standard error.
     #[arg(long, conflicts_with = "lines")]
     pub(crate) raw: bool,
-    /// In a session of its own: submit the command until its outcome is known, also after a leader has died,
-    /// and have it applied once.
+    /// Apply the command exactly once: open a session, and retry until the outcome is known, even across a
+    /// leader failure.
     #[arg(long, conflicts_with = "lines")]
     pub(crate) once: bool,
     #[command(flatten)]
@@ -48,11 +48,11 @@ pub(crate) struct SubmitInput {
     /// The command, as text.
     #[arg(value_name = "COMMAND")]
     pub(crate) command: Option<String>,
-    /// A file that is one command; - for standard input.
+    /// Read a single command from a file; - for standard input.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// A file with one command a line; - for standard input. Empty lines are passed over. All are sent
-    /// without waiting for the answers, and applied in the order of the lines.
+    /// Read commands from a file, one per line; - for standard input. Empty lines are skipped. The commands
+    /// are pipelined, and applied in order.
     #[arg(long, value_name = "FILE")]
     pub(crate) lines: Option<PathBuf>,
 }
@@ -94,7 +94,7 @@ async fn submit_once(client: &Client, group: &str, command: Bytes) -> Result<Sub
     if submitted.as_ref().is_ok()
         && let Err(error) = session.close().await
     {
-        tracing::debug!(%error, "the session is left to expire");
+        tracing::debug!(%error, "failed to close the session; it will expire");
     }
     submitted
 }

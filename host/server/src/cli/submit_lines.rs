@@ -137,7 +137,7 @@ impl<'a> Lines<'a> {
                 _ = &mut interrupted, if !self.stopped => self.interrupt("interrupted"),
                 // Nobody would see the answers.
                 () = &mut gone, if !self.stopped && self.told.replies => {
-                    self.interrupt("nobody reads the answers any more");
+                    self.interrupt("standard output was closed");
                 }
                 line = self.source.lines.recv(), if reads => match line {
                     Some(Ok(line)) => self.read(line)?,
@@ -168,8 +168,8 @@ impl<'a> Lines<'a> {
             next => next.unwrap_or(self.last + 1),
         };
         let message =
-            format!("{why}; what was sent before line {next} is answered, and nothing else was sent");
-        let failure = Failure::new(reason::INTERRUPTED, message).cure(format!("go on with line {next}"));
+            format!("{why}; all commands sent before line {next} were answered, and nothing else was sent");
+        let failure = Failure::new(reason::INTERRUPTED, message).cure(format!("resume from line {next}"));
         self.told.stopped_by.get_or_insert(failure);
     }
 
@@ -184,7 +184,8 @@ impl<'a> Lines<'a> {
                 let failure = Failure::new(
                     reason::COMMAND_TOO_LARGE,
                     format!(
-                        "the line has more than {LINE_BYTES_MAX} bytes, which is more than any node takes"
+                        "the line has more than {LINE_BYTES_MAX} bytes, the maximum that any node \
+                         accepts"
                     ),
                 );
                 self.told.tell(&Answer::of_failure(failure).at_line(line.number))
@@ -222,8 +223,8 @@ impl<'a> Lines<'a> {
                     // It was tried for as long as the caller allows: those behind it would fare no better.
                     let message = format!("stopped at line {}: {}", sent.line, failure.message);
                     let cure = format!(
-                        "{}; then go on with line {}",
-                        failure.cure.clone().unwrap_or_else(|| "mend it".to_owned()),
+                        "{}; then resume from line {}",
+                        failure.cure.clone().unwrap_or_else(|| "fix the error".to_owned()),
                         sent.line
                     );
                     self.stop(Failure { message, cure: Some(cure), ..failure.clone() });
@@ -286,7 +287,7 @@ impl Told {
             if self.others <= TOLD_MAX {
                 note(&format!("line {}", answer.human()));
             } else {
-                note("more like these are only counted; --replies prints every answer");
+                note("further outcomes like these are only counted; use --replies to print them all");
             }
         });
         Ok(())

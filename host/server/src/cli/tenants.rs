@@ -20,21 +20,21 @@ use std::collections::BTreeMap;
 /// `quorate tenant`
 #[derive(Debug, Subcommand)]
 pub(crate) enum TenantCommand {
-    /// Creates a tenant: a team with groups, plugins and tokens of its own, whose names begin with its own.
+    /// Create a tenant: a namespace with its own groups, plugins and tokens.
     Create(TenantArguments),
-    /// Lists tenants with what they have.
+    /// List tenants and their resource usage.
     List(TenantListArguments),
-    /// Shows how much a tenant has and may have.
+    /// Show a tenant's usage and quotas.
     Describe(TenantArguments),
-    /// Sets a tenant's quotas and rate limits. Existing groups and data are kept.
+    /// Set a tenant's quotas and rate limits. Existing groups and data are kept.
     Quota(TenantQuotaArguments),
-    /// Lets groups of all tenants run the plugins of this one.
+    /// Allow all tenants to run this tenant's plugins.
     Share(TenantShareArguments),
-    /// Has all groups of a tenant take no commands and no queries for now.
+    /// Pause a tenant, so that all its groups refuse commands and queries.
     Pause(TenantArguments),
-    /// Has the groups of a tenant that was paused go on.
+    /// Resume a paused tenant.
     Resume(TenantArguments),
-    /// Deletes a tenant with its groups, plugins and tokens. Without --yes it shows what would go.
+    /// Delete a tenant and its groups, plugins and tokens. Without --yes, only show what would be deleted.
     Delete(TenantDeleteArguments),
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct TenantShareArguments {
     /// The tenant.
     #[arg(value_name = "TENANT")]
     pub(crate) name: TenantName,
-    /// Let them do so no more. Groups that run one keep it.
+    /// Stop sharing. Groups that already run one of the plugins keep it.
     #[arg(long)]
     pub(crate) stop: bool,
     #[command(flatten)]
@@ -74,7 +74,7 @@ pub(crate) struct TenantDeleteArguments {
     /// The tenant.
     #[arg(value_name = "TENANT")]
     pub(crate) name: TenantName,
-    /// Delete all of it. There is no way back.
+    /// Confirm the deletion. This cannot be undone.
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]
@@ -124,7 +124,7 @@ fn count(count: u64) -> String {
 async fn found(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
     let tenant = client.list_tenants(Some(name.as_str())).await?.into_iter().next();
     tenant.ok_or_else(|| {
-        Failure::new(reason::TENANT_NOT_FOUND, format!("there is no tenant {name}"))
+        Failure::new(reason::TENANT_NOT_FOUND, format!("tenant {name} not found"))
             .cure("list the tenants with `quorate tenant list`, or create it with `quorate tenant create`")
     })
 }
@@ -257,7 +257,7 @@ impl TenantReport {
             (Some(used), Some(max)) => format!("{used} of {max}"),
             (Some(used), None) => used,
             (None, Some(max)) => format!("at most {max}"),
-            (None, None) => "not known now".to_owned(),
+            (None, None) => "currently unknown".to_owned(),
         }
     }
 
@@ -268,11 +268,11 @@ impl TenantReport {
 
 impl Report for TenantReport {
     fn human(&self) -> String {
-        let shares = if self.shares_plugins { ", which all tenants may run" } else { "" };
+        let shares = if self.shares_plugins { ", shared with all tenants" } else { "" };
         let mut text = format!(
-            "tenant {} is {}\ngroups:   {}\nplugins:  {}{shares}\nstored:   {}\ncommands: {} a second\n\
-             fuel:     {} a second\nwatches:  {} on a node\nclients:  {} connections on a node\n\
-             memory:   {} on a node",
+            "tenant {} is {}\ngroups:   {}\nplugins:  {}{shares}\nstored:   {}\ncommands: {} per \
+             second\nfuel:     {} per second\nwatches:  {} per node\nclients:  {} connections per \
+             node\nmemory:   {} per node",
             self.name,
             self.state(),
             self.groups(),
@@ -326,7 +326,7 @@ impl Report for TenantDeleted {
     fn human(&self) -> String {
         let Self { name, deleted, groups, plugins, tokens } = self;
         if *deleted {
-            return format!("tenant {name} is deleted with all that it had");
+            return format!("deleted tenant {name} and all its resources");
         }
         let tokens: Vec<String> = tokens.iter().map(ToString::to_string).collect();
         let list = |what: &str, names: &[String]| match names {
@@ -334,7 +334,7 @@ impl Report for TenantDeleted {
             names => format!("\n{what}: {}", names.join(", ")),
         };
         format!(
-            "nothing is deleted yet; with --yes this goes for good: tenant {name}{}{}{}",
+            "nothing was deleted; --yes permanently deletes tenant {name}{}{}{}",
             list("groups, with their data", groups),
             list("plugins", plugins),
             list("tokens", &tokens)

@@ -99,7 +99,7 @@ fn output_and_log_may_stand_anywhere() {
 fn an_option_before_the_command_is_told_where_it_belongs() {
     let said = |line: &str| parse(line).expect_err(line).to_string();
     for option in ["--server", "-s", "--timeout"] {
-        let tip = format!("tip: '{option}' goes behind the command");
+        let tip = format!("tip: '{option}' must follow the command");
         for line in ["X node list", "X watch a/b"] {
             assert!(
                 said(&format!("{option} {line}")).contains(&tip),
@@ -110,7 +110,7 @@ fn an_option_before_the_command_is_told_where_it_belongs() {
         assert!(said(&format!("--output json group {option} X list")).contains(&tip));
     }
     for line in ["plugin example kv --server X", "--sever X node list"] {
-        assert!(!said(line).contains("goes behind"), "{}", said(line));
+        assert!(!said(line).contains("must follow"), "{}", said(line));
     }
 }
 

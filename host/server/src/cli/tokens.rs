@@ -27,33 +27,33 @@ use tokio::signal::ctrl_c;
 /// `quorate token`
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Makes a token and prints it. It is shown this once.
+    /// Create a token and print its secret, which is shown only once.
     Create(TokenCreateArguments),
-    /// Lists tokens, without their texts.
+    /// List tokens, without their secrets.
     List(TokenListArguments),
-    /// Shows what a token may do, and until when.
+    /// Show a token's role and expiration time.
     Describe(TokenIdArguments),
-    /// Gives a token another role. What is open with it and needs more ends within 5 seconds.
+    /// Change a token's role. Open streams that the new role does not permit end within 5 seconds.
     Change(TokenChangeArguments),
-    /// Revokes a token. What is open with it ends within 5 seconds.
+    /// Revoke a token. Its open streams end within 5 seconds.
     Revoke(TokenIdArguments),
-    /// Makes another token for an admin of the cluster whose token is lost, and revokes that one. Run it on
-    /// the machine of a node, as the user that the node runs as.
+    /// Replace and revoke a lost cluster admin token. Run this on a node's machine, as the node's user.
     Recover(TokenRecoverArguments),
 }
 
 /// What a token may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RoleArgument {
-    /// Queries, watches and lists.
+    /// Query, watch and list.
     Read,
-    /// And submits commands.
+    /// All read permissions, plus submit commands.
     Write,
-    /// And uploads plugins; creates, upgrades, pauses and deletes groups.
+    /// All write permissions, plus upload plugins and create, upgrade, pause and delete groups.
     Publish,
-    /// And makes and revokes the tenant's tokens. Without a tenant: everything in the cluster.
+    /// All publish permissions, plus create and revoke the tenant's tokens. Without a tenant: full access
+    /// to the cluster.
     Admin,
-    /// Without a tenant: tends nodes, members, leaders and snapshots, and sees no tenant's data.
+    /// Cluster-wide only: manage nodes, members, leaders and snapshots, without access to tenant data.
     Operator,
 }
 
@@ -72,19 +72,19 @@ impl From<RoleArgument> for TokenRole {
 /// `quorate token create`
 #[derive(Args, Debug)]
 pub(crate) struct TokenCreateArguments {
-    /// What people call it, such as the name of a person or program.
+    /// A name for the token, such as the person or application that uses it.
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
-    /// What it may do.
+    /// The role, which determines the token's permissions.
     #[arg(long, value_enum)]
     pub(crate) role: RoleArgument,
-    /// The tenant that it is one of. [default: none; it is one of the cluster]
+    /// The tenant that the token belongs to. [default: none; the token is cluster-wide]
     #[arg(long)]
     pub(crate) tenant: Option<TenantName>,
-    /// For how long it is of use, such as 12h or 90d. [default: until it is revoked]
+    /// Validity period, such as 12h or 90d. [default: until revoked]
     #[arg(long, value_name = "TIME", value_parser = validity)]
     pub(crate) valid: Option<Duration>,
-    /// Write the token to a new file that only its owner may read, and do not print it.
+    /// Write the token to a new file, readable only by its owner, instead of printing it.
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     #[command(flatten)]
@@ -94,10 +94,10 @@ pub(crate) struct TokenCreateArguments {
 /// `quorate token change`
 #[derive(Args, Debug)]
 pub(crate) struct TokenChangeArguments {
-    /// The token, by number.
+    /// The token ID.
     #[arg(value_name = "TOKEN")]
     pub(crate) id: u64,
-    /// What it may do from now on, in its tenant or in the cluster.
+    /// The new role. The token's scope (its tenant, or the cluster) does not change.
     #[arg(long, value_enum)]
     pub(crate) role: RoleArgument,
     #[command(flatten)]
@@ -107,7 +107,7 @@ pub(crate) struct TokenChangeArguments {
 /// `quorate token list`
 #[derive(Args, Debug)]
 pub(crate) struct TokenListArguments {
-    /// Only those of this tenant.
+    /// Filter by tenant.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
     #[command(flatten)]
@@ -117,7 +117,7 @@ pub(crate) struct TokenListArguments {
 /// Commands about one token.
 #[derive(Args, Debug)]
 pub(crate) struct TokenIdArguments {
-    /// The token, by number.
+    /// The token ID.
     #[arg(value_name = "TOKEN")]
     pub(crate) id: u64,
     #[command(flatten)]
@@ -127,13 +127,13 @@ pub(crate) struct TokenIdArguments {
 /// `quorate token recover`
 #[derive(Args, Debug)]
 pub(crate) struct TokenRecoverArguments {
-    /// The data folder of a node that runs.
+    /// The data directory of a running node.
     #[arg(long, value_name = "FOLDER")]
     pub(crate) folder: PathBuf,
-    /// The token that is lost, by number. [default: the only one of an admin of the cluster]
+    /// ID of the lost token. [default: the cluster admin token, if there is only one]
     #[arg(long, value_name = "TOKEN")]
     pub(crate) lost: Option<u64>,
-    /// Write the token to a new file that only its owner may read, and do not print it.
+    /// Write the token to a new file, readable only by its owner, instead of printing it.
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -158,8 +158,8 @@ async fn unless(
         // Listens before there is a file.
         biased;
         Ok(()) = interrupted => {
-            Err(Failure::new(reason::OUTCOME_UNKNOWN, "interrupted before the node had answered")
-                .cause("the node may have made a token, which nobody has")
+            Err(Failure::new(reason::OUTCOME_UNKNOWN, "interrupted before the node responded")
+                .cause("the node may have created a token whose secret was never delivered")
                 .cure("look for it with `quorate token list`, and revoke it")
                 .exit(Exit::Unknown))
         }
@@ -170,7 +170,7 @@ async fn unless(
 /// For how long a token is of use. Nodes take no time at all for no end.
 fn validity(text: &str) -> Result<Duration, String> {
     let valid = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    if valid.as_millis() == 0 { Err("it would be of no use to anybody".to_owned()) } else { Ok(valid) }
+    if valid.as_millis() == 0 { Err("the minimum is 1ms".to_owned()) } else { Ok(valid) }
 }
 
 async fn create(arguments: TokenCreateArguments, output: Output) -> Result<(), Failure> {
@@ -198,7 +198,7 @@ async fn described(arguments: &TokenIdArguments) -> Result<TokenReport, Failure>
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let mut tokens = client.list_tokens(None).await?.into_iter();
     tokens.find(|token| token.id == arguments.id).map(TokenReport::from).ok_or_else(|| {
-        Failure::new(reason::TOKEN_NOT_FOUND, format!("there is no token {}", arguments.id))
+        Failure::new(reason::TOKEN_NOT_FOUND, format!("token {} not found", arguments.id))
             .cure("list the tokens with `quorate token list`")
     })
 }
@@ -239,9 +239,9 @@ impl TokenFile {
         match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
             Ok(file) => Ok(Self { path, file, has_token: false }),
             Err(error) => {
-                let message = format!("{} cannot be written: {error}", path.display());
+                let message = format!("failed to write {}: {error}", path.display());
                 Err(Failure::new(reason::FILE_FAILED, message)
-                    .cure("name a new file in a folder that you may write to; no token was made or revoked"))
+                    .cure("specify a new file in a writable directory; no token was created or revoked"))
             }
         }
     }
@@ -266,13 +266,14 @@ impl Drop for TokenFile {
 /// Shows a token that was made, or writes it to its file.
 fn made(answer: CreateTokenResponse, mut out: Option<TokenFile>, output: Output) -> Result<(), Failure> {
     let token = answer.token.map(TokenReport::from);
-    let token = token.ok_or_else(|| Failure::new(reason::INTERNAL, "the node's answer names no token"))?;
+    let token = token
+        .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's response does not include a token"))?;
     let text = match &mut out {
         None => Some(answer.text),
         Some(out) => {
             out.keep(&answer.text).map_err(|error| {
-                let message = format!("{} cannot be written: {error}", out.path.display());
-                let cure = format!("revoke token {}, which nobody has, and make another one", token.id);
+                let message = format!("failed to write {}: {error}", out.path.display());
+                let cure = format!("revoke token {}, whose secret is lost, and create another", token.id);
                 Failure::new(reason::FILE_FAILED, message).cure(cure)
             })?;
             None
@@ -328,7 +329,7 @@ impl TokenReport {
 impl Report for TokenReport {
     fn human(&self) -> String {
         format!(
-            "token {} ({}): {} in {}, made by {} at {}, expires: {}",
+            "token {} ({}): {} in {}, created by {} at {}, expires: {}",
             self.id,
             self.name,
             self.role,
@@ -354,9 +355,9 @@ impl Report for TokenMade {
     fn human(&self) -> String {
         let TokenReport { id, role, .. } = &self.token;
         let kept = match (&self.text, &self.file) {
-            (Some(text), _) => format!("It is shown this once:\n{text}"),
+            (Some(text), _) => format!("It is shown only once:\n{text}"),
             (None, file) => {
-                format!("It is in {}", file.as_deref().unwrap_or(Path::new("no file")).display())
+                format!("It was saved to {}", file.as_deref().unwrap_or(Path::new("no file")).display())
             }
         };
         format!("token {id} has the role {role} in {}. {kept}", self.token.place())
@@ -385,9 +386,9 @@ struct TokenList {
 impl Report for TokenList {
     fn human(&self) -> String {
         if self.tokens.is_empty() {
-            return "no tokens; make one with `quorate token create NAME --role ROLE`".to_owned();
+            return "no tokens; create one with `quorate token create NAME --role ROLE`".to_owned();
         }
-        let mut table = table(&["TOKEN", "NAME", "TENANT", "ROLE", "EXPIRES", "MADE BY"]);
+        let mut table = table(&["TOKEN", "NAME", "TENANT", "ROLE", "EXPIRES", "CREATED BY"]);
         for token in &self.tokens {
             let tenant = token.tenant.as_deref().unwrap_or("-");
             let (id, expires) = (token.id.to_string(), token.expires());

@@ -20,14 +20,14 @@ pub(crate) struct WatchArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) group: GroupName,
-    /// Only events of this topic; may be given several times.
+    /// Show only events with this topic; may be repeated.
     #[arg(long = "topic", value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
-    /// End after so many events.
+    /// Exit after this many events.
     #[arg(long, value_name = "COUNT")]
     pub(crate) count: Option<u64>,
-    /// End after this time, such as 30s; it is a failure if --count events have not come until then. --timeout only
-    /// bounds how long the node may take to begin. [default: watch without end]
+    /// Exit after this time, such as 30s. Fails if fewer than --count events have arrived by then.
+    /// --timeout limits only the time to start the watch. [default: watch indefinitely]
     #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) duration: Option<Duration>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(super) async fn run(arguments: WatchArguments, output: Output) -> Result<(),
     let group = arguments.group.to_string();
     let mut watch = client.watch(&group, arguments.topics).await?;
     if !output.is_json() {
-        note(&format!("watching {group}; Ctrl-C ends it"));
+        note(&format!("watching {group}; press Ctrl-C to stop"));
     }
     let duration = arguments.duration;
     let mut over = pin!(async move {
@@ -59,7 +59,7 @@ pub(super) async fn run(arguments: WatchArguments, output: Output) -> Result<(),
         let Some(watched) = watched else { break };
         let watched = watched.map_err(|error| {
             Failure::from(error)
-                .cure("watch again; events until then are missed, so look at the state as well")
+                .cure("restart the watch, and query the state too, because events in between are missed")
         })?;
         if let (Watched::Event(_), Some(left)) = (&watched, &mut left) {
             *left -= 1;
@@ -72,6 +72,6 @@ pub(super) async fn run(arguments: WatchArguments, output: Output) -> Result<(),
 /// The time is over, and so many events have not come.
 fn missing(events: u64) -> Failure {
     let events = count(events, "event has", "events have");
-    Failure::new(reason::DEADLINE_EXCEEDED, format!("{events} not come in the time of --for"))
-        .cure("allow more time, or check that the group's plugin emits events of these topics")
+    Failure::new(reason::DEADLINE_EXCEEDED, format!("{events} not arrived within the --for duration"))
+        .cure("increase --for, or check that the group's plugin emits events with these topics")
 }

@@ -4,7 +4,7 @@ use std::{fmt, ops::Range, path::PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
-    #[error("the configuration file {} cannot be read: {why}", path.display())]
+    #[error("failed to read the configuration file {}: {why}", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,

@@ -7,34 +7,34 @@ use std::fmt::Write;
 /// The keys of [`ConfigFile`](super::file::ConfigFile) itself, which most files say.
 const HEAD: &str = r#"# The name of the cluster, the same on all nodes. It cannot be changed later.
 cluster = "production"
-# This node: one of [[nodes]], unless it joins. It cannot be changed later. In a StatefulSet,
-# "ordinal" derives it from the host name.
+# This node's ID. It must be in [[nodes]], unless the node joins an existing cluster. It cannot be
+# changed later. In a StatefulSet, "ordinal" derives it from the host name.
 node = 1
-# Where this node keeps everything, relative to this file.
+# The data directory, relative to this file.
 folder = "data"
-# Where it listens. Default: its address in [[nodes]].
+# The address to listen on. Default: this node's address in [[nodes]].
 listen = "0.0.0.0:7300"
-# Where others reach it. Default: its address in [[nodes]].
+# The address advertised to other nodes and clients. Default: this node's address in [[nodes]].
 advertise = "one.example:7300"
 
-# The nodes that found the cluster, the same on all of them; of a node that joins, those it asks.
+# The initial nodes, the same on all that bootstrap the cluster. A joining node lists nodes to contact.
 [[nodes]]
 id = 1
 address = "one.example:7300"
 
 [http]
-# Where clients reach it, for redirects to it. Default: where others do.
+# The address used in HTTP redirects to this node. Default: its advertised address.
 advertise = "one.example:7300"
-# Names for HTTP beside IP addresses and the names in [[nodes]], such as that of a load balancer.
+# Allowed host names, such as a load balancer's. IP addresses and names in [[nodes]] are always allowed.
 hosts = []
-# Web pages that may call the node, such as "https://console.example". No others can.
+# Allowed browser origins (CORS), such as "https://console.example". All others are refused.
 origins = []
 # Proxies whose X-Forwarded-For header is trusted: addresses, or ranges such as "10.0.0.0/24".
 trusted_proxies = []
 
 [tls]
-# The certificate of this node, its key, and the authorities of all nodes, in PEM. Without this
-# section no TLS is spoken.
+# This node's certificate, its private key, and the CA certificates of all nodes, as PEM files.
+# Without this section, TLS is disabled.
 certificate = "node-1.pem"
 key = "node-1.key"
 authorities = "authorities.pem"
@@ -42,14 +42,14 @@ authorities = "authorities.pem"
 # connect to one of its names get it instead of the node's certificate.
 public_certificate = ""
 public_certificate_key = ""
-# Who may still speak without TLS: everybody, clients (but no other nodes) or nobody.
+# Who may still connect without TLS: everybody, clients (but not other nodes) or nobody.
 plain = "everybody"
 
 [traces]
-# The collector that takes them by OTLP over gRPC, such as "http://127.0.0.1:4317". Without it
-# none is recorded.
+# The OpenTelemetry collector (OTLP over gRPC), such as "http://127.0.0.1:4317". If empty,
+# tracing is disabled.
 collector = ""
-# Of a million requests that belong to no trace, so many begin one.
+# Sampling rate: traces started per million requests that have no trace context.
 begun_per_million = 0                    # 0 to 1000000
 "#;
 

@@ -22,7 +22,7 @@ impl Source<'_> {
                     self.refuse(node, why)
                 })
             }
-            other => Err(self.refuse(node, format!("node is {other}, and must be a node ID or \"ordinal\""))),
+            other => Err(self.refuse(node, format!("node is {other}, but must be a node ID or \"ordinal\""))),
         }
     }
 }

@@ -48,7 +48,7 @@ impl Source<'_> {
         let written = written.ok_or_else(|| {
             let auto = if known.accepts_auto { ", or be \"auto\"" } else { "" };
             let why =
-                format!("{key} is {value}, and must be written as in `{key} = {}`{auto}", known.default);
+                format!("{key} is {value}, but must be written as in `{key} = {}`{auto}", known.default);
             self.refuse(value, why)
         })?;
         known.set(node, written).map_err(|why| self.refuse(value, why))
@@ -63,17 +63,17 @@ impl Source<'_> {
         };
         let election = node.election_timeout;
         if election < node.heartbeat_interval * HEARTBEATS_PER_ELECTION_MIN {
-            let why = "election_ms must be at least three times heartbeat_ms, so that a lost heartbeat is no \
-                       election";
+            let why = "election_ms must be at least three times heartbeat_ms, so that one lost \
+                 heartbeat does not trigger an election";
             return refuse(&["election_ms", "heartbeat_ms"], why.to_owned());
         }
         if node.request_timeout_default > node.request_timeout_max {
-            let why = "request_default_ms is more than request_max_ms";
+            let why = "request_default_ms must not exceed request_max_ms";
             return refuse(&["request_default_ms", "request_max_ms"], why.to_owned());
         }
         let but = |key: &str, time: Duration, must: &str| {
             let (time, election) = (time.as_millis(), election.as_millis());
-            refuse(&[key], format!("{key} is {time}, and must be {must} election_ms, which is {election}"))
+            refuse(&[key], format!("{key} is {time}, but must be {must} election_ms, which is {election}"))
         };
         match (node.lease_margin, node.hibernate_after) {
             (Some(margin), _) if margin >= election => but("lease_margin_ms", margin, "0 or less than"),

@@ -58,10 +58,10 @@ fn read(path: &Path) -> Result<String, ConfigError> {
     let unreadable = |why: String| ConfigError::Unreadable { path: path.to_owned(), why };
     let size = fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
     if size > CONFIG_BYTES_MAX {
-        return Err(unreadable(format!("it has {size} bytes, and may have {CONFIG_BYTES_MAX}")));
+        return Err(unreadable(format!("its size of {size} bytes exceeds the limit of {CONFIG_BYTES_MAX}")));
     }
     let text = fs::read_to_string(path).map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidData => unreadable("it is not in UTF-8; save it as that".to_owned()),
+        io::ErrorKind::InvalidData => unreadable("invalid encoding; save it as UTF-8".to_owned()),
         _ => unreadable(error.to_string()),
     })?;
     if text.contains('\0') {
@@ -86,7 +86,7 @@ impl Source<'_> {
             |key: &Key| REQUIRED.contains(&&*key.path()) && !table.get_ref().contains_key(key.name);
         let missing: Vec<String> = Key::all().filter(is_missing).map(Key::variable).collect();
         if self.path.is_none() && !missing.is_empty() {
-            let why = format!("give a file with --config, or set {}", missing.join(", "));
+            let why = format!("specify a file with --config, or set {}", missing.join(", "));
             return Err(ConfigError::Incomplete { why });
         }
         ConfigFile::deserialize(Deserializer::from(table)).map_err(invalid)

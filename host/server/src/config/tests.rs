@@ -200,16 +200,16 @@ fn a_file_is_read_as_people_save_it() {
         assert_eq!(format!("{:?}", parse(&text).expect("the same file")), clean, "{text:?}");
     }
     let (line, _, why) = error("folder = \"data\"", "folder = \u{201c}data\u{201d}");
-    assert!(line == 3 && why.contains("write plain ones"), "{line}: {why}");
+    assert!(line == 3 && why.contains("use straight quotes"), "{line}: {why}");
     let (_, _, why) = error("folder = \"data\"", "folder = data");
-    assert!(!why.contains("write plain ones"), "{why}");
+    assert!(!why.contains("use straight quotes"), "{why}");
 
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("node.toml");
     let wide: Vec<u8> = format!("\u{feff}{GOOD}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(&path, wide).expect("room");
     let error = Config::load(&path).expect_err("no TOML");
-    assert!(error.to_string().contains("save it as that"), "{error}");
+    assert!(error.to_string().contains("invalid encoding; save it as UTF-8"), "{error}");
 }
 
 #[test]
@@ -244,12 +244,18 @@ fn values_that_cannot_be_are_refused_where_they_stand() {
         ("\"0.0.0.0:7300\"", "\"host:99999\"", 4, 10, "host:port"),
         ("\"0.0.0.0:7300\"", "\"http://host:1\"", 4, 10, "host:port"),
         ("\"0.0.0.0:7300\"", "\"::1:7300\"", 4, 10, "host:port"),
-        ("one.example:7300", "0.0.0.0:7300", 8, 11, "cannot be connected to"),
-        ("id = 2", "id = 1", 11, 6, "used by another"),
+        ("one.example:7300", "0.0.0.0:7300", 8, 11, "not a reachable address"),
+        ("id = 2", "id = 1", 11, 6, "duplicate id 1"),
         ("one.example:7300", "two.example:7300", 12, 11, "address of node 1"),
         ("election_ms = 2000", "election_ms = 200", 15, 15, "three times"),
         ("election_ms = 2000", "election_ms = 20", 15, 15, "must be 100 to"),
-        ("request_default_ms = 5000", "request_default_ms = 3600000", 16, 22, "more than request_max_ms"),
+        (
+            "request_default_ms = 5000",
+            "request_default_ms = 3600000",
+            16,
+            22,
+            "must not exceed request_max_ms",
+        ),
         ("lease_margin_ms = 300", "lease_margin_ms = 2000", 17, 19, "less than election_ms, which is 2000"),
         ("lease_margin_ms = 300", "lease_margin_ms = true", 17, 19, "must be a number"),
         ("lease_margin_ms = 300", "lease_margin_ms = 0.3", 17, 19, "as in `lease_margin_ms = 0`"),
@@ -300,5 +306,8 @@ fn a_place_is_counted_in_characters_and_never_splits_one() {
 #[test]
 fn a_file_that_is_not_there_is_said_so() {
     let error = Config::load(Path::new("/nowhere/node.toml")).expect_err("no file");
-    assert!(error.to_string().contains("/nowhere/node.toml cannot be read"), "{error}");
+    assert!(
+        error.to_string().contains("failed to read the configuration file /nowhere/node.toml"),
+        "{error}"
+    );
 }

@@ -64,7 +64,7 @@ pub(super) async fn follow(
                 note(&format!("node {node} may have skipped changes that are no longer retained"));
             }
             Audited::Missed(count) => {
-                note(&format!("node {node} had {count} more to tell, which `quorate audit list` shows"));
+                note(&format!("missed {count} records from node {node}; see them with `quorate audit list`"));
             }
         }
     }

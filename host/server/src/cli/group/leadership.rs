@@ -13,9 +13,9 @@ use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeadershipCommand {
-    /// Hands the leadership of a group to another node.
+    /// Transfer a group's leadership to another node.
     Transfer(TransferArguments),
-    /// Says how much a group prefers a node as its leader.
+    /// Set a replica's leader election priority.
     Priority(PriorityArguments),
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct TransferArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The node that is to lead, by number. [default: of the others, the one that has come furthest]
+    /// Node ID of the new leader. [default: the most up-to-date follower]
     #[arg(long, value_name = "NODE")]
     pub(crate) to: Option<u64>,
     #[command(flatten)]
@@ -56,9 +56,9 @@ impl Report for TransferReport {
     fn human(&self) -> String {
         let Self { name, from_node, leader_node, term } = self;
         if from_node == leader_node {
-            return format!("{name} is led by node {leader_node} already");
+            return format!("{name} is already led by node {leader_node}");
         }
-        format!("{name} is led by node {leader_node} since term {term}, and no longer by node {from_node}")
+        format!("transferred leadership of {name} from node {from_node} to node {leader_node} (term {term})")
     }
 }
 
@@ -80,10 +80,11 @@ pub(crate) struct PriorityArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The node that holds the replica, by number.
+    /// ID of the node that hosts the replica.
     #[arg(long, value_name = "NODE")]
     pub(crate) node: u64,
-    /// Of the voters that live, the one with the highest leads; one with 0 never. All begin with 100.
+    /// The priority, initially 100. The live voter with the highest priority becomes the leader. A replica
+    /// with priority 0 never leads.
     #[arg(long, value_name = "PRIORITY")]
     pub(crate) priority: u32,
     #[command(flatten)]
@@ -127,7 +128,7 @@ mod tests {
     fn a_leadership_that_stays_is_told_as_such() {
         let report =
             |leader_node| TransferReport { name: "acme/a".to_owned(), from_node: 1, leader_node, term: 4 };
-        assert_eq!(report(1).human(), "acme/a is led by node 1 already");
-        assert!(report(2).human().contains("node 2 since term 4"));
+        assert_eq!(report(1).human(), "acme/a is already led by node 1");
+        assert!(report(2).human().contains("to node 2 (term 4)"));
     }
 }

@@ -21,15 +21,15 @@ use tokio::time::{Instant, sleep};
 /// `quorate group members`
 #[derive(Debug, Subcommand)]
 pub(crate) enum MembersCommand {
-    /// Lists the members of a group, and how far each lags.
+    /// List a group's members and their replication lag.
     List(MembersListArguments),
-    /// Has nodes hold a replica, which votes once it has caught up.
+    /// Add replicas on the given nodes. Each becomes a voter once it has caught up.
     Add(MembersAddArguments),
-    /// Has nodes hold no replica any more; its data is destroyed.
+    /// Remove replicas from the given nodes, and delete their data.
     Remove(MembersNodesArguments),
-    /// Has learners become voters.
+    /// Promote learners to voters.
     Promote(MembersNodesArguments),
-    /// Names all members; others leave.
+    /// Set a group's complete membership. Members that are not listed are removed.
     Set(MembersSetArguments),
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct MembersListArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// Only those that the leader has heard of lately.
+    /// Show only members that the leader has heard from recently.
     #[arg(long)]
     pub(crate) alive: bool,
     #[command(flatten)]
@@ -52,13 +52,13 @@ pub(crate) struct MembersAddArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The nodes, by number.
+    /// The node IDs.
     #[arg(long = "node", value_name = "NODE", value_delimiter = ',', required = true)]
     pub(crate) nodes: Vec<u64>,
-    /// They only follow the group, and never vote.
+    /// Add learners, which receive the log but do not vote.
     #[arg(long)]
     pub(crate) learner: bool,
-    /// They vote, and hold neither commands nor state; they never lead.
+    /// Add witnesses, which vote, store no commands or state, and never lead.
     #[arg(long, conflicts_with = "learner")]
     pub(crate) witness: bool,
     #[command(flatten)]
@@ -73,7 +73,7 @@ pub(crate) struct MembersNodesArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The nodes, by number.
+    /// The node IDs.
     #[arg(long = "node", value_name = "NODE", value_delimiter = ',', required = true)]
     pub(crate) nodes: Vec<u64>,
     #[command(flatten)]
@@ -88,13 +88,13 @@ pub(crate) struct MembersSetArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The nodes that vote, by number.
+    /// Node IDs of the voters.
     #[arg(long, value_name = "NODE", value_delimiter = ',', required = true)]
     pub(crate) voters: Vec<u64>,
-    /// The nodes that only follow, by number.
+    /// Node IDs of the learners, which receive the log but do not vote.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) learners: Vec<u64>,
-    /// The nodes that vote and hold no data, by number.
+    /// Node IDs of the witnesses, which vote but store no data.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) witnesses: Vec<u64>,
     #[command(flatten)]
@@ -181,19 +181,19 @@ pub(in crate::cli) async fn done(
         if group.changes > taken.changes || (group.changes == taken.changes && group.change.is_none()) {
             return Ok(report);
         }
-        let waits_for = report.waits_for().unwrap_or("the nodes to hear of it").to_owned();
+        let waits_for = report.waits_for().unwrap_or("the nodes to receive the change").to_owned();
         if Instant::now() >= end {
             let message = format!(
-                "the members of {name} are still changing after {timeout:?}, and wait for {waits_for}"
+                "the members of {name} are still changing after {timeout:?}: waiting for {waits_for}"
             );
             return Err(Failure::new(reason::MEMBERS_CHANGING, message)
-                .cause("it goes on by itself, whether anybody waits for it or not")
+                .cause("the operation continues in the background")
                 .cure(format!(
-                    "look again with `quorate group members list {name}`, or allow more time (--timeout)"
+                    "check progress with `quorate group members list {name}`, or increase --timeout"
                 )));
         }
         if tells && waits_for != told {
-            note(&format!("{name} waits for {waits_for}"));
+            note(&format!("{name} is waiting for {waits_for}"));
             told = waits_for;
         }
         sleep(LOOK_PAUSE).await;

@@ -12,9 +12,9 @@ use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PauseCommand {
-    /// Has a group take no commands and no queries for now. Its sessions live on.
+    /// Pause a group, so that it refuses commands and queries. Its sessions are kept.
     Pause(GroupNameArguments),
-    /// Has a group that was paused go on.
+    /// Resume a paused group.
     Resume(GroupNameArguments),
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct PauseReport {
 
 impl Report for PauseReport {
     fn human(&self) -> String {
-        let takes = if self.paused { "takes no commands and no queries" } else { "goes on" };
+        let takes = if self.paused { "is paused and refuses commands and queries" } else { "is resumed" };
         format!("{} {takes}", self.name)
     }
 }

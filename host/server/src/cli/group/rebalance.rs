@@ -24,13 +24,13 @@ use std::{
 /// `quorate group rebalance`
 #[derive(Args, Debug)]
 pub(crate) struct RebalanceArguments {
-    /// Only groups of this tenant.
+    /// Rebalance only this tenant's groups.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
-    /// Hand over at most so many groups.
+    /// Maximum number of leadership transfers.
     #[arg(long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) max: u32,
-    /// Only show what would be done.
+    /// Show the plan without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -54,7 +54,10 @@ pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Resul
             None
         } else {
             if tells {
-                note(&format!("handing {name} from node {} to node {}", hand_over.from, hand_over.to));
+                note(&format!(
+                    "transferring leadership of {name} from node {} to node {}",
+                    hand_over.from, hand_over.to
+                ));
             }
             client.transfer_group(&name, Some(hand_over.to.0)).await.err().map(Failure::from)
         };
@@ -65,10 +68,10 @@ pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Resul
         0 => Ok(()),
         failed => Err(Failure::new(
             reason::TRANSFER_FAILED,
-            format!("{failed} of {} hand-overs failed", report.hand_overs.len()),
+            format!("{failed} of {} leadership transfers failed", report.hand_overs.len()),
         )
-        .cause("the message beside each says why; the others were done")
-        .cure("rebalance again when what it says is mended")),
+        .cause("the output shows the error for each failed transfer; the others succeeded")
+        .cure("fix those errors, then rebalance again")),
     }
 }
 
@@ -176,21 +179,21 @@ impl Report for RebalanceReport {
     fn human(&self) -> String {
         let mut text = String::new();
         if self.hand_overs.is_empty() {
-            text.push_str("nothing to hand over\n");
+            text.push_str("nothing to transfer\n");
         } else {
             let mut table = table(&["GROUP", "FROM", "TO", "RESULT"]);
             for hand_over in &self.hand_overs {
                 let result = match &hand_over.error {
                     Some(error) => error.message.as_str(),
-                    None if self.dry_run => "would be handed over",
-                    None => "handed over",
+                    None if self.dry_run => "would be transferred",
+                    None => "transferred",
                 };
                 let (from, to) = (hand_over.from_node.to_string(), hand_over.to_node.to_string());
                 table.add_row([hand_over.name.as_str(), &from, &to, result]);
             }
             let _ = writeln!(text, "{}\n", table_text(&table));
         }
-        let mut table = table(&["NODE", "LED BEFORE", "LEADS AFTER"]);
+        let mut table = table(&["NODE", "LEADERS BEFORE", "LEADERS AFTER"]);
         for led in &self.nodes {
             table.add_row([led.node, led.before, led.after].map(|number| number.to_string()));
         }
@@ -227,7 +230,7 @@ mod tests {
             candidates: vec![1.into(), 2.into()],
         };
         let mut report = RebalanceReport::new(&[facts(1), facts(1), facts(1)], vec![3], false);
-        assert!(report.human().contains("nothing to hand over"));
+        assert!(report.human().contains("nothing to transfer"));
         for error in [None, Some(Failure::new(reason::TRANSFER_FAILED, "node 2 lags"))] {
             report.add(HandOverReport { name: "acme/a".to_owned(), from_node: 1, to_node: 2, error });
         }
@@ -238,7 +241,7 @@ mod tests {
             json!([{"node": 1, "before": 3, "after": 2}, {"node": 2, "before": 0, "after": 1}])
         );
         let text = report.human();
-        for part in ["handed over", "node 2 lags", "node 3 did not answer"] {
+        for part in ["transferred", "node 2 lags", "node 3 did not answer"] {
             assert!(text.contains(part), "{part}: {text}");
         }
     }

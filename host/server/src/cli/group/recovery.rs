@@ -22,19 +22,19 @@ use tokio::time::{Instant, sleep};
 /// `quorate group recover`
 #[derive(Args, Debug)]
 pub(crate) struct RecoverArguments {
-    /// The groups: tenant/name; quorate/catalog is the catalog.
+    /// The groups: tenant/name. Use quorate/catalog for the catalog.
     #[arg(value_name = "GROUP", required_unless_present = "all", conflicts_with = "all")]
     pub(crate) names: Vec<GroupName>,
-    /// Every group of which the survivors hold a replica and no majority. The catalog is recovered by its name,
-    /// before.
+    /// Recover every group that has a replica, but no quorum, on the survivors. The catalog is not
+    /// included: recover it by name first.
     #[arg(long)]
     pub(crate) all: bool,
-    /// All nodes whose replicas are left, by number, and only those. Of several groups, each goes on with those
-    /// that hold a replica of it.
+    /// IDs of all nodes with surviving replicas, and no others. Each group continues on the listed nodes
+    /// that host one of its replicas.
     #[arg(long, value_name = "NODE", value_delimiter = ',', required = true)]
     pub(crate) survivors: Vec<u64>,
-    /// The others are lost for good, and with them what only they had, which may be commands that were
-    /// answered.
+    /// Confirm that the other replicas are permanently lost, along with any data that only they stored.
+    /// This may include acknowledged commands.
     #[arg(long, required = true)]
     pub(crate) i_know_that_data_may_be_lost: bool,
     #[command(flatten)]
@@ -56,7 +56,8 @@ impl Report for RecoveryReport {
     fn human(&self) -> String {
         let nodes = self.nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
         format!(
-            "{} goes on with its replicas on {nodes} (epoch {}); add others with `quorate group members add {} --node NODE`",
+            "{} was recovered from its replicas on {nodes} (epoch {}); add replicas with `quorate group \
+             members add {} --node NODE`",
             self.name, self.epoch, self.name
         )
     }
@@ -99,8 +100,8 @@ impl RecoveriesReport {
         let is_unknown = self.failed.iter().any(|group| group.error.exit == Exit::Unknown);
         let message = format!("{failed} of {} groups were not recovered", failed + self.recovered.len());
         let failure = Failure::new(reason::RECOVERY_REFUSED, message)
-            .cause("the message beside each says why; the others go on")
-            .cure("recover one of them by its name alone to read what each survivor says");
+            .cause("the output shows the error for each failed group; the others were recovered")
+            .cure("recover a single group by name to see each survivor's response");
         Some(if is_unknown { failure.exit(Exit::Unknown) } else { failure })
     }
 }
@@ -108,7 +109,7 @@ impl RecoveriesReport {
 impl Report for RecoveriesReport {
     fn human(&self) -> String {
         if self.recovered.is_empty() && self.failed.is_empty() {
-            return "no group has lost its majority and has a replica on these survivors".to_owned();
+            return "no group with a replica on these survivors has lost its quorum".to_owned();
         }
         let recovered = self.recovered.iter().map(Report::human);
         let failed =
@@ -172,7 +173,7 @@ fn print_one(recovery: Recovery, output: Output) -> Result<(), Failure> {
 fn failure(refusals: Vec<(u64, ClientError)>) -> Failure {
     let first = refusals.into_iter().next().map(|(_, error)| Failure::from(error));
     first.unwrap_or_else(|| {
-        Failure::new(reason::RECOVERY_REFUSED, "no survivor that holds a replica was named")
+        Failure::new(reason::RECOVERY_REFUSED, "none of the listed survivors has a replica of the group")
     })
 }
 
@@ -268,8 +269,8 @@ async fn survivors(client: &Client, nodes: &[u64]) -> Result<Vec<Survivor>, Fail
     let mut survivors = Vec::with_capacity(nodes.len());
     for node in nodes {
         let known = known.get(node).ok_or_else(|| {
-            Failure::new(reason::NODE_NOT_FOUND, format!("there is no node {node}"))
-                .cure("see the nodes with `quorate node list`")
+            Failure::new(reason::NODE_NOT_FOUND, format!("node {node} not found"))
+                .cure("list the nodes with `quorate node list`")
         })?;
         let status = server::answer(known, client.node_status_at(&known.address)).await?;
         let logs_last = status.replicas.into_iter().map(|replica| match replica.group {
@@ -343,6 +344,10 @@ mod tests {
             (failure.exit, failure.message.as_str()),
             (Exit::Failed, "1 of 2 groups were not recovered")
         );
-        assert!(report.human().contains("\nacme/b failed: no survivor"), "{}", report.human());
+        assert!(
+            report.human().contains("\nacme/b failed: none of the listed survivors"),
+            "{}",
+            report.human()
+        );
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct GroupSetArguments {
     /// The execution version: 1 or 2.
     #[arg(long, value_name = "VERSION", value_parser = parse_execution)]
     execution: Option<ExecutionVersion>,
-    /// A new value for a limit, such as fuel_per_command=400000000; may be given several times.
+    /// A new value for a limit, such as fuel_per_command=400000000; may be repeated.
     #[arg(long = "limit", value_name = "NAME=NUMBER", value_parser = limits::parse)]
     limits: Vec<(String, u64)>,
     #[command(flatten)]

@@ -16,9 +16,9 @@ use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotsCommand {
-    /// Takes a snapshot of a group now.
+    /// Take a snapshot of a group now.
     Snapshot(GroupNameArguments),
-    /// Says how a group with a memory machine takes checkpoints.
+    /// Set the checkpoint mode of a group that runs a memory machine.
     Checkpoints(CheckpointsArguments),
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct CheckpointsArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// How: while commands wait, or by another instance while they go on.
+    /// The checkpoint mode.
     #[arg(value_name = "MODE", value_enum)]
     pub(crate) mode: CheckpointModeArgument,
     #[command(flatten)]
@@ -69,9 +69,9 @@ pub(crate) struct CheckpointsArguments {
 /// How checkpoints are taken.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum CheckpointModeArgument {
-    /// Commands wait meanwhile.
+    /// Commands wait until the checkpoint completes.
     Inline,
-    /// Commands go on meanwhile; takes more memory.
+    /// A second instance takes the checkpoint while commands continue. Uses more memory.
     Background,
 }
 
@@ -103,7 +103,7 @@ impl Report for CheckpointsReport {
     fn human(&self) -> String {
         let meanwhile = match self.mode {
             CheckpointModeArgument::Inline => "wait",
-            CheckpointModeArgument::Background => "go on",
+            CheckpointModeArgument::Background => "continue",
         };
         format!("commands of {} {meanwhile} while a checkpoint is taken", self.group.name())
     }

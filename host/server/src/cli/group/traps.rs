@@ -14,9 +14,9 @@ use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrapsCommand {
-    /// Has a frozen group take commands again.
+    /// Unfreeze a group, so that it accepts commands again.
     Unfreeze(GroupNameArguments),
-    /// Says after how many traps in a row a group freezes.
+    /// Set the number of consecutive traps that freezes a group.
     Poison(PoisonArguments),
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct UnfrozenReport {
 
 impl Report for UnfrozenReport {
     fn human(&self) -> String {
-        format!("{} takes commands", self.name)
+        format!("{} accepts commands", self.name)
     }
 }
 
@@ -53,7 +53,8 @@ pub(crate) struct PoisonArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// It takes no more commands once so many have trapped in a row; 0: it goes on whatever traps.
+    /// Freeze the group after this many consecutive traps. A frozen group refuses commands. 0 disables
+    /// freezing.
     #[arg(long, value_name = "TRAPS")]
     pub(crate) freeze_after: u32,
     #[command(flatten)]
@@ -72,9 +73,9 @@ pub(crate) struct PoisonReport {
 impl Report for PoisonReport {
     fn human(&self) -> String {
         match self.freeze_after_traps {
-            0 => format!("{} goes on whatever traps", self.name),
-            1 => format!("{} takes no more commands once one has trapped", self.name),
-            traps => format!("{} takes no more commands once {traps} have trapped in a row", self.name),
+            0 => format!("{} never freezes on traps", self.name),
+            1 => format!("{} freezes after the first trap", self.name),
+            traps => format!("{} freezes after {traps} traps in a row", self.name),
         }
     }
 }

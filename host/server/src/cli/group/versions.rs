@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VersionsCommand {
-    /// Has a group run another version of its plugin.
+    /// Upgrade a group to another version of its plugin.
     Upgrade(UpgradeArguments),
-    /// Has a group go back to the version that it ran before.
+    /// Roll back a group to its previous plugin version.
     Rollback(RollbackArguments),
-    /// Lists the upgrades, rollbacks and reconfigurations of a group, with their outcomes.
+    /// List a group's upgrades, rollbacks and reconfigurations, with their outcomes.
     History(GroupNameArguments),
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct UpgradeArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// The version that it is to run: tenant/name@version, published.
+    /// The published version to upgrade to: tenant/name@version.
     #[arg(value_name = "REFERENCE", required_unless_present = "cancel", conflicts_with = "cancel")]
     pub(crate) plugin: Option<PluginReference>,
     /// Cancel the upgrade or reconfiguration that is in progress, unless it is already in the group's log.
@@ -59,14 +59,14 @@ pub(crate) struct UpgradeArguments {
 /// Whether a version is tried before a group is told to run it.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArguments {
-    /// Try the version first, in a copy of the group: what it did since its newest snapshot is done again
-    /// with both versions, and the answers are compared. Where any differs, nothing is changed.
+    /// Verify first: in a copy of the group, replay the commands since the latest snapshot with both
+    /// versions. If any outcome differs, the group is not upgraded.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify: bool,
-    /// Try the version in a copy of the group, and go no further.
+    /// Verify the version in a copy of the group, without upgrading.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify_only: bool,
-    /// Differing answers are what is wanted: they are only reported.
+    /// Report differing outcomes, but do not treat them as a failure.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) accept_differences: bool,
 }
@@ -117,19 +117,22 @@ async fn verify(
     let report = VerificationReport::new(name.to_owned(), plugin.to_owned(), tried);
     output.print(&report)?;
     if let Some(why) = report.activation_failure() {
-        let message = format!("{plugin} cannot take over the state of {name}: {why}");
+        let message = format!("{plugin} failed to migrate the state of {name}: {why}");
         return Err(Failure::new(reason::UPGRADE_DIFFERS, message)
-            .cause("it was tried in a copy of the group, and nothing was changed")
-            .cure("upload a version that can, and upgrade to that"));
+            .cause("verification ran in a copy of the group, and nothing was changed")
+            .cure("upload a version that can migrate the state, and upgrade to it"));
     }
     if report.differing() == 0 || accepts_differences {
         return Ok(());
     }
-    let answers = count(report.differing(), "answer", "answers");
-    let message = format!("{answers} of {plugin} would not have been what {name} answered");
+    let answers = count(report.differing(), "outcome", "outcomes");
+    let message = format!("{answers} of {name} would differ with {plugin}");
     Err(Failure::new(reason::UPGRADE_DIFFERS, message)
-        .cause("it was tried in a copy of the group, and nothing was changed")
-        .cure("mend the plugin and upload it under a new version, or ask with --accept-differences if that is what is wanted"))
+        .cause("verification ran in a copy of the group, and nothing was changed")
+        .cure(
+            "fix the plugin and upload it as a new version, or use --accept-differences if the \
+             differences are intended",
+        ))
 }
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {
@@ -192,24 +195,25 @@ async fn finish(
         if let Some(why) = report.as_ref().and_then(UpgradeReport::failure) {
             return Err(Failure::new(
                 reason::UPGRADE_FAILED,
-                format!("{name} goes on with {}: {why}", group.plugin),
+                format!("{name} still runs {}: {why}", group.plugin),
             )
-            .cause("the new version could not take over, and nothing was changed")
-            .cure("upload a version that can, and upgrade to that"));
+            .cause("the switch to the new version failed, and nothing was changed")
+            .cure("upload a version that can migrate the state, and upgrade to it"));
         }
         if let Some(report) = report.filter(|report| !report.is_under_way()) {
             return output.print(&report);
         }
         let waits_for =
             replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|what| !what.is_empty());
-        let waits_for = waits_for.cloned().unwrap_or_else(|| "the nodes to hear of it".to_owned());
+        let waits_for = waits_for.cloned().unwrap_or_else(|| "the nodes to receive the change".to_owned());
         if Instant::now() >= end {
             let message =
-                format!("{name} is still being upgraded after {timeout:?}: it waits for {waits_for}");
+                format!("{name} is still being upgraded after {timeout:?}: waiting for {waits_for}");
             return Err(Failure::new(reason::UPGRADE_UNDER_WAY, message)
-                .cause("it goes on by itself, whether anybody waits for it or not")
+                .cause("the operation continues in the background")
                 .cure(format!(
-                    "look again with `quorate group history {name}`, allow more time (--timeout), or give it up with `quorate group upgrade {name} --cancel`"
+                    "check progress with `quorate group history {name}`, increase --timeout, or cancel \
+                     with `quorate group upgrade {name} --cancel`"
                 )));
         }
         if tells && waits_for != told {
@@ -233,7 +237,7 @@ mod tests {
         let last = Upgrade { to: "acme/kv@2".to_owned(), outcome: Some(failed), ..Upgrade::default() };
         let outcome = |asked| outcome(&group, &group, Some(last.clone()), asked).expect("it was heard of");
         let back = outcome(Some("acme/kv@1"));
-        assert_eq!((back.failure(), back.human().as_str()), (None, "acme/a runs acme/kv@1 already"));
+        assert_eq!((back.failure(), back.human().as_str()), (None, "acme/a already runs acme/kv@1"));
         for asked in [Some("acme/kv@2"), None] {
             assert_eq!(outcome(asked).failure(), Some("it traps"));
         }

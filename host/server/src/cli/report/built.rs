@@ -29,7 +29,7 @@ impl Report for NewPluginReport {
             format!("test it with `cargo test` there, and build it with `quorate plugin build {folder}`")
         };
         format!(
-            "made {folder}, which is built with the SDK in {}\nbegin with {source}; {next}",
+            "created {folder}, using the SDK in {}\nstart by editing {source}; {next}",
             self.sdk.display()
         )
     }
@@ -63,10 +63,7 @@ pub(crate) struct StepLines {
 impl Report for TestReport {
     fn human(&self) -> String {
         let Self { file, cases, steps, fuel, .. } = self;
-        format!(
-            "{} does what its script says: {cases} cases with {steps} steps, which burnt {fuel} of fuel",
-            file.display()
-        )
+        format!("{} passed: {cases} cases with {steps} steps, using {fuel} fuel", file.display())
     }
 }
 
@@ -168,10 +165,12 @@ impl TrialSummary {
     fn human(&self) -> String {
         let Self { commands, derived, replied, rejected, trapped, first_trap, migration } = self;
         let trap = first_trap.as_ref().map_or(String::new(), |trap| format!("; the first {trap}"));
-        let hint = if *derived { "; try it with commands of its own: --commands FILE" } else { "" };
+        let hint =
+            if *derived { "; supply commands that the plugin accepts with --commands FILE" } else { "" };
         let migration = migration.as_ref().map_or(String::new(), |what| format!("\na migration {what}"));
         format!(
-            "{commands} commands came to the same under different conditions: {replied} replied, {rejected} rejected, {trapped} trapped{trap}{hint}{migration}"
+            "{commands} commands gave the same results under different conditions: {replied} replied, \
+             {rejected} rejected, {trapped} trapped{trap}{hint}{migration}"
         )
     }
 }

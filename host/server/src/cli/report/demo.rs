@@ -10,15 +10,15 @@ const HELD: &str = "✓";
 const BROKEN: &str = "✗";
 
 /// What the column of unknown commands means.
-const UNKNOWN: &str = "Unknown: on their way to the leader when it was killed; each may have been applied or not, \
-                       and none is sent twice.";
+const UNKNOWN: &str = "Unknown: commands in flight when the leader was killed. They may or may not have \
+     been applied, and are not retried.";
 
 impl Report for DemoReport {
     fn human(&self) -> String {
         let mut parts =
             vec![groups(&self.groups), leaders(self), checks(&self.checks), verdict(&self.checks)];
         if let Some(folder) = &self.folder {
-            parts.push(format!("The data and the logs of the nodes are in {}", folder.display()));
+            parts.push(format!("Node data and logs are in {}", folder.display()));
         }
         parts.join("\n\n")
     }
@@ -54,7 +54,7 @@ fn groups(rows: &[GroupRow]) -> String {
 }
 
 fn leaders(report: &DemoReport) -> String {
-    let mut table = table(&["LEADERS SEEN BY PLUGINS", "TERM", "NODE", "NOTED AT INDEX", ""]);
+    let mut table = table(&["LEADERS SEEN BY PLUGINS", "TERM", "NODE", "RECORDED AT INDEX", ""]);
     for leader in &report.leaders {
         let node = leader.node.map_or("?".to_owned(), |node| node.to_string());
         let killed = leader.group == COUNTER && leader.term == report.killed.term;
@@ -77,8 +77,8 @@ fn checks(checks: &[Check]) -> String {
 fn verdict(checks: &[Check]) -> String {
     let all = checks.len();
     match checks.iter().filter(|check| !check.held).count() {
-        0 => format!("All {all} checks held."),
-        broken => format!("{broken} of {all} checks did not hold."),
+        0 => format!("All {all} checks passed."),
+        broken => format!("{broken} of {all} checks failed."),
     }
 }
 
@@ -135,21 +135,21 @@ mod tests {
  GROUP         COMMANDS  REJECTED  UNKNOWN  FAILOVER  PER SECOND  P50     P99      SNAPSHOT
  demo/kv       2         0         0        -         48          900 us  12.3 ms  2.0 KiB
  demo/counter  100       0         3        1.54 s    48          900 us  12.3 ms  2.0 KiB
- Unknown: on their way to the leader when it was killed; each may have been applied or not, and none is sent twice.
+ Unknown: commands in flight when the leader was killed. They may or may not have been applied, and are not retried.
 
- LEADERS SEEN BY PLUGINS  TERM  NODE  NOTED AT INDEX
- demo/counter             2     1     5               killed after 50 commands
+ LEADERS SEEN BY PLUGINS  TERM  NODE  RECORDED AT INDEX
+ demo/counter             2     1     5                  killed after 50 commands
  demo/counter             4     ?     5
 
  CHECKS           FOUND
  ✓ all are equal  3 of 3
  ✓ all are equal  3 of 3
 
-All 2 checks held.";
+All 2 checks passed.";
         assert_eq!(text, expected.trim_start_matches('\n'));
         assert!(!report(0, true).human().contains("Unknown: "));
         let broken = report(0, false).human();
-        assert!(broken.contains("\n ✗ all are equal  3 of 3\n\n1 of 2 checks did not hold.\n\n"), "{broken}");
-        assert!(broken.ends_with("The data and the logs of the nodes are in kept"), "{broken}");
+        assert!(broken.contains("\n ✗ all are equal  3 of 3\n\n1 of 2 checks failed.\n\n"), "{broken}");
+        assert!(broken.ends_with("Node data and logs are in kept"), "{broken}");
     }
 }

@@ -60,10 +60,11 @@ impl Report for DrainReport {
             (0, true) => write!(text, "node {node} would be empty"),
             (0, false) => write!(
                 text,
-                "node {node} is empty and given no replicas: stop it, and remove it with `quorate node remove {node}` if it is to stay away; or use it again with `quorate node activate {node}`"
+                "node {node} is empty and can be stopped; remove it permanently with `quorate node \
+                 remove {node}`, or allow new replicas on it with `quorate node activate {node}`"
             ),
             (left, true) => write!(text, "node {node} would still hold {left}"),
-            (left, false) => write!(text, "node {node} still holds {left}, and is given no more"),
+            (left, false) => write!(text, "node {node} still holds {left}, and accepts no new replicas"),
         };
         text
     }
@@ -78,6 +79,6 @@ pub(crate) struct ActivateReport {
 
 impl Report for ActivateReport {
     fn human(&self) -> String {
-        format!("node {} may be given replicas", self.node)
+        format!("node {} accepts new replicas", self.node)
     }
 }

@@ -145,7 +145,7 @@ impl GroupRow {
 impl Report for GroupRow {
     fn human(&self) -> String {
         format!(
-            "created group {} (number {}), running {} on {} {}",
+            "created group {} (ID {}), running {} on {} {}",
             self.name,
             self.id,
             self.plugin,
@@ -181,8 +181,8 @@ impl GroupList {
             count => format!("{count} groups, such as {name}, have"),
         };
         Some(format!(
-            "{which} a single replica, and what it holds is lost with its node: `quorate group members add {name} --node \
-             {others}` gives it more"
+            "{which} a single replica, so losing its node loses its data; add replicas with `quorate \
+             group members add {name} --node {others}`"
         ))
     }
 }
@@ -192,7 +192,7 @@ impl Report for GroupList {
         if self.groups.is_empty() {
             return "no groups; create one with `quorate group create GROUP --plugin REFERENCE`".to_owned();
         }
-        let mut table = table(&["GROUP", "NUMBER", "PLUGIN", "KIND", "NODES", "LEADER", "ALARM"]);
+        let mut table = table(&["GROUP", "ID", "PLUGIN", "KIND", "NODES", "LEADER", "ALARM"]);
         for group in &self.groups {
             table.add_row([
                 &group.name,
@@ -233,7 +233,8 @@ impl Report for GroupReport {
         let group = &self.group;
         let checkpoints = group.checkpoints.map(|mode| format!(", {mode} checkpoints")).unwrap_or_default();
         let mut text = format!(
-            "group   {} (number {})\nplugin  {} ({} machine{checkpoints}, execution version {}, sha256 {})\nleader  {}\n",
+            "group   {} (ID {})\nplugin  {} ({} machine{checkpoints}, execution version {}, sha256 \
+             {})\nleader  {}\n",
             group.name,
             group.id,
             group.plugin,
@@ -243,7 +244,7 @@ impl Report for GroupReport {
             group.leader_node.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
         );
         if group.paused {
-            text += "paused  it takes no commands and no queries until it, or its tenant, is resumed\n";
+            text += "paused  commands and queries are refused until the group or its tenant is resumed\n";
         }
         if let Some(last) = self.upgrades.last() {
             let _ = writeln!(text, "version {}", last.text());
@@ -255,7 +256,7 @@ impl Report for GroupReport {
             let AlarmRow { kind, node, replica, what, raised_ms, ended_ms } = alarm;
             let raised = time(*raised_ms);
             let wrong = match kind {
-                Some(_) => "cannot be saved, and the log grows until it can",
+                Some(_) => "cannot save its state, so its log keeps growing",
                 None => "is broken",
             };
             let _ = write!(text, "alarm   {raised}: replica {replica} on node {node} {wrong}: {what}");
@@ -302,6 +303,6 @@ pub(crate) struct GroupDeleted {
 
 impl Report for GroupDeleted {
     fn human(&self) -> String {
-        format!("deleted group {} (number {})", self.name, self.id)
+        format!("deleted group {} (ID {})", self.name, self.id)
     }
 }

@@ -101,7 +101,7 @@ impl MembersReport {
             began_ms: change.began_ms,
             waits_for: waits_for
                 .cloned()
-                .unwrap_or_else(|| "a leader, which a majority of the replicas elects".to_owned()),
+                .unwrap_or_else(|| "a leader to be elected by a majority of the replicas".to_owned()),
         });
         let leader_node = leader.map(|leader| leader.node);
         Self { name: group.name.clone(), leader_node, members, change }
@@ -124,7 +124,7 @@ impl MembersReport {
             let alive = match (member.alive, member.awaits_snapshot) {
                 (None, _) => "-",
                 (Some(false), _) => "no",
-                (Some(true), Some(true)) => "yes, waits for a snapshot",
+                (Some(true), Some(true)) => "yes, waiting for a snapshot",
                 (Some(true), _) => "yes",
             };
             table.add_row([
@@ -140,7 +140,7 @@ impl MembersReport {
         }
         let mut text = table_text(&table);
         if let Some(change) = &self.change {
-            let _ = write!(text, "\nthe members are changing, which waits for {}", change.waits_for);
+            let _ = write!(text, "\nmembership change in progress: waiting for {}", change.waits_for);
         }
         text
     }
@@ -191,7 +191,7 @@ impl MembersTaken {
 impl Report for MembersTaken {
     fn human(&self) -> String {
         let list = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-        let has = if self.under_way { "is to have" } else { "has" };
+        let has = if self.under_way { "will have" } else { "has" };
         let mut text = format!("{} {has} voters on nodes {}", self.name, list(&self.voters));
         if !self.witnesses.is_empty() {
             let _ = write!(text, " and witnesses on nodes {}", list(&self.witnesses));
@@ -200,7 +200,7 @@ impl Report for MembersTaken {
             let _ = write!(text, " and learners on nodes {}", list(&self.learners));
         }
         if self.under_way {
-            let _ = write!(text, "; `quorate group members list {}` shows how far it is", self.name);
+            let _ = write!(text, "; check progress with `quorate group members list {}`", self.name);
         }
         text
     }

@@ -32,7 +32,11 @@ pub(crate) struct NodeRemoved {
 
 impl Report for NodeRemoved {
     fn human(&self) -> String {
-        format!("node {} is removed: stop it if it runs, and take it out of every [[nodes]]", self.node)
+        format!(
+            "node {} is removed: stop it if it is running, and delete it from [[nodes]] in every \
+             configuration file",
+            self.node
+        )
     }
 }
 
@@ -74,7 +78,7 @@ fn no_part(id: u64, failure: &Failure) -> String {
     let cure = cure.as_deref().map_or_else(String::new, |cure| format!("\n  cure: {cure}"));
     // Many messages begin so themselves.
     let why = message.strip_prefix(&format!("node {id} takes no part: ")).unwrap_or(message);
-    format!("node {id} takes no part ({reason}): {why}{cure}")
+    format!("node {id} is unavailable ({reason}): {why}{cure}")
 }
 
 /// What an operator should look at on a node, a line each.
@@ -84,7 +88,7 @@ fn alarm_lines(id: u64, alarms: &[String]) -> String {
 
 impl Report for NodeList {
     fn human(&self) -> String {
-        let mut table = table(&["NODE", "ADDRESS", "REACHABLE", "USE", "REPLICAS", "ENGINE"]);
+        let mut table = table(&["NODE", "ADDRESS", "REACHABLE", "STATE", "REPLICAS", "ENGINE"]);
         for node in &self.nodes {
             table.add_row([
                 node.id.to_string().as_str(),
@@ -210,7 +214,8 @@ fn node_text(node: &NodeReport) -> String {
                 None if *registered => String::new(),
                 None => ", not in the catalog yet".to_owned(),
             };
-            let certificate = certificate_ends_ms.map(|end_ms| format!(", certified until {}", time(end_ms)));
+            let certificate =
+                certificate_ends_ms.map(|end_ms| format!(", certificate valid until {}", time(end_ms)));
             format!(
                 "node {id} of {cluster} at {address}, version {version}, up {uptime}{}{registered}{}\n{}",
                 certificate.unwrap_or_default(),

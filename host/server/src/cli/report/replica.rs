@@ -158,7 +158,7 @@ impl ReplicaReport {
     pub(crate) fn sessions(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
         let kept = size(replica.sessions_reply_bytes);
-        (replica.sessions > 0).then(|| format!("{} open, {kept} of answers kept for them", replica.sessions))
+        (replica.sessions > 0).then(|| format!("{} open, {kept} of replies retained", replica.sessions))
     }
 
     /// What is done about commands that trap, as the replica of these that has come furthest has it; none
@@ -168,7 +168,7 @@ impl ReplicaReport {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
         let (after, row) = (replica.freeze_after_traps, replica.traps_in_a_row);
         match replica.frozen_at {
-            Some(index) => Some(format!("frozen since entry {index}: it takes no commands")),
+            Some(index) => Some(format!("frozen since entry {index}: commands are refused")),
             None if after == 0 => None,
             None => Some(format!("freezes after {after} traps in a row; {row} so far")),
         }
@@ -198,7 +198,7 @@ impl ReplicaReport {
             let log_size = replica.log_bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
             table.add_row([
                 if of_node { replica.group_name.clone() } else { replica.node.to_string() },
-                if replica.asleep { "asleep" } else { replica.state }.to_owned(),
+                if replica.asleep { "hibernating" } else { replica.state }.to_owned(),
                 replica.role.to_owned(),
                 replica.term.to_string(),
                 or_dash(replica.leader_node),
@@ -218,13 +218,14 @@ impl ReplicaReport {
             let of = if of_node { replica.group_name.clone() } else { format!("node {}", replica.node) };
             let _ = write!(
                 text,
-                "\n{of} has dropped {} lines that the plugin logged: too many in a second",
+                "\n{of} has dropped {} lines of plugin log output: rate limit exceeded",
                 replica.log_lines_dropped
             );
         }
         for replica in replicas {
             for folder in &replica.evidence {
-                let _ = write!(text, "\nnode {} keeps what a replica of no use had: {folder}", replica.node);
+                let _ =
+                    write!(text, "\nnode {} has kept the files of a broken replica: {folder}", replica.node);
             }
         }
         text

@@ -20,7 +20,7 @@ fn a_version_that_was_compared_with_nothing_comes_with_a_warning() {
         VerificationReport::new("acme/users".to_owned(), "acme/kv@2".to_owned(), tried).human()
     };
     assert!(
-        human(0).contains("0 commands compared, 0 differ\nwarning: no answers were compared"),
+        human(0).contains("0 commands compared, 0 differ\nwarning: no outcomes were compared"),
         "{}",
         human(0)
     );
@@ -161,7 +161,7 @@ fn a_group_that_would_be_lost_with_its_node_is_pointed_out_where_there_are_other
 #[test]
 fn a_group_on_one_node_is_not_on_nodes() {
     let row = GroupRow::from(group());
-    assert_eq!(row.human(), "created group acme/users (number 7), running acme/kv@1 on nodes 1,2");
+    assert_eq!(row.human(), "created group acme/users (ID 7), running acme/kv@1 on nodes 1,2");
     let mut alone = group();
     alone.members.truncate(1);
     assert!(GroupRow::from(alone).human().ends_with(" on node 1"));
@@ -198,7 +198,7 @@ fn a_described_group_shows_its_replicas_and_which_nodes_are_silent() {
         "{text}"
     );
     assert!(text.contains("node 1 is failed: the disk is gone"), "{text}");
-    assert!(text.contains("node 1 has dropped 17 lines that the plugin logged"), "{text}");
+    assert!(text.contains("node 1 has dropped 17 lines of plugin log output"), "{text}");
     assert!(text.contains("node 2 did not answer"), "{text}");
     let alarm =
         "1970-01-01T00:00:01.000Z: replica 9 on node 1 is broken: old (replaced 1970-01-01T00:00:02.000Z)\n";
@@ -253,7 +253,7 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
         metadata: [("cure".to_owned(), "bring it back".to_owned())].into(),
         ..v1::Failure::default()
     });
-    let said = "node 3 takes no part (FOLDER_LOST): its folder is another\n  cure: bring it back";
+    let said = "node 3 is unavailable (FOLDER_LOST): its folder is another\n  cure: bring it back";
     let status = v1::NodeStatusResponse {
         id: 3,
         failure: failure.clone(),
@@ -261,7 +261,7 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
         ..Default::default()
     };
     let list = NodeStatusList { nodes: vec![status.into()] };
-    assert!(list.human().contains(", certified until 1970-01-02"), "{}", list.human());
+    assert!(list.human().contains(", certificate valid until 1970-01-02"), "{}", list.human());
     assert!(list.human().contains(said) && !list.human().contains("not in the catalog"), "{}", list.human());
     assert_eq!(json_of(&list)["nodes"][0]["failure"]["reason"], reason::FOLDER_LOST);
     assert_eq!(list.exit(), Exit::Failed);

@@ -77,7 +77,7 @@ impl UpgradeRow {
             (Some(why), _) => format!("{what} to {to} failed: {why}"),
             (None, Some(time_ms)) => format!("{what} to {to} done at {}", time(time_ms)),
             (None, None) => {
-                format!("{what} to {to} under way, asked for by {actor} at {}", time(self.asked_ms))
+                format!("{what} to {to} in progress, requested by {actor} at {}", time(self.asked_ms))
             }
         }
     }
@@ -117,10 +117,10 @@ impl Report for UpgradeReport {
         let Self { name, plugin, upgrade } = self;
         match upgrade {
             Some(UpgradeRow { index: Some(index), failure: None, from, .. }) => {
-                format!("{name} runs {plugin} from entry {index} on; before that it ran {from}")
+                format!("{name} runs {plugin} from entry {index} (previously {from})")
             }
             Some(row) => format!("{name} runs {plugin}; {}", row.text()),
-            None => format!("{name} runs {plugin} already"),
+            None => format!("{name} already runs {plugin}"),
         }
     }
 }
@@ -145,9 +145,10 @@ impl Report for HistoryReport {
     fn human(&self) -> String {
         let Self { name, plugin, upgrades } = self;
         if upgrades.is_empty() {
-            return format!("{name} has run nothing but {plugin}");
+            return format!("{name} has only ever run {plugin}");
         }
-        let mut table = table(&["NUMBER", "FROM", "TO", "ASKED BY", "ASKED AT", "OUTCOME", "AT", "ENTRY"]);
+        let mut table =
+            table(&["NUMBER", "FROM", "TO", "REQUESTED BY", "REQUESTED AT", "OUTCOME", "AT", "ENTRY"]);
         for row in upgrades {
             table.add_row([
                 row.number.to_string(),

@@ -121,7 +121,7 @@ impl Report for VerificationReport {
     fn human(&self) -> String {
         if let Some(why) = &self.activation_failure {
             return format!(
-                "{} could not take over the state as of entry {}: {why}",
+                "{} failed to migrate the state as of entry {}: {why}",
                 self.plugin, self.from_index
             );
         }
@@ -139,14 +139,14 @@ impl Report for VerificationReport {
         }
         if self.commands == 0 {
             text.push_str(
-                "\nwarning: no answers were compared, only the move of the state was tried; verify again once commands \
-                 have come since the newest snapshot",
+                "\nwarning: no outcomes were compared, and only the state migration was tested; verify \
+                 again when the log has commands after the latest snapshot",
             );
         }
         if self.differences.is_empty() {
             return text;
         }
-        let mut rows = table(&["ENTRY", "PLACE", "COMMAND", "BEFORE", "AFTER"]);
+        let mut rows = table(&["ENTRY", "ORDINAL", "COMMAND", "BEFORE", "AFTER"]);
         for row in &self.differences {
             let command = row.command.as_ref().map_or_else(|| "(timer)".to_owned(), Payload::to_string);
             rows.add_row([

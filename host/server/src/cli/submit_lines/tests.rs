@@ -46,7 +46,7 @@ async fn an_interruption_waits_for_what_is_on_its_way_and_names_the_line_to_go_o
     assert_eq!(given, lines[..given.len()]);
     assert_eq!((told.summary.replies, told.summary.commands), (given.len() as u64, given.len() as u64));
     let failure = told.stopped_by.expect("stopped");
-    let cure = format!("go on with line {}", given.len() + 1);
+    let cure = format!("resume from line {}", given.len() + 1);
     assert_eq!((failure.reason.as_str(), failure.cure), (reason::INTERRUPTED, Some(cure)));
 }
 
@@ -73,7 +73,7 @@ async fn a_command_that_fails_for_as_long_as_is_allowed_stops_at_its_line() {
     let failure = told.stopped_by.expect("stopped");
     assert_eq!(failure.reason, reason::OVERLOADED);
     assert!(failure.message.starts_with("stopped at line 3: "), "{}", failure.message);
-    assert!(failure.cure.expect("a cure").ends_with("go on with line 3"));
+    assert!(failure.cure.expect("a cure").ends_with("resume from line 3"));
     assert_eq!((told.summary.replies, told.summary.failures), (1, 1));
     assert_eq!(given, ["a"]);
 }

@@ -34,7 +34,7 @@ fn members_are_listed_with_what_becomes_of_them() {
     assert_eq!(report.waits_for(), Some("node 3 to catch up"));
     let text = report.human();
     for part in
-        ["leaves", "becomes voter", "joins as learner", "yes, waits for a snapshot", "node 3 to catch up"]
+        ["leaves", "becomes voter", "joins as learner", "yes, waiting for a snapshot", "node 3 to catch up"]
     {
         assert!(text.contains(part), "{part}: {text}");
     }
