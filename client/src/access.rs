@@ -9,7 +9,7 @@ use quorate_proto::v1::{
 };
 
 fn no_tenant() -> ClientError {
-    ClientError::unexpected("the node's answer names no tenant")
+    ClientError::unexpected("the node's response contains no tenant")
 }
 
 impl Client {
@@ -130,7 +130,7 @@ impl Client {
             async move { attempt.access().change_token(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.token.ok_or_else(|| ClientError::unexpected("the node's answer names no token"))
+        response.token.ok_or_else(|| ClientError::unexpected("the node's response contains no token"))
     }
 
     /// Revokes a token. Streams opened with it end within 5 seconds on every node that can reach the catalog.

@@ -97,7 +97,8 @@ impl TryFrom<v1::SubmitResponse> for Submitted {
 
     fn try_from(response: v1::SubmitResponse) -> Result<Self, ClientError> {
         // It was applied, whatever the answer means: doing it again would be wrong.
-        let lost = || ClientError::lost("the node's answer says nothing that this version understands");
+        let lost =
+            || ClientError::lost("the node's response has no result that this client version recognizes");
         let position = response.position.ok_or_else(lost)?;
         let (outcome, fuel) = outcome(response.outcome).ok_or_else(lost)?;
         Ok(Self { position, outcome, fuel, repeated: response.repeated })
@@ -109,7 +110,7 @@ impl TryFrom<v1::QueryResponse> for Queried {
 
     fn try_from(response: v1::QueryResponse) -> Result<Self, ClientError> {
         let (outcome, fuel) = outcome(response.outcome).ok_or_else(|| {
-            ClientError::unexpected("the node's answer says nothing that this version understands")
+            ClientError::unexpected("the node's response has no result that this client version recognizes")
         })?;
         Ok(Self { applied: response.applied, outcome, fuel })
     }

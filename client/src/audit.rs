@@ -47,7 +47,7 @@ impl Client {
                 let mut messages = attempt.access().watch_audit(request).await?.into_inner();
                 match messages.message().await? {
                     Some(WatchAuditResponse { message: None }) => Ok(messages),
-                    _ => Err(Status::internal("the watch did not begin as it should")),
+                    _ => Err(Status::internal("unexpected first message in the watch stream")),
                 }
             }
         };
@@ -64,7 +64,8 @@ impl AuditWatch {
         loop {
             let next = self.messages.message().await;
             let next = next.map_err(|status| Failed::of(&self.address, &status).error())?;
-            let next = next.ok_or_else(|| ClientError::unreachable(&self.address, "it ended the watch"))?;
+            let next =
+                next.ok_or_else(|| ClientError::unreachable(&self.address, "the node closed the watch"))?;
             match next.message {
                 Some(Message::Change(record)) => return Ok(Audited::Changed(record)),
                 Some(Message::Refusal(refusal)) => return Ok(Audited::Refused(refusal)),

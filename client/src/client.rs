@@ -124,7 +124,7 @@ impl Client {
                 Err(error) => last = Some(error),
             }
         }
-        Err(last.unwrap_or_else(|| ClientError::invalid("no address of a node is given")))
+        Err(last.unwrap_or_else(|| ClientError::invalid("no node address was given")))
     }
 
     /// Creates a client that connects on first use.
@@ -143,7 +143,7 @@ impl Client {
             }
         }
         if known.is_empty() {
-            return Err(ClientError::invalid("no address of a node is given"));
+            return Err(ClientError::invalid("no node address was given"));
         }
         Ok(Self {
             addresses: known.into(),

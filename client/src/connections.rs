@@ -200,7 +200,7 @@ async fn in_time<T>(
     patience: Duration,
     answer: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
-    let silent = |_| ClientError::unreachable(address, &format!("no answer within {patience:.1?}"));
+    let silent = |_| ClientError::unreachable(address, &format!("no response within {patience:.1?}"));
     tokio::time::timeout(patience, answer).await.map_err(silent)?
 }
 
@@ -244,14 +244,14 @@ pub(crate) fn normal(address: &str) -> Result<String, ClientError> {
     let bare = address.strip_prefix("http://").unwrap_or(address).trim_end_matches('/');
     let shown: String = address.chars().take(200).collect();
     let refuse = |why: &str| {
-        ClientError::invalid(format!("{shown:?} is not the address of a node ({why}): give HOST:PORT"))
+        ClientError::invalid(format!("invalid node address {shown:?} ({why}): expected HOST:PORT"))
     };
-    let uri: Uri = format!("http://{bare}").parse().map_err(|_| refuse("it cannot be read"))?;
+    let uri: Uri = format!("http://{bare}").parse().map_err(|_| refuse("malformed address"))?;
     if uri.authority().is_none_or(|authority| authority.as_str() != bare) {
-        return Err(refuse("it is more than a host and a port"));
+        return Err(refuse("only a host and a port are allowed"));
     }
     if uri.host().is_none_or(str::is_empty) || uri.port_u16().is_none_or(|port| port == 0) {
-        return Err(refuse("it needs a host and a port"));
+        return Err(refuse("missing host or port"));
     }
     Ok(bare.to_owned())
 }

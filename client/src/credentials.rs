@@ -39,7 +39,7 @@ impl Credentials {
         // The error does not say the text, which is a secret.
         let text = format!("Bearer {}", token.trim());
         let mut value: MetadataValue<Ascii> =
-            text.parse().map_err(|_| ClientError::invalid("the token is not the text that was given out"))?;
+            text.parse().map_err(|_| ClientError::invalid("the token is malformed"))?;
         value.set_sensitive(true);
         *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(value);
         Ok(())

@@ -84,18 +84,19 @@ impl ClientError {
 
     /// The answer to something that may have been done is lost.
     pub(crate) fn lost(how: &str) -> Self {
-        Self::new(errors::OUTCOME_UNKNOWN, format!("it is not known whether it was done: {how}")).explain(
+        Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {how}")).explain(
             "the connection or the node failed, or was too slow, after the request was sent",
-            "look at the state before doing it again, or make it harmless to do twice",
+            "check the state before retrying, or make the operation idempotent",
         )
     }
 
     /// The answer to a command of a session is lost, and asking again came to this.
     pub(crate) fn unresolved(last: &Self) -> Self {
-        let how = format!("asking again came to: {}", last.message);
+        let how = format!("the retry failed: {}", last.message);
         Self { metadata: last.metadata.clone(), ..Self::lost(&how) }.explain(
-            "an answer was lost, and no node could tell in time what became of the command",
-            "ask again with the same sequence number while the session lasts; once it has ended, look at the state",
+            "a response was lost, and no node could report the command's outcome in time",
+            "retry with the same sequence number while the session is open; after it has ended, check \
+             the state",
         )
     }
 
@@ -106,29 +107,29 @@ impl ClientError {
     /// Who answers there does not prove to be a node of the cluster.
     pub(crate) fn unproven(address: &str, how: &str) -> Self {
         Self::unreachable(address, how).explain(
-            "no authority that was given has certified what answers there, or not for this address",
-            "give the `authorities.pem` of this cluster, and an address or name that is in the node's certificate",
+            "the server's certificate is not signed by a trusted CA, or is not valid for this address",
+            "use this cluster's `authorities.pem`, and an address or name that is in the node's certificate",
         )
     }
 
     /// No node that could be asked knew of a leader, all the time. Nothing was done.
     pub(crate) fn no_leader(group: &str, last: Self) -> Self {
-        let message = format!("group {group} has no leader; the last answer: {}", last.message);
+        let message = format!("group {group} has no leader; last error: {}", last.message);
         Self { metadata: last.metadata, ..Self::new(errors::NO_QUORUM, message) }.explain(
-            "half or more of the nodes that hold its replicas are down or cut off, or they are still electing one",
-            "bring them back until a majority runs: `quorate node list` shows which are missing; while a leader is \
-             elected, allow more time",
+            "half or more of the group's nodes are down or unreachable, or an election is in progress",
+            "bring back a majority of the group's nodes: `quorate node list` shows which are missing; \
+             during an election, allow more time",
         )
     }
 
     pub(crate) fn too_late(waited: Duration) -> Self {
-        Self::new(errors::DEADLINE_EXCEEDED, format!("no answer came within {waited:.1?}"))
+        Self::new(errors::DEADLINE_EXCEEDED, format!("no response within {waited:.1?}"))
     }
 
     pub(crate) fn unexpected(what: &str) -> Self {
         Self::new(errors::INTERNAL, what).explain(
-            "what answers is no node of this version, or has a defect",
-            "check the address, and that client and nodes are of the same release",
+            "the server is not a Quorate node of this version, or has a bug",
+            "check the address, and that the client and the nodes are from the same release",
         )
     }
 
@@ -137,10 +138,10 @@ impl ClientError {
     }
 
     pub(crate) fn behind_failure() -> Self {
-        Self::new(errors::BEHIND_FAILURE, "the command was not submitted, because one before it failed")
+        Self::new(errors::BEHIND_FAILURE, "the command was not submitted, because an earlier command failed")
             .explain(
-                "commands of one pipeline are applied in the order in which they were given",
-                "open a new pipeline and go on with the first command that failed",
+                "the commands of a pipeline are applied in the order in which they were submitted",
+                "open a new pipeline, and resume from the first command that failed",
             )
     }
 
@@ -149,16 +150,17 @@ impl ClientError {
         match status.code() {
             // gRPC has no better code for it, here or at the node.
             Code::Cancelled if status.message() == TimeoutExpired(()).to_string() => Self {
-                message: format!("the node at {address} gave no answer in time"),
+                message: format!("the node at {address} did not respond in time"),
                 ..Self::unreachable(address, "").explain(
-                    "it is slow or busy, the network loses its answers, or the time was short",
-                    "try again, or allow more time (`--timeout`)",
+                    "the node is slow or busy, the network is dropping responses, or the timeout is \
+                     too short",
+                    "try again, or increase the timeout (`--timeout`)",
                 )
             },
             Code::Unavailable | Code::Cancelled | Code::Unknown => {
                 Self::unreachable(address, &describe(status))
             }
-            Code::Unimplemented => Self::unexpected("what answers there does not know this call"),
+            Code::Unimplemented => Self::unexpected("the server does not implement this method"),
             _ => Self { code: status.code(), ..Self::unexpected(&describe(status)) },
         }
     }
@@ -207,7 +209,7 @@ mod tests {
         let timer = Status::from_error(Box::new(TimeoutExpired(())));
         for status in [timer, Status::cancelled("Timeout expired")] {
             let error = ClientError::of_grpc("a:1", &status);
-            assert_eq!(error.message, "the node at a:1 gave no answer in time");
+            assert_eq!(error.message, "the node at a:1 did not respond in time");
             assert_eq!(error.reason, reason::UNREACHABLE, "programs tell it by that");
         }
         let error = ClientError::of_grpc("a:1", &Status::cancelled("?"));
@@ -217,8 +219,8 @@ mod tests {
     #[test]
     fn a_time_is_told_as_people_say_it() {
         let message = |micros| ClientError::too_late(Duration::from_micros(micros)).message;
-        assert_eq!(message(14_344), "no answer came within 14.3ms");
-        assert_eq!(message(10_000_000), "no answer came within 10.0s");
+        assert_eq!(message(14_344), "no response within 14.3ms");
+        assert_eq!(message(10_000_000), "no response within 10.0s");
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl Client {
             async move { attempt.groups().create(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
     }
 
     /// Lists all groups, or only those of `tenant`, sorted by name.
@@ -133,7 +133,7 @@ impl Client {
             async move { attempt.groups().change_members(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::unexpected("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::unexpected("the node's response contains no group"))
     }
 
     /// Requests an upgrade of a group to the published version `plugin`. Returns the group once the request is
@@ -151,7 +151,7 @@ impl Client {
             async move { attempt.groups().upgrade(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::unexpected("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::unexpected("the node's response contains no group"))
     }
 
     /// Tests the published version `plugin` on a copy of a group, without changing the group.
@@ -188,7 +188,7 @@ impl Client {
             async move { attempt.groups().rollback(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
     }
 
     /// Cancels an upgrade that is not yet in the group's log, and returns the group.
@@ -202,7 +202,7 @@ impl Client {
             async move { attempt.groups().cancel_upgrade(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
     }
 
     /// Unfreezes a group and waits until it accepts commands again. A group that is not frozen is left unchanged.
@@ -247,7 +247,7 @@ impl Client {
             async move { attempt.groups().set_checkpoints(request).await }
         };
         let response = self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's answer names no group"))
+        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
     }
 
     /// Sets the number of consecutive traps that freezes a group, and waits until the setting is replicated.

@@ -48,7 +48,7 @@ impl Client {
         let hashed = plugin.clone();
         let digest = tokio::task::spawn_blocking(move || Sha256::digest(&hashed))
             .await
-            .map_err(|error| ClientError::unexpected(&format!("hashing the plugin failed: {error}")))?;
+            .map_err(|error| ClientError::unexpected(&format!("failed to hash the plugin: {error}")))?;
         let header = UploadPluginHeader {
             reference: reference.to_owned(),
             size_bytes: length(&plugin),
@@ -62,7 +62,7 @@ impl Client {
         };
         let call = Call { deadline: self.config().upload_deadline, ..self.anywhere(Repeat::Harmless) };
         let response = self.call(call, run).await?.into_inner();
-        response.plugin.ok_or_else(|| ClientError::unexpected("the node's answer names no plugin"))
+        response.plugin.ok_or_else(|| ClientError::unexpected("the node's response contains no plugin"))
     }
 
     /// Removes a published plugin version (`tenant/name@version`).

@@ -104,7 +104,7 @@ impl Client {
         };
         // One that was opened by an attempt whose answer is lost ends by itself.
         let opened = self.call(self.at_leader(group, Repeat::Harmless), run).await?.into_inner();
-        let nothing = || ClientError::unexpected("the node has opened a session without an id");
+        let nothing = || ClientError::unexpected("the node's response contains no session ID");
         let shared = Shared {
             client: self.clone(),
             group: group.to_owned(),

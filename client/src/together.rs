@@ -158,9 +158,9 @@ impl Client {
         let (bytes, bytes_max) = (said_bytes(&answer), self.config().answer_bytes_max);
         if bytes > bytes_max {
             return Err(lost(&format!(
-                "the answer holds {bytes} bytes, and this client takes at most {bytes_max}"
+                "the response of {bytes} bytes exceeds this client's limit of {bytes_max}"
             )));
         }
-        R::response(answer).map_err(|_| lost("the node has answered something else"))
+        R::response(answer).map_err(|_| lost("unexpected response type from the node"))
     }
 }

@@ -85,7 +85,7 @@ impl Open {
             Some(WatchResponse { message: Some(Message::Started(_)) }) => {
                 Ok(Self { address: attempt.address().to_owned(), messages })
             }
-            _ => Err(Status::internal("the watch did not begin as it should")),
+            _ => Err(Status::internal("unexpected first message in the watch stream")),
         }
     }
 }
@@ -151,7 +151,7 @@ impl Watch {
                     continue;
                 }
                 None => {
-                    let error = ClientError::unreachable("the watched node", "it ended the watch");
+                    let error = ClientError::unreachable("the watched node", "the node closed the watch");
                     return Poll::Ready(Err(error));
                 }
             };
@@ -161,9 +161,9 @@ impl Watch {
                     Ok(Watched::Event(event))
                 }
                 Some(Message::Missed(missed)) => Ok(Watched::Missed(missed.count)),
-                Some(Message::Started(_)) | None => {
-                    Err(ClientError::unexpected("the node told a watcher what this version does not know"))
-                }
+                Some(Message::Started(_)) | None => Err(ClientError::unexpected(
+                    "the node sent a watch message that this client version does not recognize",
+                )),
             });
         }
     }

@@ -30,9 +30,7 @@ pub enum EntryError {
         format: u8,
     },
     /// A kind this build does not know.
-    #[error(
-        "the log entry is of kind {kind}, which this build does not know: run a newer version of Quorate"
-    )]
+    #[error("the log entry has unknown kind {kind}: run a newer version of Quorate")]
     Kind {
         /// The kind the entry says it is.
         kind: u8,

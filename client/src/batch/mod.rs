@@ -181,7 +181,7 @@ impl Batches {
             Ok(answer) => return Some(Ok(answer)),
             Err(NotAnswered::Unsent) if self.is_missing() => return None,
             Err(NotAnswered::Unsent) => {
-                Failed::Unsent(ClientError::unreachable(&self.address, "its stream has ended"))
+                Failed::Unsent(ClientError::unreachable(&self.address, "the stream was closed"))
             }
             Err(NotAnswered::Lost) => {
                 Failed::Lost(ClientError::unreachable(&self.address, "the client's runtime has stopped"))
@@ -253,7 +253,7 @@ async fn exchange(
                         unanswered.tell(message.answers);
                     }
                     Ok(None) => {
-                        let how = "it ended the stream before it answered";
+                        let how = "the node closed the stream before responding";
                         break Failed::Lost(ClientError::unreachable(&address, how));
                     }
                     // A node that says why has answered all that it handed on.

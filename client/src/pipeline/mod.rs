@@ -38,7 +38,7 @@ pub struct Pipeline {
 
 /// A future that resolves to the result of a pipelined command. Dropping it does not cancel the command.
 #[derive(Debug)]
-#[must_use = "what becomes of the command is told here only"]
+#[must_use = "dropping this value discards the command's outcome"]
 pub struct Submission {
     answer: oneshot::Receiver<Result<Submitted, ClientError>>,
 }

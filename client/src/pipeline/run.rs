@@ -72,7 +72,7 @@ impl Run {
                 End::Refused(failed) => failed,
             };
             let error = failed.clone().error();
-            tracing::debug!(address, reason = error.reason, %error, "pipeline is opened again");
+            tracing::debug!(address, reason = error.reason, %error, "reopening pipeline");
             if !matches!(failed, Failed::Told(_)) {
                 client.connections().forget_any(&address);
             }

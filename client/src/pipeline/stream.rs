@@ -214,7 +214,7 @@ impl CommandStream<'_> {
             failed.iter().all(|result| result.as_ref().is_err_and(|error| !error.outcome_unknown()));
         if unanswered && !rest_refused || !none_applied {
             let how = ended.map_or_else(
-                || "the node ended the stream before it answered".to_owned(),
+                || "the node closed the stream before responding".to_owned(),
                 |ended| ended.error().message,
             );
             return self.broken(failed, &ClientError::lost(&how));
@@ -227,7 +227,7 @@ impl CommandStream<'_> {
             (_, None) if self.commands.is_closed() && self.commands.is_empty() => End::Done,
             (_, None) => End::Refused(Failed::Unsent(ClientError::unreachable(
                 self.address,
-                "it ended the stream of commands",
+                "the node closed the command stream",
             ))),
         }
     }
@@ -254,7 +254,9 @@ fn result_of(answer: SubmitStreamResponse) -> Result<Submitted, ClientError> {
     match answer.result {
         Some(submit_stream_response::Result::Applied(applied)) => applied.try_into(),
         Some(submit_stream_response::Result::Failure(failure)) => Err(ClientError::of_command(failure)),
-        None => Err(ClientError::lost("the node's answer says nothing that this version understands")),
+        None => {
+            Err(ClientError::lost("the node's response has no result that this client version recognizes"))
+        }
     }
 }
 

@@ -205,8 +205,8 @@ impl v1::access_server::Access for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let step = tenancy::security_step(request.step())?;
             if step == SecurityStep::Required && asker.caller().who == Who::Anyone {
-                let why =
-                    "show the token of an admin of the cluster, without which nobody could change this back";
+                let why = "authenticate with a cluster admin token first; without one, this change could \
+                     not be undone";
                 return Err(validate::invalid("step", why));
             }
             let without: Vec<NodeId> = request.without_nodes.into_iter().map(NodeId).collect();

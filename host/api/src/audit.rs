@@ -31,7 +31,7 @@ pub(super) fn start(
 ) -> Result<mpsc::Receiver<Result<v1::WatchAuditResponse, Status>>, ApiError> {
     let v1::WatchAuditRequest { tenant, after_index, after_ordinal } = request;
     if after_index == 0 && after_ordinal != 0 {
-        return Err(validate::invalid("after_ordinal", "it requires `after_index`"));
+        return Err(validate::invalid("after_ordinal", "requires `after_index`"));
     }
     let inside = gate.enter()?;
     // The catalog emits no events, but its stream ends when this node stops receiving changes.

@@ -115,7 +115,10 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
             let OpenedSession { session: id, timeout_ms, commands_max } = opened;
             Ok(v1::OpenSessionResponse { session: Some(session(id)), timeout_ms, commands_max })
         }
-        other => Err(RequestError::Internal { why: format!("a session was answered with {other:?}") }.into()),
+        other => {
+            Err(RequestError::Internal { why: format!("unexpected outcome of a session request: {other:?}") }
+                .into())
+        }
     }
 }
 

@@ -29,7 +29,7 @@ pub enum ApiError {
         error: NameError,
     },
     /// A message larger than any call takes.
-    #[error("the message is larger than {bytes_max} bytes, which is more than this node takes")]
+    #[error("the message exceeds this node's limit of {bytes_max} bytes")]
     MessageTooLarge {
         /// It was a query.
         query: bool,
@@ -37,31 +37,31 @@ pub enum ApiError {
         bytes_max: usize,
     },
     /// A command of a stream behind one that failed.
-    #[error("the command was not handed on, because one before it in the stream failed")]
+    #[error("the command was not submitted, because an earlier command in the stream failed")]
     BehindFailure,
     /// The connection to the node that was to answer broke.
-    #[error("it is not known whether the request had an effect: {why}")]
+    #[error("the outcome of the request is unknown: {why}")]
     AnswerLost {
         /// How.
         why: String,
     },
     /// No node led the group in all the time that the request had.
-    #[error("no node leads the group: none was found within {waited:.1?}")]
+    #[error("no leader was found for the group within {waited:.1?}")]
     NoLeader {
         /// How long.
         waited: Duration,
     },
     /// A call from a web page of elsewhere, or by a name that the node does not know as its own.
-    #[error("{what} is not of this cluster")]
+    #[error("{what} is not allowed")]
     OriginRefused {
         /// The page or the name.
         what: String,
     },
     /// Others could read along.
-    #[error("this node is spoken to over TLS alone")]
+    #[error("this node requires TLS")]
     TlsRequired,
     /// An upload that is not what its header announced.
-    #[error("the upload is broken: {why}")]
+    #[error("invalid upload: {why}")]
     UploadBroken {
         /// What is wrong with it.
         why: String,
@@ -105,7 +105,7 @@ impl ApiError {
     pub fn cause(&self) -> &'static str {
         match self {
             Self::Request(error) => error.cause(),
-            Self::MessageTooLarge { .. } => "a node holds messages in memory while it works on them",
+            Self::MessageTooLarge { .. } => "a node holds messages in memory while it processes them",
             _ => self.kind().cause,
         }
     }
@@ -115,7 +115,7 @@ impl ApiError {
     pub fn remedy(&self) -> String {
         match self {
             Self::Request(error) => error.remedy(),
-            Self::MessageTooLarge { .. } => "send less at once".to_owned(),
+            Self::MessageTooLarge { .. } => "send smaller messages".to_owned(),
             _ => self.kind().remedy.to_owned(),
         }
     }

@@ -50,7 +50,7 @@ where
         let (mut service, node) = (mem::replace(&mut self.service, copy), self.node.clone());
         async move {
             let Some(act) = Act::of_path(request.uri().path()) else {
-                return Ok(Status::unimplemented("there is no such method").into_http());
+                return Ok(Status::unimplemented("unknown method").into_http());
             };
             let metadata = MetadataMap::from_headers(request.headers().clone());
             let deadline = Deadline::after(node.config.current().request_timeout_default);

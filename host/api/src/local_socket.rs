@@ -44,7 +44,7 @@ pub(super) async fn serve(node: NodeHandle) {
         Err(error) => {
             let path = path.display();
             tracing::warn!(
-                "`token recover` and `node reload --folder` are unavailable, as there is no {path}: {error}"
+                "`token recover` and `node reload --folder` are unavailable: failed to bind {path}: {error}"
             );
             return;
         }
@@ -53,11 +53,11 @@ pub(super) async fn serve(node: NodeHandle) {
         match listener.accept().await {
             Ok((stream, _)) => {
                 if let Err(error) = answer(&node, stream, owner).await {
-                    tracing::warn!(%error, "a call from this machine was not answered");
+                    tracing::warn!(%error, "local socket request failed");
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "a call from this machine was not taken");
+                tracing::warn!(%error, "failed to accept local socket connection");
                 tokio::time::sleep(PATIENCE).await;
             }
         }
@@ -68,7 +68,10 @@ async fn answer(node: &NodeHandle, mut stream: UnixStream, owner: u32) -> io::Re
     // Whatever the permissions of the file are.
     let user = stream.peer_cred()?.uid();
     if user != owner && user != ROOT {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("it came from the user {user}")));
+        return Err(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            format!("permission denied for user {user}"),
+        ));
     }
     let mut request = Vec::new();
     let (read, mut write) = stream.split();
@@ -120,7 +123,10 @@ async fn lost_token(node: &NodeHandle, deadline: Deadline) -> Result<Option<Toke
         several => {
             let names = several.iter().map(|token| format!("{} ({})", token.id, token.name));
             let names = names.collect::<Vec<_>>().join(", ");
-            Err(validate::invalid("the lost token", format!("it is one of {names}: say which by its number")))
+            Err(validate::invalid(
+                "the lost token",
+                format!("specify the ID of one of these admin tokens: {names}"),
+            ))
         }
     }
 }

@@ -38,7 +38,7 @@ impl v1::plugins_server::Plugins for Api {
         let (reference, bytes, _held) = match received {
             Ok(received) => received?,
             Err(_) => {
-                let what = "the plugin's bytes".to_owned();
+                let what = "the plugin data".to_owned();
                 let waited = u64::try_from(deadline.waited().as_millis()).unwrap_or(u64::MAX);
                 let waited = Duration::from_millis(waited);
                 return Err(ApiError::from(RequestError::DeadlineExceeded { what, waited }).into());

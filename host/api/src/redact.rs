@@ -8,7 +8,7 @@ use quorate_runtime::RequestError;
 use quorate_types::GroupId;
 
 /// Stands where a plugin may have said something.
-const HIDDEN: &str = "a token of the tenant shows what was said";
+const HIDDEN: &str = "redacted; use one of the tenant's tokens to see this message";
 
 fn hide(text: &mut String) {
     if !text.is_empty() {

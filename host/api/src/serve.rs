@@ -33,7 +33,7 @@ const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// Another process has the address.
-    #[error("cannot listen on {address}: another process listens there")]
+    #[error("cannot listen on {address}: address already in use")]
     AddressInUse {
         /// The address.
         address: String,
@@ -165,7 +165,9 @@ impl ApiServer {
             }
             gate.close();
             if !gate.empty(shutdown_timeout).await {
-                tracing::warn!("requests in flight are cut off after {shutdown_timeout:?}");
+                tracing::warn!(
+                    "aborting in-flight requests after the shutdown timeout of {shutdown_timeout:?}"
+                );
             }
             close.await;
             closed.cancel();
@@ -189,7 +191,7 @@ async fn tell_health(health: &Health, node: &NodeHandle) {
 /// Hands what the node leads to others whenever clients have been refused for a while. Does not end.
 async fn hand_over_if(mut refused: watch::Receiver<bool>, node: &NodeHandle) {
     while refused.wait_for(|refused| *refused).await.is_ok() {
-        tracing::warn!("clients do not get in: other nodes are to lead what this one leads");
+        tracing::warn!("client connections are being refused; transferring leadership to other nodes");
         node.leadership.hand_over().await;
         if refused.wait_for(|refused| !*refused).await.is_err() {
             break;

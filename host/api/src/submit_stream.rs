@@ -232,7 +232,10 @@ impl Pipeline {
         let command = if group.is_empty() || group == self.group {
             validate::command(command, ticket)
         } else {
-            let why = format!("this stream is one of {}, and a stream is of one group", self.group);
+            let why = format!(
+                "this stream is bound to group {}; open a separate stream for each group",
+                self.group
+            );
             Err(validate::invalid("group", why))
         };
         // A frozen group takes only commands of sessions. Whether one is behind a failure is known once those before it

@@ -27,8 +27,7 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
         (Some(tenant), v1::TokenRole::Publish) => Grant::Tenant { tenant, role: TenantRole::Publish },
         (Some(tenant), v1::TokenRole::Admin) => Grant::Tenant { tenant, role: TenantRole::Admin },
         _ => {
-            let why =
-                "a tenant has the roles read, write, publish and admin, and the cluster operator and admin";
+            let why = "tenant roles are read, write, publish and admin; cluster roles are operator and admin";
             return Err(validate::invalid("role", why));
         }
     })
@@ -52,10 +51,9 @@ pub(super) fn security_step(step: v1::SecurityStep) -> Result<SecurityStep, ApiE
         v1::SecurityStep::Open => Ok(SecurityStep::Open),
         v1::SecurityStep::Listed => Ok(SecurityStep::Listed),
         v1::SecurityStep::Required => Ok(SecurityStep::Required),
-        v1::SecurityStep::Unspecified => Err(validate::invalid(
-            "step",
-            "it is not said what is to be done with clients that show no token",
-        )),
+        v1::SecurityStep::Unspecified => {
+            Err(validate::invalid("step", "specify how to handle clients without a token"))
+        }
     }
 }
 
@@ -108,24 +106,24 @@ pub(super) fn tenant(
 pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     let rates_max = Rates { commands: quotas.commands_per_second_max, fuel: quotas.fuel_per_second_max };
     if [rates_max.commands, rates_max.fuel].contains(&Some(0)) {
-        let why = "nothing at all in a second is no quota: pause the tenant instead";
+        let why = "a rate limit cannot be 0: pause the tenant instead";
         return Err(validate::invalid("quotas", why));
     }
     if quotas.weight.is_some_and(|weight| !WEIGHTS.contains(&weight)) {
         let (least, most) = (WEIGHTS.start(), WEIGHTS.end());
-        return Err(validate::invalid("quotas", format!("a weight is from {least} to {most}")));
+        return Err(validate::invalid("quotas", format!("must be from {least} to {most}")));
     }
     let mut limits_max = BTreeMap::new();
     for v1::LimitMax { name, max } in quotas.limits_max {
         let bounds = GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name);
         // The catalog would reject it too, but only after the text has reached the Raft log.
-        let unknown = || RequestError::CatalogRefused { why: format!("there is no limit {name}") };
+        let unknown = || RequestError::CatalogRefused { why: format!("unknown limit {name}") };
         let (_, bounds) = bounds.ok_or_else(unknown)?;
         if limits_max.insert(name.clone(), max).is_some_and(|earlier| earlier != max) {
             return Err(validate::invalid("quotas", format!("{name} is given twice, with different values")));
         }
         if max < *bounds.start() {
-            let why = format!("no group can have a {name} of {max}: the least is {}", bounds.start());
+            let why = format!("{max} is too low for {name}: the minimum is {}", bounds.start());
             return Err(validate::invalid("quotas", why));
         }
     }

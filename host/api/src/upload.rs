@@ -36,7 +36,7 @@ pub(super) async fn receive<T>(
     let mut bytes = BytesMut::new();
     while let Some(message) = messages.next().await.transpose()? {
         let Some(Part::Chunk(chunk)) = message.part else {
-            return Err(broken("every message behind the header must be a chunk").into());
+            return Err(broken("every message after the header must be a chunk").into());
         };
         if chunk.is_empty() || chunk.len() > UPLOAD_CHUNK_BYTES_MAX {
             let why =
@@ -44,12 +44,13 @@ pub(super) async fn receive<T>(
             return Err(broken(&why).into());
         }
         if bytes.len() + chunk.len() > size {
-            return Err(broken(&format!("more came than the {size} bytes that the header announced")).into());
+            return Err(broken(&format!("received more than the {size} bytes declared in the header")).into());
         }
         bytes.extend_from_slice(&chunk);
     }
     if bytes.len() < size {
-        let why = format!("it ended after {} of the {size} bytes that the header announced", bytes.len());
+        let why =
+            format!("the stream ended after {} of the {size} bytes declared in the header", bytes.len());
         return Err(broken(&why).into());
     }
     let bytes = bytes.freeze();
@@ -58,10 +59,10 @@ pub(super) async fn receive<T>(
         // Takes a while for large ones, and other calls and nodes wait for this thread.
         let arrived =
             quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
-                ApiError::from(RequestError::Internal { why: format!("hashing the plugin failed: {error}") })
+                ApiError::from(RequestError::Internal { why: format!("failed to hash the plugin: {error}") })
             })?;
         if arrived != announced {
-            let why = format!("what arrived has the digest {arrived}, and the header announced {announced}");
+            let why = format!("the received data has digest {arrived}, but the header declared {announced}");
             return Err(broken(&why).into());
         }
     }
@@ -75,8 +76,8 @@ fn broken(why: &str) -> ApiError {
 fn too_large(bytes: u64, bytes_max: usize) -> ApiError {
     let refused = RequestError::PluginRefused {
         kind: errors::PLUGIN_TOO_LARGE,
-        why: format!("it has {bytes} bytes, and this node takes at most {bytes_max}"),
-        remedy: "build it optimised and without debug information, or raise plugin_bytes_max on all nodes",
+        why: format!("its size of {bytes} bytes exceeds this node's limit of {bytes_max}"),
+        remedy: "build it optimized and without debug information, or raise plugin_bytes_max on all nodes",
     };
     refused.into()
 }

@@ -50,7 +50,7 @@ pub(super) fn page<T>(
     let size = match usize::try_from(size) {
         Ok(0) => PAGE_SIZE_DEFAULT,
         Ok(size) if size <= PAGE_SIZE_MAX => size,
-        _ => return Err(invalid("page_size", format!("it is {size}, and may be at most {PAGE_SIZE_MAX}"))),
+        _ => return Err(invalid("page_size", format!("must be at most {PAGE_SIZE_MAX}, got {size}"))),
     };
     let mut rest: Vec<T> = all.into_iter().filter(|item| name(item).as_str() > token).collect();
     rest.sort_by_key(|item| name(item));
@@ -71,14 +71,13 @@ pub(super) fn page_of_replicas(
         Ok(0) => usize::MAX,
         Ok(size) if size <= PAGE_SIZE_MAX => size,
         _ => {
-            return Err(invalid(
-                "page_size",
-                format!("it is {page_size}, and may be at most {PAGE_SIZE_MAX}"),
-            ));
+            return Err(invalid("page_size", format!("must be at most {PAGE_SIZE_MAX}, got {page_size}")));
         }
     };
     if !page_token.is_empty() {
-        let last = page_token.parse().map_err(|_| invalid("page_token", "it is not one of this call's"))?;
+        let last = page_token
+            .parse()
+            .map_err(|_| invalid("page_token", "expected a page token returned by this method"))?;
         replicas.retain(|replica| replica.group > GroupId(last));
     }
     let more = replicas.len() > size;
@@ -95,7 +94,7 @@ pub(super) fn consistency(consistency: i32, max_staleness_ms: u64) -> Result<Con
         Ok(v1::Consistency::Local) => Consistency::Local,
         Ok(v1::Consistency::Bounded) => {
             if !(1..=STALENESS_MS_MAX).contains(&max_staleness_ms) {
-                let why = format!("it is {max_staleness_ms}, and must be 1 to {STALENESS_MS_MAX}");
+                let why = format!("must be 1 to {STALENESS_MS_MAX}, got {max_staleness_ms}");
                 return Err(invalid("max_staleness_ms", why));
             }
             let max_staleness = Duration::from_millis(max_staleness_ms);
@@ -104,7 +103,7 @@ pub(super) fn consistency(consistency: i32, max_staleness_ms: u64) -> Result<Con
         Err(unknown) => return Err(invalid("consistency", unknown.to_string())),
     };
     if max_staleness_ms != 0 {
-        return Err(invalid("max_staleness_ms", "it is said, and the consistency is not bounded"));
+        return Err(invalid("max_staleness_ms", "requires bounded consistency"));
     }
     Ok(consistency)
 }
@@ -114,12 +113,15 @@ pub(super) fn survivors(request: &v1::RecoverGroupRequest) -> Result<Vec<NodeId>
     if !request.accept_loss {
         return Err(invalid(
             "accept_loss",
-            "what only the lost replicas had is lost, which has to be accepted",
+            "must be set, because recovery discards data that only the lost replicas had",
         ));
     }
     let survivors: BTreeSet<NodeId> = request.survivor_nodes.iter().copied().map(NodeId).collect();
     if survivors.is_empty() || survivors.len() != request.survivor_nodes.len() {
-        return Err(invalid("survivor_nodes", "it names each node that is left once, and at least one"));
+        return Err(invalid(
+            "survivor_nodes",
+            "must list every surviving node exactly once, and cannot be empty",
+        ));
     }
     Ok(survivors.into_iter().collect())
 }
@@ -129,7 +131,7 @@ pub(super) fn priority(priority: u32) -> Result<(), ApiError> {
     if priority <= PRIORITY_MAX {
         return Ok(());
     }
-    Err(invalid("priority", format!("it is {priority}, and may be at most {PRIORITY_MAX}")))
+    Err(invalid("priority", format!("must be at most {PRIORITY_MAX}, got {priority}")))
 }
 
 /// Whether a node may be given replicas.
@@ -138,7 +140,7 @@ pub(super) fn node_use(wanted: i32) -> Result<NodeStatus, ApiError> {
         Ok(v1::NodeUse::Active) => Ok(NodeStatus::Active),
         Ok(v1::NodeUse::Draining) => Ok(NodeStatus::Draining),
         Ok(v1::NodeUse::Unspecified) | Err(_) => {
-            Err(invalid("use", "it is not said whether the node may be given replicas"))
+            Err(invalid("use", "specify whether the node accepts new replicas"))
         }
     }
 }
@@ -150,16 +152,19 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     let nodes = named_nodes("nodes", &request.nodes)?;
     let witness_nodes = named_nodes("witness_nodes", &request.witness_nodes)?;
     if !nodes.is_disjoint(&witness_nodes) {
-        return Err(invalid("witness_nodes", "a node is among `nodes`, too, and can hold one replica"));
+        return Err(invalid(
+            "witness_nodes",
+            "a node is also listed in `nodes`, but can host only one replica of a group",
+        ));
     }
     let witnesses = match usize::try_from(request.witnesses).unwrap_or(usize::MAX) {
         0 => witness_nodes.len(),
         witnesses if witnesses > REPLICAS_MAX => {
-            let why = format!("{witnesses} are asked for, and there may be at most {REPLICAS_MAX} voters");
+            let why = format!("{witnesses} requested, but a group can have at most {REPLICAS_MAX} voters");
             return Err(invalid("witnesses", why));
         }
         witnesses if !witness_nodes.is_empty() && witness_nodes.len() != witnesses => {
-            let why = format!("{} are named for {witnesses} witnesses", witness_nodes.len());
+            let why = format!("{} listed for {witnesses} witnesses", witness_nodes.len());
             return Err(invalid("witness_nodes", why));
         }
         witnesses => witnesses,
@@ -171,11 +176,11 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     };
     if let Some(replicas) = replicas {
         if replicas > REPLICAS_MAX {
-            let why = format!("{replicas} are asked for, and there may be at most {REPLICAS_MAX}");
+            let why = format!("must be at most {REPLICAS_MAX}, got {replicas}");
             return Err(invalid("replicas", why));
         }
         if !nodes.is_empty() && nodes.len() != replicas {
-            let why = format!("{} are named for {replicas} replicas", nodes.len());
+            let why = format!("{} listed for {replicas} replicas", nodes.len());
             return Err(invalid("nodes", why));
         }
     }
@@ -201,10 +206,10 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
 fn named_nodes(field: &'static str, numbers: &[u64]) -> Result<BTreeSet<NodeId>, ApiError> {
     let nodes: BTreeSet<NodeId> = numbers.iter().copied().map(NodeId).collect();
     if nodes.len() != numbers.len() {
-        return Err(invalid(field, "a node is named twice, and can hold one replica"));
+        return Err(invalid(field, "a node is listed twice, but can host only one replica of a group"));
     }
     if nodes.contains(&NodeId(0)) {
-        return Err(invalid(field, "nodes are numbered from 1"));
+        return Err(invalid(field, "node IDs start at 1"));
     }
     Ok(nodes)
 }
@@ -212,7 +217,7 @@ fn named_nodes(field: &'static str, numbers: &[u64]) -> Result<BTreeSet<NodeId>,
 /// How checkpoints are to be taken, where that is all that is asked for.
 pub(super) fn said_checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     if mode == i32::from(v1::CheckpointMode::Unspecified) {
-        return Err(invalid("checkpoints", "it is not said how they are to be taken"));
+        return Err(invalid("checkpoints", "a checkpoint mode is required"));
     }
     checkpoints(mode)
 }
@@ -221,7 +226,7 @@ fn checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     match v1::CheckpointMode::try_from(mode) {
         Ok(v1::CheckpointMode::Unspecified | v1::CheckpointMode::Inline) => Ok(CheckpointMode::Inline),
         Ok(v1::CheckpointMode::Background) => Ok(CheckpointMode::Background),
-        Err(_) => Err(invalid("checkpoints", format!("{mode} is no way in which they are taken"))),
+        Err(_) => Err(invalid("checkpoints", format!("unknown checkpoint mode {mode}"))),
     }
 }
 
@@ -241,12 +246,12 @@ pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<Member
     let nodes = |nodes: Vec<u64>| -> Vec<NodeId> { nodes.into_iter().map(NodeId).collect() };
     match set {
         Some(_) if is_edit => {
-            Err(invalid("set", "it names all members, so that there is nothing to add, remove or promote"))
+            Err(invalid("set", "replaces all members, so it cannot be combined with add, remove or promote"))
         }
         Some(v1::MemberSet { voters, learners, witnesses }) => {
             Ok(MembersEdit::All(roles(voters, learners, witnesses)))
         }
-        None if !is_edit => Err(invalid("the request", "it names no node")),
+        None if !is_edit => Err(invalid("the request", "at least one node is required")),
         None => Ok(MembersEdit::Some {
             add: roles(add_voters, add_learners, add_witnesses),
             remove: nodes(remove),
@@ -258,7 +263,7 @@ pub(super) fn change_members(request: v1::ChangeMembersRequest) -> Result<Member
 /// The id of a session.
 pub(super) fn session(id: Option<v1::SessionId>) -> Result<SessionId, ApiError> {
     let v1::SessionId { term, number } =
-        id.ok_or_else(|| invalid("session", "it is missing; open one with OpenSession"))?;
+        id.ok_or_else(|| invalid("session", "a session is required; open one with OpenSession"))?;
     Ok(SessionId { term, number })
 }
 
@@ -268,10 +273,10 @@ pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>) -> Result<Comman
         return Ok(Command::new(bytes));
     };
     if sequence == 0 {
-        return Err(invalid("ticket.sequence", "it is 0, and commands of a session are counted from 1"));
+        return Err(invalid("ticket.sequence", "sequence numbers start at 1, got 0"));
     }
     if answered_below > sequence {
-        return Err(invalid("ticket.answered_below", "it is above the sequence of the command itself"));
+        return Err(invalid("ticket.answered_below", "must not exceed the command's own sequence number"));
     }
     let ticket = Ticket { session: session(id)?, sequence, answered_below };
     Ok(Command::Apply { bytes, ticket: Some(ticket) })

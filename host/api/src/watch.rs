@@ -25,7 +25,7 @@ pub(super) type Responses = BoxStream<'static, Result<v1::WatchResponse, Status>
 /// What topics a watcher wants; none: all.
 pub(super) fn topics(topics: Vec<String>) -> Result<Option<HashSet<String>>, ApiError> {
     if topics.len() > WATCH_TOPICS_MAX {
-        let why = format!("there are {}, and may be at most {WATCH_TOPICS_MAX}", topics.len());
+        let why = format!("got {} topics, but at most {WATCH_TOPICS_MAX} are allowed", topics.len());
         return Err(validate::invalid("topics", why));
     }
     Ok(if topics.is_empty() { None } else { Some(topics.into_iter().collect()) })
@@ -48,7 +48,7 @@ pub(super) fn last_event(metadata: &MetadataMap) -> Result<Option<EventId>, ApiE
     match (parse::<EventId>(metadata, LAST_EVENT_ID)?, parse(metadata, LAST_EVENT_TIME)?) {
         (id, None) => Ok(id),
         (Some(id), time_ms) if id.time_ms.is_none() => Ok(Some(EventId { time_ms, ..id })),
-        _ => Err(validate::invalid(LAST_EVENT_TIME, "it requires a last-event-id without a time")),
+        _ => Err(validate::invalid(LAST_EVENT_TIME, "requires a last-event-id without a time")),
     }
 }
 

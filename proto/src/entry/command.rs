@@ -103,7 +103,8 @@ impl From<SessionId> for wire::SessionId {
 }
 
 fn session(id: Option<wire::SessionId>) -> Result<SessionId, EntryError> {
-    let wire::SessionId { term, number } = id.ok_or_else(|| damaged("a command of no session"))?;
+    let wire::SessionId { term, number } =
+        id.ok_or_else(|| damaged("a session command has no session ID"))?;
     Ok(SessionId { term, number })
 }
 
@@ -144,7 +145,7 @@ impl TryFrom<wire::SessionCommand> for Command {
 
     fn try_from(message: wire::SessionCommand) -> Result<Self, EntryError> {
         use wire::session_command::What;
-        let unknown = || damaged("a command of a kind that this build does not know");
+        let unknown = || damaged("unknown command kind");
         Ok(match message.what.ok_or_else(unknown)? {
             What::Plain(bytes) => Self::new(bytes),
             What::Once(wire::CommandOnce { session: id, sequence, answered_below, command: bytes }) => {

@@ -144,7 +144,7 @@ impl TryFrom<wire::Member> for Member {
             wire::MemberRole::WitnessLearner => MemberRole::WitnessLearner,
             wire::MemberRole::Unspecified => {
                 return Err(EntryError::Damaged {
-                    cause: format!("replica {} has a role that this build does not know", message.replica),
+                    cause: format!("replica {} has an unknown role", message.replica),
                 });
             }
         };

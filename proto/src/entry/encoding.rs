@@ -77,14 +77,14 @@ impl EntryBody {
             KIND_COMMANDS => {
                 let wire::Commands { time_ms, commands } = read(message)?;
                 if commands.is_empty() {
-                    return Err(EntryError::Damaged { cause: "an entry of commands without one".into() });
+                    return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
                 Ok(Self::commands(time_ms, commands))
             }
             KIND_SESSION_COMMANDS => {
                 let wire::SessionCommands { time_ms, commands } = read(message)?;
                 if commands.is_empty() {
-                    return Err(EntryError::Damaged { cause: "an entry of commands without one".into() });
+                    return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
                 let commands = commands.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
                 Ok(Self::Commands { time_ms, commands })
@@ -99,8 +99,7 @@ impl EntryBody {
             }
             KIND_ORDER => {
                 let wire::Order { time_ms, order } = read(message)?;
-                let unknown =
-                    || EntryError::Damaged { cause: "an order that this build does not know".into() };
+                let unknown = || EntryError::Damaged { cause: "unknown order type".into() };
                 Ok(Self::Order { time_ms, order: order.ok_or_else(unknown)?.try_into()? })
             }
             KIND_BACKGROUND_CHECKPOINT => {
@@ -128,8 +127,9 @@ impl EntryBody {
             }
             KIND_WITHHELD => {
                 let wire::Withheld { kind } = read(message)?;
-                let kind = u8::try_from(kind)
-                    .map_err(|_| EntryError::Damaged { cause: format!("it withholds the kind {kind}") })?;
+                let kind = u8::try_from(kind).map_err(|_| EntryError::Damaged {
+                    cause: format!("invalid withheld entry kind {kind}"),
+                })?;
                 Ok(Self::Withheld { kind })
             }
             kind => Err(EntryError::Kind { kind }),
@@ -209,7 +209,7 @@ fn kind(data: &Bytes) -> Result<Option<u8>, EntryError> {
     match data.as_ref() {
         [] => Ok(None),
         [ENTRY_FORMAT, kind, ..] => Ok(Some(*kind)),
-        [ENTRY_FORMAT] => Err(EntryError::Damaged { cause: "it ends after its first byte".into() }),
+        [ENTRY_FORMAT] => Err(EntryError::Damaged { cause: "truncated after the first byte".into() }),
         [format, ..] => Err(EntryError::Format { format: *format }),
     }
 }

@@ -7,27 +7,28 @@
 use super::{ErrorKind, StatusCode};
 
 errors! {
-    /// The address to listen on is taken.
+    /// The listen address is already in use.
     ADDRESS_IN_USE {
-        cause: "another process listens there, often an older `quorate`",
+        cause: "another process is listening on the address, often a `quorate` that was started earlier",
         remedy: "stop that process, or listen on another port",
     }
-    /// The address to listen on cannot be used on this machine.
+    /// The node cannot bind to the listen address.
     ADDRESS_UNAVAILABLE {
-        cause: "it is not this machine's, or the port is below 1024 and the user may not open it",
-        remedy: "listen on an address of this machine, such as 0.0.0.0:7300 for all, and a port above 1023",
+        cause: "the address does not belong to this machine, or the user lacks permission to bind to a port \
+            below 1024",
+        remedy: "listen on a local address, such as 0.0.0.0:7300 for all interfaces, and on a port above 1023",
     }
-    /// A command of a `SubmitStream` was not handed on, because one before it failed.
+    /// A command in a `SubmitStream` was not submitted, because an earlier command failed.
     BEHIND_FAILURE {
         code: ABORTED,
-        cause: "commands of one stream are applied in the order in which they were sent",
-        remedy: "go on with the first command that failed, in a new stream",
+        cause: "the commands of a stream are applied in the order in which they were sent",
+        remedy: "open a new stream, and resume from the first command that failed",
     }
-    /// The catalog refused a change for a reason without a code of its own.
+    /// The catalog rejected a change, and no more specific reason applies.
     CATALOG_REFUSED {
         code: FAILED_PRECONDITION,
-        cause: "it does not fit with what the catalog holds",
-        remedy: "change the request as the message says",
+        cause: "the change conflicts with the current state of the catalog",
+        remedy: "correct the request as described in the error message",
     }
     /// Another upgrade or reconfiguration of the group is in progress. Nothing was changed.
     CHANGE_IN_PROGRESS {
@@ -36,28 +37,27 @@ errors! {
         remedy: "wait until `quorate group history GROUP` shows its outcome, or cancel it with \
             `quorate group upgrade GROUP --cancel`",
     }
-    /// A command is larger than the group, or one gRPC message, allows.
+    /// A command exceeds the group's size limit or the maximum gRPC message size.
     COMMAND_TOO_LARGE {
         code: INVALID_ARGUMENT,
         cause: "commands are copied to every replica and kept in the log",
-        remedy: "send less at once, or raise `command_bytes_max` with `quorate group set`",
+        remedy: "send smaller commands, or raise `command_bytes_max` with `quorate group set`",
     }
-    /// The configuration file or a `QUORATE_CONFIG_` variable cannot be used.
+    /// The configuration file or a `QUORATE_CONFIG_` environment variable is invalid.
     CONFIG_INVALID {
         code: FAILED_PRECONDITION,
-        cause: "it is not valid TOML, has an unknown or misspelt key, lacks one, or has a value that cannot \
-            be",
-        remedy: "correct what the message shows; `quorate serve --help` shows every key",
+        cause: "the configuration has a TOML syntax error, an unknown or missing key, or an invalid value",
+        remedy: "correct the reported setting; `quorate serve --help` lists all keys",
     }
-    /// The time that the caller or the node allows was over. The request had no effect.
+    /// The client's or the node's timeout expired. The request had no effect.
     DEADLINE_EXCEEDED {
         code: DEADLINE_EXCEEDED,
-        cause: "the node or the group is slow or busy, or the time was short",
-        remedy: "try again, or allow more time (`--timeout`)",
+        cause: "the node or the group is slow or busy, or the timeout is too short",
+        remedy: "try again, or increase the timeout (`--timeout`)",
     }
     /// A file or standard input cannot be read, or a file cannot be written.
     FILE_FAILED {
-        cause: "it does not exist, is not accessible or a folder, or its disk is full",
+        cause: "the path does not exist, is not accessible or is a directory, or the disk is full",
         remedy: "check the path and its permissions",
     }
     /// The upgrade cannot be finalized yet. The message names the nodes. Nothing was changed.
@@ -66,75 +66,78 @@ errors! {
         cause: "every node must be reachable and run the new release, because it could not rejoin otherwise",
         remedy: "upgrade or start those nodes, or drain and remove those that are permanently lost",
     }
-    /// Another process uses the data folder.
+    /// Another process is using the data directory.
     FOLDER_IN_USE {
-        cause: "one process at a time may open it",
-        remedy: "stop the other `quorate`, or give this node a folder of its own",
+        cause: "only one process at a time can open a data directory",
+        remedy: "stop the other `quorate`, or give this node its own data directory",
     }
-    /// The node has another data folder than the cluster knows it with, and is excluded.
+    /// The node is excluded from the cluster, because its data directory is not the one that it registered with.
     FOLDER_LOST {
         code: FAILED_PRECONDITION,
-        cause: "without its own it does not know what it acknowledged and for whom it voted",
-        remedy: "ask another node; start node NODE with the data folder it had, or with an empty one \
-            and another number",
+        cause: "without its original data directory, a node has no record of its votes and acknowledged writes",
+        remedy: "try another node; start node NODE with its original data directory, or with an empty one and a \
+            new node ID",
     }
-    /// The data folder belongs to another node or cluster. Nothing in it was touched.
+    /// The data directory belongs to another node or cluster. It was not modified.
     FOLDER_OF_OTHER_NODE {
-        cause: "a folder is bound to the cluster name and node number it was first used with",
-        remedy: "give the node its own `folder`, or correct `cluster` and `node`; only a new node begins \
-            with an empty folder",
+        cause: "a data directory is bound to the cluster name and node ID that it was first used with",
+        remedy: "set `folder` to this node's own data directory, or correct `cluster` and `node`; only a new node \
+            may start with an empty directory",
     }
-    /// The data folder has a format that this version does not read. Nothing in it was touched.
+    /// This version does not support the format of the data directory. The directory was not modified.
     FOLDER_OF_OTHER_VERSION {
-        cause: "it was last used by a newer, or a much older, version of Quorate",
-        remedy: "run the version that wrote it; never start the node with an empty folder instead",
+        cause: "the data directory was last used by a newer, or a much older, version of Quorate",
+        remedy: "run the version that wrote the data directory; never start the node with an empty directory \
+            instead",
     }
-    /// The node runs in a copy of the data folder of another running node, and is excluded.
+    /// The node is excluded from the cluster, because it uses a copy of another running node's data directory.
     FOLDER_RUNS_TWICE {
         code: FAILED_PRECONDITION,
-        cause: "both would promise and vote as the same node",
-        remedy: "ask another node; stop this process and remove its folder",
+        cause: "both processes would vote and acknowledge writes as the same node",
+        remedy: "try another node; stop this process and remove its copy of the data directory",
     }
-    /// The data folder cannot be created, opened or read.
+    /// The data directory cannot be created, opened or read.
     FOLDER_UNUSABLE {
-        cause: "it is a file, is not accessible to this user, is damaged, or its disk is full or read-only",
-        remedy: "mend what the message names",
+        cause: "the path is a file or is not accessible to this user, the data is corrupt, or the disk is full \
+            or read-only",
+        remedy: "check the data directory's path, permissions and free space; if its files are corrupt, see \
+            \"Damaged files\" in docs/operate/trouble.md",
     }
-    /// The group takes no commands, because too many have trapped in a row.
+    /// The group is frozen and rejects commands, because too many consecutive commands trapped.
     GROUP_FROZEN {
         code: FAILED_PRECONDITION,
-        cause: "the plugin may be broken",
-        remedy: "see why in the log of the group's leader; then `quorate group upgrade GROUP \
-            PLUGIN@VERSION` to a version that does not trap, or `quorate group unfreeze GROUP`",
+        cause: "the plugin may have a bug",
+        remedy: "find the cause in the log of the leader's node; then deploy a fix with `quorate group upgrade \
+            GROUP PLUGIN@VERSION`, or run `quorate group unfreeze GROUP`",
     }
-    /// No group has this name.
+    /// The group does not exist.
     GROUP_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "it was never created, was deleted, or this node has not heard of it yet",
+        cause: "the group was never created, was deleted, or is not yet known to this node",
         remedy: "list the groups with `quorate group list`",
     }
-    /// The group's replica on this node cannot take requests yet.
+    /// The group's replica on this node is not ready to serve requests.
     GROUP_NOT_READY {
         code: UNAVAILABLE,
-        cause: "it is being created or started, or waits for its plugin",
-        remedy: "try again in a moment, or ask another node",
+        cause: "the replica is being created or started, or is waiting for its plugin",
+        remedy: "try again in a moment, or try another node",
     }
-    /// The host itself failed.
+    /// An internal error occurred.
     INTERNAL {
         code: INTERNAL,
-        cause: "this is a defect of Quorate, or of the machine it runs on",
-        remedy: "see this node's log, and report it",
+        cause: "this is a bug in Quorate, or a fault of the machine that it runs on",
+        remedy: "check this node's log, and report the error",
     }
-    /// A command of the command line was ended by a signal.
+    /// A CLI command was interrupted by a signal.
     INTERRUPTED {
-        cause: "it was Ctrl-C, or SIGTERM or SIGHUP from another process",
-        remedy: "start it again; `submit --lines` says where to go on",
+        cause: "the process received Ctrl-C, SIGTERM or SIGHUP",
+        remedy: "run the command again; `submit --lines` reports where to resume",
     }
-    /// A field of the request holds what it may not, or a needed one is missing.
+    /// A request field has an invalid value, or a required field is missing.
     INVALID_ARGUMENT {
         code: INVALID_ARGUMENT,
-        cause: "the request was put together wrongly",
-        remedy: "correct what the message names",
+        cause: "the request is malformed",
+        remedy: "correct the argument named in the error message",
     }
     /// A name is malformed.
     INVALID_NAME {
@@ -142,40 +145,41 @@ errors! {
         cause: "groups are named tenant/name and plugins tenant/name@version",
         remedy: "correct the name",
     }
-    /// A change of a group's members is recorded and goes on.
+    /// A membership change was accepted and is still in progress.
     MEMBERS_CHANGING {
-        cause: "a newcomer has much to catch up on, its node is down, or too few voters are alive",
-        remedy: "see how far it is with `quorate group members list GROUP`",
+        cause: "a new replica is still catching up, its node is down, or too few voters are available",
+        remedy: "check the progress with `quorate group members list GROUP`",
     }
-    /// The node holds no replica of the group that can do what is asked.
+    /// The node has no replica of the group that is eligible for this operation.
     MEMBER_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "it holds none, or a learner, which cannot lead",
+        cause: "the node is not a member of the group, or its replica is a learner, which cannot become the \
+            leader",
         remedy: "list the members with `quorate group members list GROUP`; `quorate group members promote` \
             makes a learner a voter",
     }
-    /// A group of this name exists already. It was not changed.
+    /// A group with this name already exists. It was not changed.
     NAME_TAKEN {
         code: ALREADY_EXISTS,
-        cause: "it may come from an earlier request whose answer was lost",
-        remedy: "see `quorate group describe`; choose another name, or delete that group",
+        cause: "the group may have been created by an earlier request whose response was lost",
+        remedy: "inspect the group with `quorate group describe`; choose another name, or delete that group",
     }
-    /// The node is given no replicas.
+    /// The node is draining and accepts no new replicas.
     NODE_DRAINING {
         code: FAILED_PRECONDITION,
-        cause: "an operator is emptying it with `quorate node drain`",
-        remedy: "choose another node, or use it again with `quorate node activate NODE`",
+        cause: "an operator ran `quorate node drain` for the node",
+        remedy: "choose another node, or reactivate this one with `quorate node activate NODE`",
     }
     /// The node cannot be removed.
     NODE_IN_USE {
         code: FAILED_PRECONDITION,
-        cause: "it holds a replica of a group, or votes in the catalog",
-        remedy: "move all that it holds with `quorate node drain NODE`, then remove it",
+        cause: "the node still hosts a replica of a group, or is a catalog voter",
+        remedy: "move its replicas with `quorate node drain NODE`, then remove the node",
     }
-    /// No node has this number.
+    /// No node has this ID.
     NODE_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "it never joined this cluster",
+        cause: "the node never joined this cluster",
         remedy: "list the nodes with `quorate node list`",
     }
     /// `quorate node wait` timed out. The message names the cause. Do not restart the next node yet.
@@ -183,221 +187,224 @@ errors! {
         cause: "the node is down, or one of its replicas has failed or is still catching up",
         remedy: "check `quorate node status NODE` and the node's log, or allow more time with `--timeout`",
     }
-    /// The node cannot read what the cluster writes, and is excluded.
+    /// The node is excluded from the cluster, because it does not support the cluster's data formats.
     NODE_OUTDATED {
         code: FAILED_PRECONDITION,
-        cause: "it went back to an older version after all nodes had run a newer one",
-        remedy: "upgrade node NODE to the version of the others",
+        cause: "the node was downgraded after all nodes had run a newer version",
+        remedy: "upgrade node NODE to the version that the other nodes run",
     }
     /// The node was removed from the cluster.
     NODE_REMOVED {
         code: FAILED_PRECONDITION,
-        cause: "an operator has removed it, and its number is never used again",
-        remedy: "stop node NODE; to have the machine back, start it with an empty data folder and another \
-            number",
+        cause: "an operator removed the node, and node IDs are never reused",
+        remedy: "stop node NODE; to add the machine again, start it with an empty data directory and a new node \
+            ID",
     }
-    /// The group has no older version to go back to.
+    /// The group has no previous plugin version to roll back to.
     NOTHING_TO_ROLL_BACK {
         code: FAILED_PRECONDITION,
-        cause: "it was never upgraded, or every upgrade is rolled back",
-        remedy: "see what it ran with `quorate group history GROUP`; `quorate group upgrade` takes any \
+        cause: "the group was never upgraded, or all its upgrades have been rolled back",
+        remedy: "list earlier versions with `quorate group history GROUP`; `quorate group upgrade` accepts any \
             version",
     }
-    /// Fewer nodes can take a replica than the group is to have.
+    /// There are fewer eligible nodes than requested replicas.
     NOT_ENOUGH_NODES {
         code: FAILED_PRECONDITION,
-        cause: "each replica is on a node of its own, which has to run the group's engine",
-        remedy: "start more nodes, or ask for fewer replicas (`--replicas`)",
+        cause: "each replica needs a separate node that runs the group's engine",
+        remedy: "start more nodes, or request fewer replicas (`--replicas`)",
     }
     /// The feature needs a finalized upgrade. Nothing was changed.
     NOT_FINALIZED {
         code: FAILED_PRECONDITION,
-        cause: "the cluster writes no new format while the previous release may still be put back",
+        cause: "the cluster writes no new formats while it can still be rolled back to the previous release",
         remedy: "upgrade all nodes, then run `quorate cluster finalize`",
     }
-    /// The node belongs to no cluster yet.
+    /// The node has not bootstrapped or joined a cluster yet.
     NOT_FOUNDED {
         code: UNAVAILABLE,
-        cause: "all nodes in `[[nodes]]` found a cluster together, so that no two of them ever found one \
-            each",
-        remedy: "start the nodes that the message names, and give all of them the same `[[nodes]]`",
+        cause: "bootstrap requires all nodes in `[[nodes]]`, so that they cannot form separate clusters",
+        remedy: "start the nodes named in the error message, and configure the same `[[nodes]]` on all of them",
     }
-    /// This node does not lead the group.
+    /// This node is not the group's leader.
     NOT_LEADER {
         code: UNAVAILABLE,
-        cause: "only the leader of a group takes its commands, and a witness answers no queries either",
-        remedy: "ask another node, or this one again when a leader is elected",
+        cause: "only the leader of a group accepts commands, and a witness does not serve queries either",
+        remedy: "try another node, or retry after a leader is elected",
     }
-    /// No majority of the group's replicas could be reached in time. The request had no effect.
+    /// A quorum of the group's replicas could not be reached in time. The request had no effect.
     NO_QUORUM {
         code: UNAVAILABLE,
         cause: "half or more of the group's replicas cannot be reached",
-        remedy: "bring back nodes that hold replicas of the group, until a majority of them runs",
+        remedy: "bring back the group's nodes until a majority of its replicas is running",
     }
-    /// No upgrade of the group is under way.
+    /// The group has no upgrade in progress.
     NO_UPGRADE {
         code: FAILED_PRECONDITION,
-        cause: "it is done, has failed, or was cancelled",
-        remedy: "see what was asked for with `quorate group history GROUP`; `quorate group rollback GROUP` \
-            goes back",
+        cause: "any earlier upgrade has completed, failed or been canceled",
+        remedy: "list upgrades with `quorate group history GROUP`; to undo a completed one, run `quorate group \
+            rollback GROUP`",
     }
-    /// A web page of another site has called the node, or the call has a name for the node that it does not
-    /// know.
+    /// The `Origin` or `Host` header of an HTTP request is not allowed.
     ORIGIN_REFUSED {
         code: PERMISSION_DENIED,
-        cause: "browsers let any page call the nodes on its reader's machine and network",
-        remedy: "call the node by an address of the cluster, or add the name to `hosts`, or the page to \
-            `origins`, in `[http]` of its configuration",
+        cause: "without this check, any web page could call nodes on its visitor's machine or network",
+        remedy: "use one of the cluster's addresses, or add the host name to `hosts` or the origin to `origins` \
+            in the `[http]` section of the node's configuration",
     }
-    /// Two nodes belong to different clusters of the same name, and refuse each other.
+    /// Two nodes belong to different clusters with the same name, and reject each other's connections.
     OTHER_CLUSTER {
         code: FAILED_PRECONDITION,
-        cause: "one has the other's address in its configuration",
-        remedy: "correct the addresses in `[[nodes]]`; to move node NODE to this cluster, start it with an \
-            empty data folder and a free number",
+        cause: "a node's configuration lists the address of a node in another cluster",
+        remedy: "correct the addresses in `[[nodes]]`; to move node NODE to this cluster, start it with an empty \
+            data directory and an unused node ID",
     }
-    /// The answer of a command is lost. It may have been applied, may be applied later, or never.
+    /// The response to a command was lost. The command may have been applied, may be applied later, or may never be
+    /// applied.
     OUTCOME_UNKNOWN {
         code: ABORTED,
-        cause: "the leader died, lost the lead, or was too slow while the command was on its way",
-        remedy: "in a session, send it again with the same sequence number; otherwise query the group to \
-            learn whether it was applied",
+        cause: "the leader failed, lost its leadership or was too slow while the command was in flight",
+        remedy: "in a session, retry with the same sequence number; otherwise query the group to find out whether \
+            the command was applied",
     }
-    /// More is waiting than the node or the group allows.
+    /// The node or the group has too many pending requests.
     OVERLOADED {
         code: RESOURCE_EXHAUSTED,
-        cause: "requests come in faster than they are done",
-        remedy: "try again after a pause, and send less at a time",
+        cause: "requests are arriving faster than they can be processed",
+        remedy: "retry with backoff, and send fewer concurrent requests",
     }
-    /// The group, or its whole tenant, takes no commands and no queries for now.
+    /// The group or its tenant is paused, and rejects commands and queries.
     PAUSED {
         code: FAILED_PRECONDITION,
-        cause: "somebody who may has paused it",
-        remedy: "`quorate group resume` or `quorate tenant resume` has it go on; its sessions live on until then",
+        cause: "an authorized user paused the group or its tenant",
+        remedy: "run `quorate group resume` or `quorate tenant resume`; sessions do not expire during the pause",
     }
-    /// The token that was shown may not do this.
+    /// The token does not have permission for this operation.
     PERMISSION_DENIED {
         code: PERMISSION_DENIED,
-        cause: "a token has one role in one tenant, or in the cluster, and names of other tenants are refused \
-            whether they exist or not",
-        remedy: "use a token with the role that the message names, which an admin makes with `quorate token create`",
+        cause: "a token has one role, in one tenant or cluster-wide; access to another tenant's resources is \
+            denied whether or not they exist",
+        remedy: "use a token with the required role; an admin can create one with `quorate token create`",
     }
     /// The file is a core WebAssembly module.
     PLUGIN_CORE_MODULE {
         code: INVALID_ARGUMENT,
-        cause: "a plugin is a component",
+        cause: "a plugin must be a WebAssembly component",
         remedy: "build it with `quorate plugin build`, or wrap it with `wasm-tools component new`",
     }
-    /// The source of a plugin could not be built.
+    /// The plugin failed to build.
     PLUGIN_DOES_NOT_BUILD {
-        cause: "it has errors, or a tool that is needed is not installed",
-        remedy: "correct the source, or install the tool as the message says",
+        cause: "the source code has errors, or a required tool is not installed",
+        remedy: "fix the source code, or install the tool named in the error message",
     }
-    /// The component is valid, but the engine does not compile it.
+    /// The component is valid, but the engine failed to compile it.
     PLUGIN_DOES_NOT_COMPILE {
         code: INVALID_ARGUMENT,
-        cause: "it passes a limit of the engine, or uses what differs between machines, such as threads",
-        remedy: "build it without what the message names",
+        cause: "the component exceeds an engine limit, or uses a nondeterministic feature such as threads",
+        remedy: "rebuild the plugin without the feature named in the error message",
     }
-    /// The component answers no command, or cannot load what it has saved.
+    /// The component traps on every command, or cannot load its own saved state.
     PLUGIN_DOES_NOT_RUN {
         code: INVALID_ARGUMENT,
-        cause: "it trapped at whatever it was tried with",
-        remedy: "reject unknown commands instead of trapping; `quorate plugin check` tries it as a node does",
+        cause: "the plugin trapped during its trial run",
+        remedy: "reject unknown commands instead of trapping; `quorate plugin check` runs the same checks as a \
+            node",
     }
-    /// The component imports what no node offers, perhaps by a library.
+    /// The component has an unsupported import, possibly from a dependency.
     PLUGIN_FOREIGN_IMPORT {
         code: INVALID_ARGUMENT,
-        cause: "a plugin imports nothing but `quorate:machine` and parts of WASI 0.2",
+        cause: "a plugin can import only `quorate:machine` and a subset of WASI 0.2",
         remedy: "build it without that import; for Rust use the target wasm32-unknown-unknown, as `quorate \
             plugin build` does",
     }
     /// The plugin cannot be removed.
     PLUGIN_IN_USE {
         code: FAILED_PRECONDITION,
-        cause: "a group runs it, is being upgraded to it, or may be rolled back to it",
+        cause: "a group runs this version, is being upgraded to it, or may be rolled back to it",
         remedy: "keep this version, or first delete the group GROUP or upgrade it until it no longer needs the version",
     }
-    /// The component did not do the same under different conditions; the message names the first such
-    /// command.
+    /// The component produced different results for the same commands. The message names the first command that
+    /// differed.
     PLUGIN_NOT_DETERMINISTIC {
         code: INVALID_ARGUMENT,
-        cause: "its replicas would differ",
-        remedy: "let nothing depend on anything but the state, the parameters and the functions of the \
-            host; a store machine keeps nothing in memory between commands",
+        cause: "the replicas of a nondeterministic plugin would diverge",
+        remedy: "make results depend only on the state, the parameters and host functions; a store machine must \
+            not keep data in memory between commands",
     }
     /// No plugin is published as this `tenant/name@version`.
     PLUGIN_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "this version of it was never uploaded",
+        cause: "this plugin version was never uploaded, or was removed",
         remedy: "list the plugins with `quorate plugin list`, or upload it with `quorate plugin upload`",
     }
-    /// The bytes are not valid WebAssembly.
+    /// The file is not valid WebAssembly.
     PLUGIN_NOT_WASM {
         code: INVALID_ARGUMENT,
-        cause: "it is the wrong file, was damaged on its way, or needs a feature that plugins do not have",
+        cause: "the wrong file was given, or the file was corrupted in transit or needs an unsupported \
+            WebAssembly feature",
         remedy: "upload the .wasm file that `quorate plugin build` writes",
     }
-    /// The plugin did something else than its script says.
+    /// The plugin's behavior does not match its test script.
     PLUGIN_TEST_FAILED {
-        cause: "one of them is wrong",
-        remedy: "correct the plugin, or the script",
+        cause: "either the plugin or the script has a bug",
+        remedy: "fix the plugin or the script",
     }
-    /// The component is larger than the node allows.
+    /// The component exceeds the node's plugin size limit.
     PLUGIN_TOO_LARGE {
         code: INVALID_ARGUMENT,
-        cause: "debug information and names make most of the size of large components",
-        remedy: "build it with `quorate plugin build`, which leaves them out, or raise the limit on all \
-            nodes",
+        cause: "debug information and symbol names account for most of the size of large components",
+        remedy: "build it with `quorate plugin build`, which strips debug information and names, or raise \
+            `plugin_bytes_max` on all nodes",
     }
-    /// The component is built against another version of the contract.
+    /// The component was built against a different version of the WIT contract.
     PLUGIN_WRONG_VERSION {
         code: INVALID_ARGUMENT,
-        cause: "the guest library is that of another release",
-        remedy: "build it again with the guest library of the version that this cluster runs",
+        cause: "the guest SDK is from a different release",
+        remedy: "rebuild the plugin with the guest SDK of the release that this cluster runs",
     }
-    /// The component lacks an export, or has it with other types.
+    /// A required export of the component is missing or has the wrong type.
     PLUGIN_WRONG_WORLD {
         code: INVALID_ARGUMENT,
-        cause: "it was built for none of the worlds of wit/machine.wit",
-        remedy: "export a machine by the SDK of its language: in Go, `store.Export` in an init function",
+        cause: "the component implements none of the worlds in wit/machine.wit",
+        remedy: "export a state machine with the SDK for your language: in Go, call `store.Export` in an init \
+            function",
     }
-    /// The host failed during a query. The group's state is not touched.
+    /// A host fault occurred during a query. The group's state is unchanged.
     QUERY_FAILED {
         code: INTERNAL,
-        cause: "it was the node's disk, its memory, or a query that ran for too long",
-        remedy: "ask another node; see this node's log for the failure",
+        cause: "the node had a disk or memory failure, or the query ran for too long",
+        remedy: "try another node; check this node's log for the cause",
     }
-    /// The tenant would have more than it may; what it has stays.
+    /// The request would exceed a quota or rate limit of the tenant. Existing resources are not affected.
     QUOTA_EXCEEDED {
         code: RESOURCE_EXHAUSTED,
-        cause: "an admin of the cluster has said how much the tenant may have",
-        remedy: "try again once the tenant has deleted something, or an admin has raised the quota; `quorate tenant \
-            describe` shows what is used and allowed; where it is a limit of a group, ask for less with `--limit`",
+        cause: "a cluster admin has set quotas for the tenant",
+        remedy: "try again after the tenant has reduced its usage or an admin has raised the quota; `quorate \
+            tenant describe` shows usage and quotas; if the quota caps a group limit, request a lower value \
+            with `--limit`",
     }
     /// A group keeps its previous settings. The message names the cause.
     RECONFIGURATION_FAILED {
         cause: "the plugin does not start, or cannot save and load its state, under the new settings",
         remedy: "choose higher limits, or keep the group on its execution version",
     }
-    /// The group was not recovered. It is as it was.
+    /// The group was not recovered, and is unchanged.
     RECOVERY_REFUSED {
         code: FAILED_PRECONDITION,
-        cause: "only a group that cannot help itself is recovered, by the survivor whose log is longest",
-        remedy: "bring the lost nodes back, or name all that are left and ask again",
+        cause: "recovery is allowed only after quorum loss, and must run on the surviving replica with the \
+            longest log",
+        remedy: "bring the lost nodes back, or try again with a list of all surviving nodes",
     }
-    /// The replica on this node met a failure of the host and has stopped. The group goes on while a majority
-    /// runs.
+    /// The replica on this node stopped after a host fault. The group remains available while it has a quorum.
     REPLICA_FAILED {
         code: FAILED_PRECONDITION,
-        cause: "it was the node's disk, its memory, damaged data, or a plugin that ran for too long",
-        remedy: "ask another node; mend what this node's log says, and restart the node",
+        cause: "the node had a disk or memory failure, its data is corrupt, or the plugin ran for too long",
+        remedy: "try another node; fix the problem reported in this node's log, and restart the node",
     }
-    /// A query's request is larger than the group, or one gRPC message, allows.
+    /// A query exceeds the group's size limit or the maximum gRPC message size.
     REQUEST_TOO_LARGE {
         code: INVALID_ARGUMENT,
         cause: "requests are copied into the plugin's memory",
-        remedy: "send less at once, or raise `command_bytes_max` with `quorate group set`",
+        remedy: "send smaller queries, or raise `command_bytes_max` with `quorate group set`",
     }
     /// A reload was refused, and nothing was applied.
     RESTART_REQUIRED {
@@ -405,167 +412,177 @@ errors! {
         cause: "a changed key takes effect only when the node starts",
         remedy: "restart the node, or revert the keys that the message names and reload again",
     }
-    /// The node has not reached the catalog for so long that it takes no tokens any more.
+    /// The node rejects all tokens, because it has been unable to refresh its permissions from the catalog for too
+    /// long.
     RIGHTS_OUTDATED {
         code: UNAVAILABLE,
-        cause: "a token that was revoked meanwhile would be taken for ever",
-        remedy: "ask another node, and bring back the nodes that vote in the catalog",
+        cause: "with stale permissions, the node would accept revoked tokens indefinitely",
+        remedy: "try another node, and bring the catalog's voters back online",
     }
-    /// The sequence number stands for another command of the session.
+    /// The sequence number was already used for a different command in this session.
     SEQUENCE_REUSED {
         code: INVALID_ARGUMENT,
-        cause: "two parts of a program use one session, or the count began anew",
-        remedy: "give every command a number of its own, and each part of a program its own session",
+        cause: "two parts of a program share a session, or the sequence counter was reset",
+        remedy: "use a unique sequence number for each command, and a separate session for each part of the \
+            program",
     }
-    /// The group has as many sessions as it may.
+    /// The group has reached its session limit.
     SESSIONS_FULL {
         code: RESOURCE_EXHAUSTED,
-        cause: "every replica keeps them in memory until they are closed or expire",
+        cause: "every replica keeps sessions in memory until they are closed or expire",
         remedy: "use one session for many commands, close unused ones, or raise \
             `sessions_max` with `quorate group set`",
     }
-    /// The answer of this command is no longer kept.
+    /// The reply to this command is no longer stored.
     SESSION_ANSWERED {
         code: FAILED_PRECONDITION,
-        cause: "the client has said that it has it, by an `answered_below` above its number",
-        remedy: "do nothing if the request merely came late; else raise `answered_below` later",
+        cause: "the client acknowledged the reply by sending an `answered_below` greater than the command's \
+            sequence number",
+        remedy: "ignore this error for a delayed duplicate request; otherwise advance `answered_below` only after \
+            receiving the reply",
     }
     /// The group has no such session.
     SESSION_EXPIRED {
         code: NOT_FOUND,
-        cause: "it was closed, was not used for as long as its time-out, or never was",
+        cause: "the session was closed, expired after its idle timeout, or never existed",
         remedy: "an earlier attempt with this ticket may have been applied, so query the group before you submit \
             the command in a new session",
     }
-    /// Too many answers of the session, or of all sessions of the group, wait for their client.
+    /// The session, or the group as a whole, has too many unacknowledged replies.
     SESSION_WINDOW_FULL {
         code: RESOURCE_EXHAUSTED,
-        cause: "they are kept until the client says that it has them",
-        remedy: "say which answers you have (`answered_below`), then try again, as the Rust client does",
+        cause: "replies are stored until the client acknowledges them",
+        remedy: "acknowledge received replies with `answered_below`, then try again; the Rust client does this \
+            automatically",
     }
     /// The node is shutting down.
     SHUTTING_DOWN {
         code: UNAVAILABLE,
-        cause: "it was told to stop",
-        remedy: "ask another node",
+        cause: "the node received a request to stop",
+        remedy: "try another node",
     }
-    /// No snapshot could be taken. The log is kept, and the next one is tried as it grows.
+    /// The snapshot failed. The log is retained, and the snapshot is retried as the log grows.
     SNAPSHOT_FAILED {
         code: FAILED_PRECONDITION,
         cause: "the plugin could not save its state, or the host could not write it",
-        remedy: "see the node's log; mend the plugin's `save`, or raise \
-            `fuel_per_snapshot` with `quorate group set`",
+        remedy: "check the node's log; fix the plugin's `save`, or raise `fuel_per_snapshot` with `quorate group \
+            set`",
     }
-    /// A node cannot write to its disk, or has lost what was written, and takes no part.
+    /// The node is unavailable, because it cannot write to its disk or has lost written data.
     STORAGE_FAILED {
         code: FAILED_PRECONDITION,
-        cause: "the disk is broken, was taken away, or is read-only",
-        remedy: "mend what the message says of the disk, and restart the node; ask another node until then",
+        cause: "the disk has failed, was detached, or is read-only",
+        remedy: "fix the reported disk problem, and restart the node; use another node until then",
     }
-    /// The disk of a node is full, and the node takes no part.
+    /// The node is unavailable, because its disk is full.
     STORAGE_FULL {
         code: RESOURCE_EXHAUSTED,
-        cause: "logs, states and snapshots need room on the disk",
-        remedy: "make room on that disk, and the node goes on by itself; ask another one until then",
+        cause: "logs, states and snapshots need free disk space",
+        remedy: "free up disk space, and the node resumes automatically; use another node until then",
     }
-    /// The disk of a node finishes no write, and the node takes no part until it does.
+    /// The node is unavailable until its stalled disk writes complete.
     STORAGE_STALLED {
         code: UNAVAILABLE,
-        cause: "a disk that hangs without an error: storage behind a network, a controller that starts anew, \
-            a volume that was throttled or suspended",
-        remedy: "ask another node; see what the disk of this one waits for, and the node goes on by itself",
+        cause: "a disk can hang without an error, for example with network storage, a controller reset, or a \
+            throttled or suspended volume",
+        remedy: "try another node, and check this node's disk; the node resumes automatically when the disk \
+            responds",
     }
-    /// The tenant is not deleted: a group has its name, or runs one of its plugins.
+    /// The tenant cannot be deleted, because a group belongs to it or runs one of its plugins.
     TENANT_IN_USE {
         code: FAILED_PRECONDITION,
-        cause: "the group would lose its plugin, or have a name that somebody else may be given",
+        cause: "the group would lose its plugin, or its tenant name could be assigned to a new owner",
         remedy: "delete the group GROUP first",
     }
-    /// No tenant has this name.
+    /// The tenant does not exist.
     TENANT_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "it was never created, or was deleted; names of groups may begin with it all the same",
+        cause: "the tenant was never created, or was deleted; group names can have this prefix even without a \
+            tenant",
         remedy: "list the tenants with `quorate tenant list`, or create it with `quorate tenant create`",
     }
-    /// The node is spoken to over TLS alone, and the call came without.
+    /// The node requires TLS, but the request was sent in plaintext.
     TLS_REQUIRED {
         code: FAILED_PRECONDITION,
-        cause: "its configuration says so, since others could read along",
-        remedy: "speak TLS: with `--authorities FILE` on the command line, `Client::connect_with_tls` in Rust, and \
-            https:// for HTTP",
+        cause: "the node is configured to reject unencrypted connections",
+        remedy: "connect with TLS: use `--authorities FILE` on the command line, `Client::connect_with_tls` in \
+            Rust, or https:// for HTTP",
     }
-    /// The token that was shown is of no use.
+    /// The token is invalid.
     TOKEN_INVALID {
         code: UNAUTHENTICATED,
-        cause: "it was revoked, has expired, was cut or changed, or is one of another cluster",
-        remedy: "show another one, which an admin makes with `quorate token create`",
+        cause: "the token was revoked, has expired, was truncated or altered, or belongs to another cluster",
+        remedy: "use a valid token; an admin can create one with `quorate token create`",
     }
-    /// The cluster serves only those who show a token, and none was shown.
+    /// The cluster requires authentication, but the request has no token.
     TOKEN_MISSING {
         code: UNAUTHENTICATED,
-        cause: "somebody has secured the cluster",
-        remedy: "show a token: in QUORATE_TOKEN or --token-file of the command line, in the header \
-            `authorization: Bearer TOKEN` of HTTP and gRPC; an admin makes one with `quorate token create`",
+        cause: "token authentication is enabled for the cluster",
+        remedy: "pass a token with QUORATE_TOKEN or --token-file on the command line, or in the `authorization: \
+            Bearer TOKEN` header for HTTP and gRPC; an admin can create one with `quorate token create`",
     }
-    /// No token has this number.
+    /// No token has this ID.
     TOKEN_NOT_FOUND {
         code: NOT_FOUND,
-        cause: "it was revoked, or never made",
+        cause: "the token was revoked, or never existed",
         remedy: "list the tokens with `quorate token list`",
     }
-    /// The leadership of a group was not handed over; the message says what is in the way.
+    /// The leadership transfer failed. The message names the cause.
     TRANSFER_FAILED {
         code: FAILED_PRECONDITION,
-        cause: "a leader is followed only by a voter with data that lives and lags little",
-        remedy: "see who is alive and lags little with `quorate group describe GROUP`, and choose with \
+        cause: "the new leader must be a voting data replica that is reachable and has little replication lag",
+        remedy: "check the replicas' health and lag with `quorate group describe GROUP`, and choose a target with \
             `--to`",
     }
-    /// No node could be reached at the addresses that were given.
+    /// No node could be reached at the given addresses.
     UNREACHABLE {
         code: UNAVAILABLE,
-        cause: "it is down, the address is wrong, or the network between does not let it through",
-        remedy: "check that a node runs there, and the address (`--server` or `QUORATE_SERVER`); `quorate \
-            dev` starts a node",
+        cause: "the node is down, the address is wrong, or the network is blocking the connection",
+        remedy: "check the address (`--server` or `QUORATE_SERVER`) and that the node is running; `quorate dev` \
+            starts a local node",
     }
-    /// A version does not answer the group's commands as the one that runs, or could not take the state over.
+    /// Upgrade verification found that the new version gives different results from the current one, or cannot
+    /// migrate the state.
     UPGRADE_DIFFERS {
-        cause: "it was tried in a copy of the group, and the report names the first differences",
-        remedy: "mend the plugin and upload it under a new version, or ask with --accept-differences",
+        cause: "the new version was tested on a copy of the group, and the report lists the first differences",
+        remedy: "fix the plugin and upload it as a new version, or pass --accept-differences",
     }
-    /// The group goes on with its former version and state.
+    /// The upgrade failed. The group keeps its previous plugin version and state.
     UPGRADE_FAILED {
-        cause: "the new version could not take over the state, or a node of the group cannot compile it",
-        remedy: "upload a version that can, and upgrade to that",
+        cause: "the new version failed to load or migrate the state, or one of the group's nodes cannot compile \
+            it",
+        remedy: "fix the plugin, upload it as a new version, and upgrade again",
     }
     /// The group cannot run this version.
     UPGRADE_REFUSED {
         code: FAILED_PRECONDITION,
-        cause: "a store machine cannot take over the state of a memory machine, nor the other way round",
+        cause: "an upgrade cannot change a memory machine into a store machine, or the reverse",
         remedy: "choose a version of the same kind",
     }
-    /// An upgrade is recorded and goes on.
+    /// An upgrade was accepted and is still in progress.
     UPGRADE_UNDER_WAY {
-        cause: "the nodes of the group's replicas fetch and compile the version first",
-        remedy: "look again with `quorate group history GROUP`, wait longer (`--timeout`), or give up with \
+        cause: "the group's nodes must first fetch and compile the new version",
+        remedy: "check the progress with `quorate group history GROUP`, wait longer (`--timeout`), or cancel with \
             `quorate group upgrade GROUP --cancel`",
     }
-    /// A version could not be tried in a copy of the group; the message says why.
+    /// Upgrade verification could not run. The message names the cause.
     UPGRADE_UNVERIFIED {
         code: FAILED_PRECONDITION,
-        cause: "the copy is made in memory, one at a time, of what the group did since its newest snapshot",
-        remedy: "try again in a moment, after `quorate group snapshot GROUP` where the version has just \
-            changed; or upgrade without --verify",
+        cause: "verifications run one at a time, and replay the commands since the latest snapshot on an \
+            in-memory copy of the group",
+        remedy: "try again in a moment, or upgrade without --verify; if the group's version has just changed, run \
+            `quorate group snapshot GROUP` first",
     }
-    /// The bytes of an upload are not those that its header announced.
+    /// The uploaded data does not match the upload's header.
     UPLOAD_BROKEN {
         code: INVALID_ARGUMENT,
-        cause: "the stream was cut, or the file changed while it was sent",
-        remedy: "upload it again",
+        cause: "the stream was interrupted, or the file changed during the upload",
+        remedy: "upload the plugin again",
     }
-    /// This version of the plugin is published already, with other bytes.
+    /// This plugin version is already published with different content.
     VERSION_TAKEN {
         code: ALREADY_EXISTS,
-        cause: "it never changes, and two builds of one source may differ",
+        cause: "published versions are immutable, and two builds of the same source can differ",
         remedy: "upload it under a new version",
     }
 }

@@ -181,7 +181,7 @@ impl BatchStream {
     /// The group of that number, if whoever opened the stream may do this to it now.
     fn group(&self, number: u32, act: Act) -> Result<Allowed<GroupName>, ApiError> {
         let unknown =
-            || validate::invalid("group", format!("no group has the number {number} in this stream"));
+            || validate::invalid("group", format!("group number {number} is not defined in this stream"));
         self.asker.may_do(act, self.groups.get(&number).ok_or_else(unknown)?.clone()?)
     }
 
@@ -267,7 +267,7 @@ struct Room {
 impl Room {
     fn take(&mut self, bytes: usize) -> Result<(), ApiError> {
         if self.requests == 0 || self.bytes < bytes {
-            return Err(RequestError::Overloaded { queue: "the room for requests of this stream" }.into());
+            return Err(RequestError::Overloaded { queue: "this stream's request queue" }.into());
         }
         (self.requests, self.bytes) = (self.requests - 1, self.bytes - bytes);
         Ok(())

@@ -46,7 +46,7 @@ impl Connection {
     ) -> Self {
         // Answers are small, and waited for.
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "a connection delays what is sent over it");
+            tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
         let beginning = Some((Beginning::default(), Box::pin(sleep((connections.patience)()))));
         let stream = Layer::new(stream, connections.certificates.clone(), info.clone());

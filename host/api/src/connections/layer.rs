@@ -55,10 +55,7 @@ impl Secured {
         if version != self.version {
             if !self.certificates.believes(&self.info) {
                 let from = self.info.from;
-                tracing::info!(
-                    ?from,
-                    "the connection of a node ends: its authority is not believed any more"
-                );
+                tracing::info!(?from, "closing peer connection: its CA is no longer trusted");
                 return Err(ErrorKind::PermissionDenied.into());
             }
             self.version = version;

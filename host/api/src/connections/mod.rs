@@ -172,11 +172,11 @@ impl Acceptor {
                         self.refuses.send_if_modified(mem::take);
                         if made_room {
                             self.closed += 1;
-                            self.tell("more connections than there may be");
+                            self.tell("connection limit exceeded");
                         }
                         return connection;
                     }
-                    None => self.refuse("all connections that there may be are in use"),
+                    None => self.refuse("all connection slots are in use"),
                 },
                 // The client has gone meanwhile.
                 Err(error) if is_of_client(&error) => {}
@@ -211,8 +211,8 @@ impl Acceptor {
             max,
             refused,
             closed,
-            "connections were refused, or closed because they were silent: {why}; the limit of open files of this process \
-             (`ulimit -n`) says how many there may be"
+            "refused new connections or closed idle ones: {why}; the connection limit depends on the \
+             open file limit (`ulimit -n`)"
         );
     }
 }

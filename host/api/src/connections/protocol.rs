@@ -95,7 +95,7 @@ fn speak(
     let served = open.watch(builder.serve_connection(TokioIo::new(connection), answer).into_owned());
     tasks.spawn(async move {
         if let Err(error) = served.await {
-            tracing::debug!(%error, "a connection has broken");
+            tracing::debug!(%error, "connection failed");
         }
     });
 }

@@ -49,7 +49,7 @@ impl Http {
                 return Err(Refused::request(
                     StatusCode::BAD_REQUEST,
                     "the query string",
-                    "it takes `tenant`",
+                    "the only supported parameter is `tenant`",
                 ));
             }
             tenant = value;

@@ -27,7 +27,7 @@ pub(super) async fn read(
         Err(_) => {
             let waited =
                 Duration::from_millis(u64::try_from(deadline.waited().as_millis()).unwrap_or(u64::MAX));
-            let what = "the body of the request".to_owned();
+            let what = "the request body".to_owned();
             Err(ApiError::from(RequestError::DeadlineExceeded { what, waited }).into())
         }
     }

@@ -39,11 +39,11 @@ impl Http {
         if let Some(origin) = headers.get(ORIGIN) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
             if !self.lets_in(&origin) && !is_same(&origin, called) {
-                return refuse(format!("the page {origin}"));
+                return refuse(format!("origin {origin}"));
             }
         }
         match called {
-            Some(called) if !self.is_own(called) => refuse(format!("the name {called}")),
+            Some(called) if !self.is_own(called) => refuse(format!("host {called}")),
             _ => Ok(()),
         }
     }

@@ -45,23 +45,19 @@ impl Caller {
             Some(value) => match value.to_str().ok().and_then(|value| value.parse().ok()) {
                 Some(milliseconds) => Some(Duration::from_millis(milliseconds)),
                 None => {
-                    let why = "it must be a number of milliseconds";
+                    let why = "must be a number of milliseconds";
                     return Err(Refused::request(StatusCode::BAD_REQUEST, TIMEOUT, why));
                 }
             },
         };
-        let redirect = match parts
-            .headers
-            .get(REDIRECT)
-            .map(|value| value.as_bytes().to_ascii_lowercase())
-            .as_deref()
-        {
-            Some(b"true") => Some(asked_for(&parts.uri)),
-            Some(b"false") | None => None,
-            Some(_) => {
-                return Err(Refused::request(StatusCode::BAD_REQUEST, REDIRECT, "it must be true or false"));
-            }
-        };
+        let redirect =
+            match parts.headers.get(REDIRECT).map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
+                Some(b"true") => Some(asked_for(&parts.uri)),
+                Some(b"false") | None => None,
+                Some(_) => {
+                    return Err(Refused::request(StatusCode::BAD_REQUEST, REDIRECT, "must be true or false"));
+                }
+            };
         let goes_on =
             PASSED_ON.into_iter().filter_map(|name| Some((name.clone(), parts.headers.get(name)?.clone())));
         Ok(Self {

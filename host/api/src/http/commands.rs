@@ -61,15 +61,15 @@ pub(super) fn ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Refused>
         let (of, sequence) = ticket.rsplit_once('.')?;
         Some((session(of)?, sequence.parse::<u64>().ok()?))
     });
-    let (session, sequence) = parsed
-        .ok_or_else(|| wrong(TICKET, "it is the session and the number of the command, such as 5.17.1"))?;
+    let (session, sequence) =
+        parsed.ok_or_else(|| wrong(TICKET, "expected a session ID and a sequence number, such as 5.17.1"))?;
     let answered_below = match headers.get(ANSWERED_BELOW) {
         None => sequence,
         Some(below) => below
             .to_str()
             .ok()
             .and_then(|below| below.parse().ok())
-            .ok_or_else(|| wrong(ANSWERED_BELOW, "it must be a number"))?,
+            .ok_or_else(|| wrong(ANSWERED_BELOW, "must be a number"))?,
     };
     Ok(Some(v1::Ticket { session: Some(session), sequence, answered_below }))
 }
@@ -150,15 +150,20 @@ impl Http {
                 "consistency" => {
                     let known = Consistency::from_str_name(&format!("CONSISTENCY_{}", value.to_uppercase()));
                     let Some(known) = known else {
-                        return wrong("consistency", "it is linearizable, lease, bounded or local");
+                        return wrong("consistency", "must be linearizable, lease, bounded or local");
                     };
                     consistency = known;
                 }
                 "max_staleness_ms" => match value.parse() {
                     Ok(milliseconds) => max_staleness_ms = milliseconds,
-                    Err(_) => return wrong("max_staleness_ms", "it must be a number of milliseconds"),
+                    Err(_) => return wrong("max_staleness_ms", "must be a number of milliseconds"),
                 },
-                _ => return wrong("the query string", "it takes `consistency` and `max_staleness_ms`"),
+                _ => {
+                    return wrong(
+                        "the query string",
+                        "the supported parameters are `consistency` and `max_staleness_ms`",
+                    );
+                }
             }
         }
         let request = body::read_message(body, true, caller.deadline).await?;
@@ -189,7 +194,7 @@ impl Http {
             timeout_ms = match value.parse() {
                 Ok(milliseconds) if name == "timeout_ms" => milliseconds,
                 _ => {
-                    let why = "it takes `timeout_ms`, a number of milliseconds";
+                    let why = "the only supported parameter is `timeout_ms`, a number of milliseconds";
                     return Err(Refused::request(StatusCode::BAD_REQUEST, "the query string", why));
                 }
             };
@@ -211,7 +216,7 @@ impl Http {
     ) -> Result<Answer, Refused> {
         let caller = self.caller(parts)?;
         let Some(session) = session(id) else {
-            let why = "it is not the id of a session, such as 5.17";
+            let why = "expected a session ID, such as 5.17";
             return Err(Refused::request(StatusCode::BAD_REQUEST, "the path", why));
         };
         let message = v1::CloseSessionRequest { group, session: Some(session) }.encode_to_vec();

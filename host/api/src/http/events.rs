@@ -29,7 +29,7 @@ use tonic::{
 pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
 /// A comment, which clients skip.
-const COMMENT: &str = ": nothing has happened\n\n";
+const COMMENT: &str = ": keep-alive\n\n";
 const BEGUN: &str = ": the watch has begun\n\n";
 /// What no proxy may keep, hold back or pack.
 const HEADERS: [(&str, &str); 3] = [
@@ -99,7 +99,7 @@ pub(super) fn last_seen<T>(
     read: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, Refused> {
     let Some(id) = headers.get(LAST_EVENT_ID) else { return Ok(None) };
-    let wrong = || Refused::request(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "it is not the id of an event");
+    let wrong = || Refused::request(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "expected an event ID");
     id.to_str().ok().and_then(read).map(Some).ok_or_else(wrong)
 }
 
@@ -141,7 +141,7 @@ impl Http {
         let mut topics = Vec::new();
         for (name, value) in query_string(parts) {
             if name != "topic" {
-                let why = "it takes `topic`, as often as there are topics";
+                let why = "the only supported parameter is `topic`, which can be repeated";
                 return Err(Refused::request(StatusCode::BAD_REQUEST, "the query string", why));
             }
             topics.push(value);

@@ -94,19 +94,20 @@ impl Http {
         body: Body,
     ) -> Result<Answer, Refused> {
         if !is_unary(method) {
-            let why = "it is a stream: see /openapi.json for the paths of commands, events and plugins";
+            let why = "streaming methods require gRPC; see /openapi.json for the HTTP routes for commands, \
+                events and plugins";
             return Err(Refused::request(StatusCode::NOT_IMPLEMENTED, "the method", why));
         }
         let is_json = |content: &str| {
             content.split(';').next().is_some_and(|content| content.trim().eq_ignore_ascii_case(JSON))
         };
         if !parts.headers.get(CONTENT_TYPE).and_then(|content| content.to_str().ok()).is_some_and(is_json) {
-            let why = "this path takes JSON, said with `Content-Type: application/json`";
+            let why = "this route requires JSON with `Content-Type: application/json`";
             return Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));
         }
         let caller = Caller::of(parts, &self.node.config, None)?;
         let too_large = || {
-            let why = format!("it may have {JSON_BYTES_MAX} bytes");
+            let why = format!("exceeds the limit of {JSON_BYTES_MAX} bytes");
             Refused::request(StatusCode::PAYLOAD_TOO_LARGE, "the body", why)
         };
         let json = body::read(body, JSON_BYTES_MAX, caller.deadline, too_large).await?;
@@ -117,7 +118,7 @@ impl Http {
             .map_err(|error| Refused::request(StatusCode::BAD_REQUEST, "the path", error.to_string()))?;
         let answered = self.ask(&caller, Repeat::Never, &path, message.encode_to_vec().into()).await?;
         let json = to_json(method.output(), answered)
-            .map_err(|error| Refused::request(StatusCode::INTERNAL_SERVER_ERROR, "the answer", error))?;
+            .map_err(|error| Refused::request(StatusCode::INTERNAL_SERVER_ERROR, "the response", error))?;
         Ok(answer(StatusCode::OK, JSON, json.to_string()))
     }
 }

@@ -138,7 +138,7 @@ impl Http {
             self.check_origin(&parts.uri, &parts.headers)?;
         }
         let Some(resource) = resource else {
-            let why = format!("there is nothing at {}; /openapi.json lists what there is", parts.uri.path());
+            let why = format!("no route matches {}; /openapi.json lists all routes", parts.uri.path());
             return Err(Refused::request(StatusCode::NOT_FOUND, "the path", why));
         };
         if let Some(answer) = self.may_send(&parts.method, &parts.headers) {
@@ -210,8 +210,8 @@ fn check_size(headers: &HeaderMap) -> Result<(), Refused> {
     if bytes <= HEADER_BYTES_MAX {
         return Ok(());
     }
-    let why = format!("its headers have {bytes} bytes, and may have {HEADER_BYTES_MAX}");
-    Err(Refused::request(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the head", why))
+    let why = format!("its size of {bytes} bytes exceeds the limit of {HEADER_BYTES_MAX}");
+    Err(Refused::request(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", why))
 }
 
 /// Refuses a packed body: its plugin would get other bytes than the client means.
@@ -234,7 +234,7 @@ fn check_encoding(headers: &HeaderMap) -> Result<(), Refused> {
     {
         return Ok(());
     }
-    let why = "it is packed, and nodes take it only as it is, without `Content-Encoding`";
+    let why = "compression is not supported; send the body without `Content-Encoding`";
     Err(Refused::request(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why))
 }
 
@@ -244,7 +244,7 @@ pub(super) fn told(is_so: bool) -> Answer {
 }
 
 fn not_allowed(method: &Method) -> Answer {
-    let why = format!("this path takes {method}");
+    let why = format!("this route requires {method}");
     allowing(method, Refused::request(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_answer())
 }
 

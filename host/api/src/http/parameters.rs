@@ -30,7 +30,7 @@ pub(super) fn check_http(resource: &Resource, parts: &Parts) -> Result<(), Refus
     }
     check_headers(resource, &parts.headers)?;
     if percent_decode_str(parts.uri.query().unwrap_or_default()).decode_utf8().is_err() {
-        return refuse("the query string", "it is not valid UTF-8");
+        return refuse("the query string", "invalid UTF-8");
     }
     let has_parameters = !matches!(
         resource,
@@ -54,7 +54,7 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused
     for name in SINGLE_VALUED {
         let mut values = headers.get_all(name).into_iter();
         if values.next().is_some_and(|first| values.any(|other| other != first)) {
-            return refuse(name, "it is given more than once, with different values");
+            return refuse(name, "given more than once, with different values");
         }
     }
     let is_idempotent = resource.method() != Method::POST || matches!(resource, Resource::Queries { .. });
@@ -62,7 +62,7 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused
         (true, _) if !is_idempotent && !matches!(resource, Resource::Commands { .. }) => {
             refuse(TICKET, TICKET_UNSUPPORTED)
         }
-        (false, true) => refuse(ANSWERED_BELOW, "it requires `Quorate-Ticket`"),
+        (false, true) => refuse(ANSWERED_BELOW, "requires `Quorate-Ticket`"),
         _ => Ok(()),
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn check_grpc(headers: &HeaderMap) -> Result<(), Refused> {
         return refuse(TICKET, TICKET_UNSUPPORTED);
     }
     match headers.get("grpc-timeout").map(|value| value.to_str().ok().and_then(deadline::parse)) {
-        Some(None) => refuse("grpc-timeout", "it must be at most eight digits and a unit, such as 500m"),
+        Some(None) => refuse("grpc-timeout", "must be at most eight digits and a unit, such as 500m"),
         _ => Ok(()),
     }
 }

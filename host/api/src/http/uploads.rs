@@ -57,7 +57,7 @@ impl Http {
     ) -> Result<Answer, Refused> {
         let caller = Caller::of(parts, &self.node.config, Some(TIMEOUT))?;
         let Some(size_bytes) = body.size_hint().exact() else {
-            let why = "its size must be announced with `Content-Length`";
+            let why = "the `Content-Length` header is required";
             return Err(Refused::request(StatusCode::LENGTH_REQUIRED, "the body", why));
         };
         let header = UploadPluginHeader { reference, size_bytes, digest: Bytes::new() };

@@ -65,7 +65,10 @@ async fn clients_speak_tls_with_nodes_that_they_believe() {
     assert_eq!(nodes.len(), 1);
     let (_, other) = Authority::create("test").expect("an authority");
     let refused = client(other.certificate).await.expect_err("a stranger");
-    assert!(refused.reason == reason::UNREACHABLE && refused.cause.contains("certified"), "{refused:?}");
+    assert!(
+        refused.reason == reason::UNREACHABLE && refused.cause.contains("not signed by a trusted CA"),
+        "{refused:?}"
+    );
     // On the same port, for those who are not there yet.
     let plain = NodesClient::new(served.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(plain.expect("a list").into_inner().nodes.len(), 1);

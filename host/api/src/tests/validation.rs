@@ -85,10 +85,7 @@ fn a_quota_leaves_groups_the_least_that_they_can_have() {
         ..v1::Quotas::default()
     };
     let refused = tenancy::quotas(quotas(65_535)).expect_err("no group could be created").to_string();
-    assert!(
-        refused.contains("no group can have a memory_bytes_max of 65535: the least is 65536"),
-        "{refused}"
-    );
+    assert!(refused.contains("65535 is too low for memory_bytes_max: the minimum is 65536"), "{refused}");
     assert_eq!(tenancy::quotas(quotas(65_536)).expect("good").limits_max["memory_bytes_max"], 65_536);
 }
 

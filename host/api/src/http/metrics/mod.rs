@@ -23,7 +23,7 @@ impl Http {
         };
         Ok(match self.node.write_metrics(write).await {
             Some(Ok(metrics)) => answer(StatusCode::OK, CONTENT_TYPE, metrics),
-            _ => text(StatusCode::INTERNAL_SERVER_ERROR, "the metrics cannot be written down\n"),
+            _ => text(StatusCode::INTERNAL_SERVER_ERROR, "failed to encode metrics\n"),
         })
     }
 
@@ -35,17 +35,17 @@ impl Http {
         [
             Family::gauge(
                 "quorate_connections",
-                "Connections of clients and other nodes.",
+                "Open connections from clients and other nodes.",
                 self.connections.count(),
             ),
             Family::gauge(
                 "quorate_connections_max",
-                "Connections that there may be.",
+                "Maximum number of connections.",
                 self.node.nodes.connections_max(),
             ),
             Family::gauges(
                 "quorate_plain_connections",
-                "Connections without TLS, by other nodes and by clients.",
+                "Open connections without TLS, from other nodes and from clients.",
                 [(by("nodes"), plain.nodes), (by("clients"), plain.clients)],
             ),
             Family::gauge(
@@ -53,8 +53,8 @@ impl Http {
                 "1 if clients must authenticate with a token, 0 if the node accepts clients without one.",
                 u64::from(self.asks_for_tokens()),
             ),
-            Family::gauge("quorate_watches", "Clients that watch events.", watches),
-            Family::gauge("quorate_uploads", "Plugins that are being uploaded.", uploads),
+            Family::gauge("quorate_watches", "Open event watches.", watches),
+            Family::gauge("quorate_uploads", "Plugin uploads in progress.", uploads),
         ]
     }
 }

@@ -51,7 +51,8 @@ pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
         "info": {
             "title": "Quorate",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Every method of gRPC with JSON, and commands, queries, events and plugins as they are.",
+            "description": "The gRPC API as JSON over HTTP, plus routes for raw commands, queries, events \
+                and plugins.",
             "license": { "name": "Apache 2.0", "identifier": "Apache-2.0" },
         },
         "security": security,
@@ -60,7 +61,7 @@ pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
             "schemas": messages.schemas(),
             "responses": { "Error": {
-                "description": "It was not answered: `reason` says why, and docs/reference/errors.md what to do",
+                "description": "The request failed. `reason` identifies the error; see docs/reference/errors.md",
                 "content": content(&json!({
                     "type": "object",
                     "properties": {

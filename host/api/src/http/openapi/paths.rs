@@ -20,14 +20,15 @@ pub(super) fn operations() -> Map<String, Value> {
     let outcomes = || {
         json!({
             "200": { "description": "The plugin's reply", "content": bytes() },
-            "422": { "description": "The plugin refused, or trapped: `Quorate-Outcome` says which", "content": bytes() },
+            "422": { "description": "The plugin rejected the request or trapped, as indicated by \
+                `Quorate-Outcome`", "content": bytes() },
             "default": error(),
         })
     };
     let told = || json!({ "text/plain": { "schema": { "type": "string" } } });
     let stream = || {
         let content = json!({ "text/event-stream": { "schema": { "type": "string" } } });
-        json!({ "200": { "description": "A stream", "content": content }, "default": error() })
+        json!({ "200": { "description": "A stream of server-sent events", "content": content }, "default": error() })
     };
     let paths = [
         (
@@ -38,8 +39,10 @@ pub(super) fn operations() -> Map<String, Value> {
                 "parameters": [
                     part("tenant"),
                     part("group"),
-                    said("header", "Quorate-Ticket", "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET })),
-                    said("header", "Quorate-Answered-Below", "The lowest sequence number that may still be retried; by default, that of the ticket. Requires `Quorate-Ticket`", number(0, u64::MAX)),
+                    said("header", "Quorate-Ticket",
+                        "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET })),
+                    said("header", "Quorate-Answered-Below",
+                        "The lowest sequence number that may still be retried; by default, that of the ticket. Requires `Quorate-Ticket`", number(0, u64::MAX)),
                 ],
                 "requestBody": { "required": true, "content": bytes() },
                 "responses": outcomes(),
@@ -49,12 +52,14 @@ pub(super) fn operations() -> Map<String, Value> {
             "/v1/groups/{tenant}/{group}/queries",
             json!({ "post": {
                 "operationId": "query",
-                "description": "Asks the plugin what the body says, without changing anything.",
+                "description": "Sends the body to the plugin as a read-only query.",
                 "parameters": [
                     part("tenant"),
                     part("group"),
-                    said("query", "consistency", "How fresh the state must be: linearizable if not said", json!({ "type": "string", "enum": ["linearizable", "lease", "bounded", "local"] })),
-                    said("query", "max_staleness_ms", "With bounded: how old the state may be", number(1, validate::STALENESS_MS_MAX)),
+                    said("query", "consistency",
+                        "The read consistency; linearizable by default", json!({ "type": "string", "enum": ["linearizable", "lease", "bounded", "local"] })),
+                    said("query", "max_staleness_ms",
+                        "The maximum staleness in milliseconds, for bounded consistency", number(1, validate::STALENESS_MS_MAX)),
                 ],
                 "requestBody": { "required": true, "content": bytes() },
                 "responses": outcomes(),
@@ -64,12 +69,14 @@ pub(super) fn operations() -> Map<String, Value> {
             "/v1/groups/{tenant}/{group}/events",
             json!({ "get": {
                 "operationId": "watch",
-                "description": "The events that the plugin emits from now on, as server-sent events.",
+                "description": "Streams the plugin's new events as server-sent events.",
                 "parameters": [
                     part("tenant"),
                     part("group"),
-                    said("query", "topic", "Only events of this topic; may be said several times", text()),
-                    said("header", "Last-Event-ID", "The last event that was seen: what came since comes first", text()),
+                    said("query", "topic",
+                        "Return only events with this topic; can be repeated", text()),
+                    said("header", "Last-Event-ID",
+                        "The ID of the last event received; the stream resumes after it", text()),
                 ],
                 "responses": stream(),
             }}),
@@ -78,10 +85,12 @@ pub(super) fn operations() -> Map<String, Value> {
             "/v1/audit",
             json!({ "get": {
                 "operationId": "watchAudit",
-                "description": "What is changed in the catalog, and done or refused at this node, from now on, as server-sent events.",
+                "description": "Streams new audit records as server-sent events: catalog changes, and \
+                    actions performed or denied on this node.",
                 "parameters": [
-                    said("query", "tenant", "Only what is of this tenant", fields::name()),
-                    said("header", "Last-Event-ID", "The last change that was seen: what came since comes first", text()),
+                    said("query", "tenant", "Return only this tenant's records", fields::name()),
+                    said("header", "Last-Event-ID",
+                        "The ID of the last change received; the stream resumes after it", text()),
                 ],
                 "responses": stream(),
             }}),
@@ -90,22 +99,22 @@ pub(super) fn operations() -> Map<String, Value> {
             "/v1/groups/{tenant}/{group}/sessions",
             json!({ "post": {
                 "operationId": "openSession",
-                "description": "Opens a session, with whose id tickets begin.",
+                "description": "Opens a session. The session ID is the first part of each `Quorate-Ticket`.",
                 "parameters": [part("tenant"), part("group"), said("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
-                "responses": { "201": { "description": "Its id", "content": told() }, "default": error() },
+                "responses": { "201": { "description": "The session ID", "content": told() }, "default": error() },
             }}),
         ),
         (
             "/v1/groups/{tenant}/{group}/sessions/{session}",
             json!({ "delete": {
                 "operationId": "closeSession",
-                "description": "Ends a session.",
+                "description": "Closes a session.",
                 "parameters": [
                     part("tenant"),
                     part("group"),
                     json!({ "name": "session", "in": "path", "required": true, "schema": { "type": "string", "pattern": SESSION } }),
                 ],
-                "responses": { "200": { "description": "It has ended", "content": told() }, "default": error() },
+                "responses": { "200": { "description": "Closed", "content": told() }, "default": error() },
             }}),
         ),
         (
@@ -119,7 +128,7 @@ pub(super) fn operations() -> Map<String, Value> {
                 ],
                 "requestBody": { "required": true, "content": { "application/wasm": { "schema": { "type": "string", "format": "binary" } } } },
                 "responses": {
-                    "200": { "description": "It is published", "content": content(&json!({ "$ref": "#/components/schemas/quorate.v1.UploadPluginResponse" })) },
+                    "200": { "description": "Published", "content": content(&json!({ "$ref": "#/components/schemas/quorate.v1.UploadPluginResponse" })) },
                     "default": error(),
                 },
             }}),
@@ -128,19 +137,19 @@ pub(super) fn operations() -> Map<String, Value> {
             "/metrics",
             json!({ "get": {
                 "operationId": "metrics",
-                "description": "Metrics in the format of Prometheus.",
-                "responses": { "200": { "description": "All of them", "content": told() }, "default": error() },
+                "description": "Returns metrics in the Prometheus format.",
+                "responses": { "200": { "description": "The node's metrics", "content": told() }, "default": error() },
             }}),
         ),
         (
             "/healthz",
             json!({ "get": {
                 "operationId": "alive",
-                "description": "Whether the process can do anything without being started again.",
+                "description": "Liveness probe: fails if the process needs a restart.",
                 "security": [],
                 "responses": {
-                    "200": { "description": "It can", "content": told() },
-                    "503": { "description": "It cannot", "content": told() },
+                    "200": { "description": "The node is live", "content": told() },
+                    "503": { "description": "The node needs a restart", "content": told() },
                 },
             }}),
         ),
@@ -148,7 +157,7 @@ pub(super) fn operations() -> Map<String, Value> {
             "/readyz",
             json!({ "get": {
                 "operationId": "ready",
-                "description": "Whether the node takes requests.",
+                "description": "Readiness probe: reports whether the node accepts requests.",
                 "parameters": [{
                     "name": "caught-up",
                     "in": "query",
@@ -157,8 +166,8 @@ pub(super) fn operations() -> Map<String, Value> {
                 }],
                 "security": [],
                 "responses": {
-                    "200": { "description": "It does", "content": told() },
-                    "503": { "description": "It does not", "content": told() },
+                    "200": { "description": "The node is ready", "content": told() },
+                    "503": { "description": "The node is not ready", "content": told() },
                 },
             }}),
         ),
