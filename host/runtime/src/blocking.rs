@@ -21,7 +21,7 @@ where
     T: Send + 'static,
     E: Display + Send + 'static,
 {
-    let done = spawn_blocking(work).await.map_err(|error| format!("the host broke: {error}"))?;
+    let done = spawn_blocking(work).await.map_err(|error| format!("background task failed: {error}"))?;
     done.map_err(|error| error.to_string())
 }
 

@@ -151,95 +151,95 @@ macro_rules! node_config {
 
 node_config! {
     [timeouts]
-    /// Another leader is elected after so long without word of one; at least 3 times `heartbeat_ms`.
+    /// How long a follower waits for its leader before an election. At least 3 times `heartbeat_ms`.
     election_ms = 1_000 in 100..=60_000 => election_timeout: Duration;
-    /// How often a leader says that it is there; less often if very many groups are awake.
+    /// Interval between a leader's heartbeats. It grows when very many groups are active.
     heartbeat_ms = 100 in 10..=10_000 => heartbeat_interval: Duration;
-    /// How far clocks may drift apart in `election_ms`; less than that, or 0: a tenth of it.
+    /// Clock drift that leases tolerate per `election_ms`. Less than `election_ms`; 0: a tenth of it.
     lease_margin_ms = 0 => lease_margin: Option<Duration>;
-    /// A group that is idle for so long hibernates; at least `election_ms`, or 0: never.
+    /// Idle time before a group hibernates. At least `election_ms`; 0 disables hibernation.
     hibernate_after_ms = 10_000 => hibernate_after: Option<Duration>;
-    /// A connection that brings no request ends after so long; one of gRPC may stay silent.
+    /// Close a new connection that sends no request in this time. gRPC connections may stay idle.
     first_request_ms = 10_000 in 100..=600_000 => first_request_timeout: Duration, reloadable;
-    /// An idle HTTP/1 connection is closed after this time. Keep it above the load balancer's.
+    /// Idle timeout of HTTP/1 connections. Keep it above the load balancer's idle timeout.
     http_idle_ms = 120_000 in 100..=86_400_000 => http_idle_timeout: Duration, reloadable;
-    /// How long a request that brings no deadline may take; at most `request_max_ms`.
+    /// Timeout for requests that set no deadline. At most `request_max_ms`.
     request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration, reloadable;
     // Checking and compiling an interpreter takes a minute of a slow machine.
-    /// How long any request may take.
+    /// Maximum timeout of any request.
     request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
-    /// How long a node that hears nothing of the catalog goes on taking tokens.
+    /// How long a node keeps accepting tokens while it cannot reach the catalog.
     rights_kept_ms = 86_400_000 in 1_000..=INTERVAL_MS_MAX => rights_kept: Duration;
     /// How long the node stays ready without a catalog leader; 0: indefinitely.
     ready_without_leader_ms = 5_000 in 100..=3_600_000, or 0 => ready_without_leader: Option<Duration>, reloadable;
     /// How long a stopping node keeps serving while it reports that it is not ready.
     shutdown_delay_ms = 0 in 0..=600_000 => shutdown_delay: Duration;
-    /// How long requests in flight may take when the node stops.
+    /// Grace period for requests in flight when the node shuts down.
     shutdown_ms = 10_000 in 0..=600_000 => shutdown_timeout: Duration;
 
     [limits]
-    /// The largest plugin that is taken.
+    /// Maximum size of an uploaded plugin.
     plugin_bytes_max = 67_108_864 in 1024..=256 * MIB => plugin_bytes_max: usize;
-    /// Commands of one tenant that are applied at a time. Others find a thread that is free.
+    /// Maximum threads that apply one tenant's commands at once. Other tenants still get a thread.
     apply_threads = 2 in 1..=256 => apply_threads: usize, auto;
-    /// What a busy tenant may add to the commits of one that wants little; 0: no limit.
+    /// Commit latency that a busy tenant may add for lightly loaded tenants. 0 disables throttling.
     neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
     /// Share of time for tenants' management calls while another tenant is active.
     management_time_percent = 5 in 1..=100 => management_time_percent: u32, reloadable;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
-    /// Requests that may wait, of all groups; more are refused.
+    /// Maximum queued requests across all groups. Further requests are refused.
     shard_inbox_max = 16_384 in 16..=1_000_000 => shard_inbox_max: usize, reloadable;
-    /// Queries that may wait, of one group; more are refused.
+    /// Maximum queued queries per group. Further queries are refused.
     observer_inbox_max = 4_096 in 16..=1_000_000 => observer_inbox_max: usize, reloadable;
-    /// Plugin instances alive at a time. Unless set to a number, it shrinks to fit the address space.
+    /// Maximum live plugin instances. Unless set to a number, it is lowered to fit the address space.
     plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
-    /// Memory of all instances of plugins together, past which no further one is started; 0: no limit.
+    /// Total memory of plugin instances above which no new instance starts; 0: no limit.
     plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
-    /// Lines that the plugin of one group may log in a second.
+    /// Rate limit on plugin log lines, per group.
     plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32, reloadable;
-    /// Compiled code that is kept on disk.
+    /// Maximum size of the disk cache of compiled plugins.
     compiled_bytes_max = 1_073_741_824 in 0..=MIB * MIB => compiled_bytes_max: u64, auto;
     /// Memory for caching blocks read from the Raft log and the state of store machines.
     block_cache_bytes = 134_217_728 in 8 * MIB..=MIB * MIB => block_cache_bytes: usize, auto;
-    /// Commands of one `SubmitStream` that wait for an answer.
+    /// Maximum commands in flight per `SubmitStream`.
     stream_in_flight_max = 1_024 in 1..=100_000 => stream_in_flight_max: usize, reloadable;
-    /// Plugins that are uploaded at a time; more are refused.
+    /// Maximum concurrent plugin uploads. Further uploads are refused.
     uploads_max = 4 in 1..=64 => uploads_max: usize, reloadable;
-    /// Watches at a time; more are refused, but for tenants that have less than their part of them.
+    /// Maximum concurrent watches. Beyond it, only tenants below their fair share can open more.
     watchers_max = 1_024 in 1..=100_000 => watchers_max: usize, reloadable;
-    /// Groups that `/metrics` shows one by one, those with the lowest numbers; and as many tenants.
+    /// Maximum groups with their own series in `/metrics`, lowest IDs first. Also limits tenants.
     metrics_groups_max = 1_000 in 0..=100_000 => metrics_groups_max: usize, reloadable;
     /// Whether commands and queries are counted and timed for `/metrics`.
     metrics_of_requests = true => metrics_of_requests: bool;
 
     [snapshots]
-    /// A snapshot is taken after so many entries.
+    /// Take a snapshot after this many log entries.
     entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64, reloadable;
-    /// A snapshot is also taken after so long; 0: never by time alone.
+    /// Also take a snapshot at this interval. 0 disables periodic snapshots.
     interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>, reloadable;
-    /// But by time only after so many entries.
+    /// Minimum number of new log entries for a periodic snapshot.
     interval_entries_min = 100 in 1..=100_000_000 => snapshot_interval_entries_min: u64, reloadable;
-    /// Entries that are kept behind a snapshot for followers that lag, of 64 MiB at most.
+    /// Log entries retained before a snapshot so that slow followers can catch up, up to 64 MiB.
     log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64, reloadable;
-    /// Snapshots that are kept of each replica.
+    /// Number of snapshots retained per replica.
     kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize, reloadable;
-    /// Bytes of snapshots sent to one node in a second; 0: no limit.
+    /// Rate limit on snapshot transfers to each node; 0: no limit.
     bytes_per_second_max = 1_073_741_824 in 65_536..=MIB * MIB, or 0 => snapshot_bytes_per_second_max: u64, reloadable;
-    /// Bytes of snapshots sent to all nodes in a second; 0: no limit.
+    /// Rate limit on snapshot transfers to all nodes combined; 0: no limit.
     total_bytes_per_second_max = 1_073_741_824 in 65_536..=MIB * MIB, or 0
         => snapshot_total_bytes_per_second_max: u64, reloadable;
-    /// Snapshots sent at a time; others wait.
+    /// Maximum concurrent outgoing snapshot transfers. Further transfers wait.
     sends_max = 4 in 1..=64 => snapshot_sends_max: usize, reloadable;
-    /// Snapshots received at a time; others are refused, and sent again.
+    /// Maximum concurrent incoming snapshot transfers. Further transfers are refused and retried.
     receives_max = 4 in 1..=64 => snapshot_receives_max: usize, reloadable;
 
     [replicas]
-    /// The replicas of a group are compared after so many entries.
+    /// Compare the digests of a group's replicas after this many log entries, to detect divergence.
     check_entries = 10_000 in 1..=100_000_000 => check_entries: u64, reloadable;
-    /// Replicas are also compared so long after new entries; 0: never by time alone.
+    /// Also compare digests this long after new entries. 0 disables time-based checks.
     check_interval_ms = 60_000 in 1_000..=INTERVAL_MS_MAX, or 0 => check_interval: Option<Duration>, reloadable;
-    /// Whether a broken replica is replaced.
+    /// Whether a broken replica, such as a diverged one, is replaced automatically.
     rebuild = true => rebuild_replicas: bool, reloadable;
 }
 

@@ -25,7 +25,7 @@ pub struct LeaderHint {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RequestError {
     /// This replica does not lead the group, or the node holds none of its replicas.
-    #[error("this node does not lead group {group}{}", leader_text(.leader.as_ref()))]
+    #[error("this node is not the leader of group {group}{}", leader_text(.leader.as_ref()))]
     NotLeader {
         /// The group.
         group: GroupId,
@@ -33,7 +33,7 @@ pub enum RequestError {
         leader: Option<LeaderHint>,
     },
     /// No group of that name.
-    #[error("there is no group {name:?}")]
+    #[error("group {name:?} not found")]
     GroupNotFound {
         /// What was asked for: a name, or a number.
         name: String,
@@ -55,19 +55,19 @@ pub enum RequestError {
         why: String,
     },
     /// No plugin of that name and version.
-    #[error("there is no plugin {reference}")]
+    #[error("plugin {reference} not found")]
     PluginNotFound {
         /// What was asked for.
         reference: String,
     },
     /// No node of that number.
-    #[error("there is no node {node}")]
+    #[error("node {node} not found")]
     NodeNotFound {
         /// What was asked for.
         node: NodeId,
     },
     /// The node is being emptied and is given no replica.
-    #[error("node {node} is draining: it is given no replica")]
+    #[error("node {node} is draining and accepts no new replicas")]
     NodeDraining {
         /// Which.
         node: NodeId,
@@ -83,7 +83,7 @@ pub enum RequestError {
         why: &'static str,
     },
     /// The leadership stays where it is.
-    #[error("the leadership of group {name} was not handed over: {why}")]
+    #[error("failed to transfer leadership of group {name}: {why}")]
     TransferFailed {
         /// The group.
         name: GroupName,
@@ -91,7 +91,7 @@ pub enum RequestError {
         why: String,
     },
     /// The group is not recovered.
-    #[error("group {name} was not recovered: {why}")]
+    #[error("failed to recover group {name}: {why}")]
     RecoveryRefused {
         /// The group.
         name: GroupName,
@@ -99,13 +99,13 @@ pub enum RequestError {
         why: String,
     },
     /// A group of that name exists.
-    #[error("the group name {name} is taken")]
+    #[error("group {name} already exists")]
     NameTaken {
         /// The name.
         name: GroupName,
     },
     /// The version of the plugin was published before, with other bytes.
-    #[error("{reference} is published already, with other bytes; what is published never changes")]
+    #[error("{reference} is already published with different contents; published versions are immutable")]
     VersionTaken {
         /// The plugin.
         reference: PluginReference,
@@ -119,7 +119,7 @@ pub enum RequestError {
         group: String,
     },
     /// The command is larger than the group takes.
-    #[error("the command holds {bytes} bytes, and group {group} takes at most {bytes_max}")]
+    #[error("the command is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
     CommandTooLarge {
         /// The group.
         group: GroupId,
@@ -129,7 +129,7 @@ pub enum RequestError {
         bytes_max: usize,
     },
     /// The query's request is larger than the group takes.
-    #[error("the request holds {bytes} bytes, and group {group} takes at most {bytes_max}")]
+    #[error("the request is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
     RequestTooLarge {
         /// The group.
         group: GroupId,
@@ -139,7 +139,7 @@ pub enum RequestError {
         bytes_max: usize,
     },
     /// The group takes no commands, after too many have trapped.
-    #[error("group {name} is frozen: as many of its commands trapped in a row as its policy allows")]
+    #[error("group {name} is frozen: it reached its limit of consecutive traps")]
     GroupFrozen {
         /// The group.
         name: GroupName,
@@ -153,7 +153,7 @@ pub enum RequestError {
         refusal: SessionRefusal,
     },
     /// There is no older version to roll a group back to.
-    #[error("group {name} has run nothing before what it runs")]
+    #[error("group {name} has no previous version to roll back to")]
     NothingToRollBack {
         /// The group.
         name: GroupName,
@@ -177,7 +177,7 @@ pub enum RequestError {
         why: String,
     },
     /// No upgrade of the group is under way.
-    #[error("no upgrade of group {name} is under way")]
+    #[error("no upgrade of group {name} is in progress")]
     NoUpgrade {
         /// The group.
         name: GroupName,
@@ -193,7 +193,7 @@ pub enum RequestError {
         why: String,
     },
     /// A version could not be tried in a copy of the group.
-    #[error("{reference} could not be tried in a copy of group {name}: {why}")]
+    #[error("failed to verify {reference} on a copy of group {name}: {why}")]
     UpgradeUnverified {
         /// The group.
         name: GroupName,
@@ -219,7 +219,7 @@ pub enum RequestError {
         waited: Duration,
     },
     /// The deadline passed; the request certainly had no effect.
-    #[error("the deadline passed after {waited:.1?}, while waiting for {what}")]
+    #[error("deadline exceeded after {waited:.1?} while waiting for {what}")]
     DeadlineExceeded {
         /// What was waited for.
         what: String,
@@ -227,7 +227,7 @@ pub enum RequestError {
         waited: Duration,
     },
     /// The command may or may not be applied: its answer was lost.
-    #[error("it is not known whether the command was applied to group {group}: {why}")]
+    #[error("the command may or may not have been applied to group {group}: {why}")]
     OutcomeUnknown {
         /// The group.
         group: GroupId,
@@ -253,7 +253,7 @@ pub enum RequestError {
         why: String,
     },
     /// Fewer nodes are there than the group is to have replicas.
-    #[error("{wanted} nodes are needed and {available} can take a replica: {why}")]
+    #[error("not enough nodes ({wanted} required, {available} available): {why}")]
     NotEnoughNodes {
         /// How many replicas are to be placed.
         wanted: usize,
@@ -263,7 +263,7 @@ pub enum RequestError {
         why: String,
     },
     /// Fewer nodes can take a replica of a new group than it is to have.
-    #[error("group {name} was not created: {why}")]
+    #[error("failed to create group {name}: {why}")]
     GroupUnplaced {
         /// The group.
         name: GroupName,
@@ -275,7 +275,7 @@ pub enum RequestError {
         why: String,
     },
     /// The node holds a replica, and is not removed.
-    #[error("node {node} is not removed: it holds a replica of group {group}")]
+    #[error("cannot remove node {node}: it holds a replica of group {group}")]
     NodeInUse {
         /// The node.
         node: NodeId,
@@ -297,7 +297,7 @@ pub enum RequestError {
         why: String,
     },
     /// The disk cannot be written, for another reason than its size.
-    #[error("the disk of node {node} cannot be used: {why}")]
+    #[error("storage failed on node {node}: {why}")]
     StorageFailed {
         /// The node.
         node: NodeId,
@@ -305,13 +305,13 @@ pub enum RequestError {
         why: String,
     },
     /// The disk finishes no write, and fails none either.
-    #[error("the disk of node {node} finishes no write, so that the node takes no part until it does")]
+    #[error("the disk of node {node} is stalled; the node is unavailable until writes complete again")]
     StorageStalled {
         /// The node.
         node: NodeId,
     },
     /// The node has lost its data folder, and with it what it promised to the others.
-    #[error("node {node} takes no part: node {by} knows it with another data folder than it lives in now")]
+    #[error("node {node} is unavailable: its data directory is not the one that node {by} has on record")]
     FolderLost {
         /// The node.
         node: NodeId,
@@ -320,7 +320,8 @@ pub enum RequestError {
     },
     /// The node lives in a copy of the data folder of a node that goes on.
     #[error(
-        "this process takes no part: node {by} hears another one as node {node}, in the folder that this is a copy of"
+        "this process cannot join the cluster: its data directory is a copy, and node {by} is in contact \
+         with the original node {node}"
     )]
     FolderRunsTwice {
         /// The node.
@@ -329,7 +330,7 @@ pub enum RequestError {
         by: NodeId,
     },
     /// The node was removed from the cluster.
-    #[error("node {node} takes no part: it was removed from the cluster, as node {by} says")]
+    #[error("node {node} is unavailable: node {by} reports that it was removed from the cluster")]
     NodeRemoved {
         /// The node.
         node: NodeId,
@@ -337,7 +338,7 @@ pub enum RequestError {
         by: NodeId,
     },
     /// The node belongs to no cluster yet.
-    #[error("node {node} belongs to no cluster yet: {why}")]
+    #[error("node {node} has not bootstrapped or joined a cluster yet: {why}")]
     NotFounded {
         /// The node.
         node: NodeId,
@@ -345,7 +346,7 @@ pub enum RequestError {
         why: String,
     },
     /// Two nodes of clusters with the same name have met.
-    #[error("node {node} belongs to another cluster of the same name than node {by}")]
+    #[error("node {node} and node {by} belong to different clusters with the same name")]
     OtherCluster {
         /// The node.
         node: NodeId,
@@ -353,7 +354,7 @@ pub enum RequestError {
         by: NodeId,
     },
     /// The node cannot read what the cluster writes.
-    #[error("node {node} runs a version that cannot read what this cluster writes")]
+    #[error("node {node} runs a release that cannot read this cluster's data formats")]
     NodeOutdated {
         /// The node.
         node: NodeId,
@@ -365,7 +366,7 @@ pub enum RequestError {
         why: String,
     },
     /// No snapshot could be taken.
-    #[error("no snapshot was taken: {why}")]
+    #[error("failed to take a snapshot: {why}")]
     SnapshotFailed {
         /// What happened.
         why: String,
@@ -374,19 +375,21 @@ pub enum RequestError {
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The node has not reached the catalog for so long that it takes no tokens any more.
-    #[error("node {node} has not heard for too long who may do what")]
+    #[error(
+        "node {node} has outdated permissions: it has not reached the catalog for longer than rights_kept_ms"
+    )]
     RightsOutdated {
         /// The node.
         node: NodeId,
     },
     /// There is no such tenant.
-    #[error("there is no tenant {tenant}")]
+    #[error("tenant {tenant} not found")]
     TenantNotFound {
         /// What was asked for.
         tenant: TenantName,
     },
     /// A group needs the tenant.
-    #[error("the tenant {tenant} is not deleted: group {group} has its name, or runs one of its plugins")]
+    #[error("cannot delete tenant {tenant}: group {group} belongs to it or runs one of its plugins")]
     TenantInUse {
         /// The tenant.
         tenant: TenantName,
@@ -394,7 +397,7 @@ pub enum RequestError {
         group: GroupName,
     },
     /// There is no such token.
-    #[error("there is no token {token}")]
+    #[error("token {token} not found")]
     TokenNotFound {
         /// What was asked for.
         token: TokenId,
@@ -411,7 +414,7 @@ pub enum RequestError {
     },
     /// A tenant uses more than it may in a second. The request had no effect.
     #[error(
-        "the tenant {tenant} may have {} for {}, and has used that: there is more in {:.1?}",
+        "tenant {tenant} has reached its rate limit of {} for {}; retry in {:.1?}",
         .exceeded.max, .exceeded.quota, .exceeded.retry_after
     )]
     RateExceeded {
@@ -424,7 +427,7 @@ pub enum RequestError {
     #[error("the node is shutting down")]
     ShuttingDown,
     /// A failure of the host itself.
-    #[error("internal failure: {why}")]
+    #[error("internal error: {why}")]
     Internal {
         /// What is known of it.
         why: String,
@@ -433,15 +436,15 @@ pub enum RequestError {
 
 fn leader_text(leader: Option<&LeaderHint>) -> String {
     match leader {
-        Some(LeaderHint { node, address }) => format!("; node {node} at {address} does"),
-        None => ", and knows of no leader".to_owned(),
+        Some(LeaderHint { node, address }) => format!("; the leader is node {node} at {address}"),
+        None => "; the leader is unknown".to_owned(),
     }
 }
 
 impl RequestError {
     /// The catalog made a change and replied with what belongs to another one.
     pub(crate) fn unexpected_reply() -> Self {
-        Self::Internal { why: "the catalog answered something else".to_owned() }
+        Self::Internal { why: "unexpected reply from the catalog".to_owned() }
     }
 
     /// The row of the table of errors.
@@ -528,11 +531,9 @@ impl RequestError {
     pub fn cause(&self) -> &'static str {
         match self {
             Self::SessionRefused { refusal: SessionRefusal::Timeout { .. }, .. } => {
-                "a session costs memory until it ends"
+                "session timeouts are limited because a session uses memory until it ends"
             }
-            Self::RateExceeded { .. } => {
-                "an admin of the cluster has said how much the tenant may use in a second"
-            }
+            Self::RateExceeded { .. } => "a cluster admin has set a rate limit for the tenant",
             _ => self.kind().cause,
         }
     }
@@ -543,20 +544,20 @@ impl RequestError {
         let remedy = self.kind().remedy;
         match self {
             Self::NotLeader { leader: Some(LeaderHint { address, .. }), .. } => {
-                format!("send it to {address}")
+                format!("send the request to {address}")
             }
             Self::SessionRefused { refusal: SessionRefusal::Timeout { .. }, .. } => {
-                "ask for a time-out within these bounds".to_owned()
+                "request a timeout within the allowed range".to_owned()
             }
             Self::PluginRefused { remedy, .. } => (*remedy).to_owned(),
             Self::Denied(Denied::OtherPlugin { plugin }) => format!(
-                "upload it under the name of your tenant, or have an admin of the cluster share those of the other: \
-                 `quorate tenant share {}`",
+                "upload the plugin under your own tenant, or ask a cluster admin to share the other \
+                 tenant's plugins: `quorate tenant share {}`",
                 plugin.name.tenant()
             ),
             Self::RateExceeded { tenant, .. } => format!(
-                "try again then, or ask for a higher quota: `quorate tenant describe {tenant}` shows what is \
-                 used and allowed"
+                "retry after the given delay, or ask for a higher quota: `quorate tenant describe {tenant}` \
+                 shows usage and quotas"
             ),
             Self::MemberNotFound { name, .. }
             | Self::TransferFailed { name, .. }
@@ -568,7 +569,8 @@ impl RequestError {
             Self::PluginInUse { group, .. } => remedy.replace("GROUP", group),
             Self::TenantInUse { group, .. } => remedy.replace("GROUP", &group.to_string()),
             Self::GroupUnplaced { name, plugin, available, .. } if *available > 0 => format!(
-                "bring those nodes back, or go on without them: `quorate group create {name} --plugin {plugin} --replicas {available}`"
+                "restore the unavailable nodes, or use fewer replicas: `quorate group create {name} \
+                 --plugin {plugin} --replicas {available}`"
             ),
             Self::NodeDraining { node }
             | Self::NodeInUse { node, .. }

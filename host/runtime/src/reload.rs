@@ -94,7 +94,7 @@ impl Reloader {
         let mut source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((load, in_effect)) = source.as_mut() else {
             return Err(ReloadError::Invalid(
-                "only a node of `quorate serve` has a configuration to read".to_owned(),
+                "only a node started with `quorate serve` has a configuration to reload".to_owned(),
             ));
         };
         let (config, values) = load().map_err(ReloadError::Invalid)?;

@@ -61,7 +61,9 @@ impl Caller {
 fn error(group: GroupId, why: NotServed) -> RequestError {
     match why {
         NotServed::Stopped { why } => RequestError::ReplicaFailed { group, why },
-        NotServed::Closed => RequestError::ReplicaFailed { group, why: "it is being closed".to_owned() },
+        NotServed::Closed => {
+            RequestError::ReplicaFailed { group, why: "the replica is being closed".to_owned() }
+        }
         NotServed::NotLeader => RequestError::NotLeader { group, leader: None },
         NotServed::Unreadable { why } => RequestError::QueryFailed { why },
         NotServed::NotSaved { why } => RequestError::SnapshotFailed { why },

@@ -50,7 +50,7 @@ impl ApplyWorker {
                 if let Err(ObserveWork::Query { ticket, .. }) =
                     self.observers.query(ObserveWork::Query { point, ticket })
                 {
-                    let queue = "the queue of the group's queries";
+                    let queue = "the group's query queue";
                     ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
                 }
             }
@@ -204,8 +204,8 @@ impl ApplyWorker {
 fn remove_snapshot(shared: &ReplicaShared, index: u64) {
     let group = &shared.info.name;
     match shared.snapshots.remove_unused(index) {
-        Ok(()) => tracing::info!(%group, index, "raft has no use for a snapshot of another node"),
-        Err(error) => tracing::warn!(%group, index, %error, "a snapshot without use cannot be removed"),
+        Ok(()) => tracing::info!(%group, index, "discarded a received snapshot that Raft does not need"),
+        Err(error) => tracing::warn!(%group, index, %error, "failed to remove an unused snapshot"),
     }
 }
 
@@ -230,7 +230,7 @@ fn give_up(shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
     let broken = BrokenReplica { group: shared.group, replica: number, why, has_evidence: true };
     drop(spawn_blocking_on(&shared.services.runtime.clone(), move || {
         if let Err(fault) = replica.write_evidence() {
-            tracing::warn!(group = %shared.info.name, %fault, "the state of a replica that is given up cannot be kept");
+            tracing::warn!(group = %shared.info.name, %fault, "failed to preserve the state of a discarded replica");
         }
         shared.services.control.tell(ControlInput::GivenUp(broken));
     }));

@@ -159,7 +159,7 @@ impl ApplyWorker {
         self.settle_spare();
         if let Err(error) = self.shared.state.end_gathering() {
             // The next entry meets the same, and stops the replica.
-            tracing::debug!(group = %self.shared.info.name, %error, "what a state has gathered is not written");
+            tracing::debug!(group = %self.shared.info.name, %error, "failed to flush buffered state changes");
         }
     }
 

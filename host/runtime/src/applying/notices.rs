@@ -7,35 +7,37 @@ use quorate_replica::{EntryResult, ports::Outcome};
 pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
     let group = &shared.info.name;
     match notice {
-        Notice::Blocked(on) => tracing::info!(%group, %on, "a replica is blocked"),
-        Notice::Unblocked(_) => tracing::info!(%group, "a replica goes on"),
+        Notice::Blocked(on) => tracing::info!(%group, %on, "replica blocked"),
+        Notice::Unblocked(_) => tracing::info!(%group, "replica unblocked"),
         Notice::Restored { index } => {
-            tracing::info!(%group, index, "restored from a snapshot of another node");
+            tracing::info!(%group, index, "replica restored from a peer's snapshot");
         }
-        Notice::Agreed { index } => tracing::debug!(%group, index, "all replicas agree"),
+        Notice::Agreed { index } => tracing::debug!(%group, index, "replica digests match"),
         Notice::Differs { index, agreed } => {
-            tracing::error!(%group, index, agreed, "a replica has diverged from most of its group");
+            tracing::error!(%group, index, agreed, "replica diverged from the majority of its group");
         }
         Notice::Undecided { index, agreed } => tracing::error!(
             %group, index, agreed,
-            "the replicas have diverged, and no majority of them agrees: nobody can tell who is right"
+            "replicas diverged and no majority agrees; cannot determine the correct state"
         ),
-        Notice::Activated { plugin } => tracing::info!(%group, %plugin, "the group runs another plugin"),
+        Notice::Activated { plugin } => {
+            tracing::info!(%group, %plugin, "group switched to another plugin version")
+        }
         Notice::NotActivated { plugin, why } => {
-            tracing::warn!(%group, %plugin, why, "the group goes on with the plugin that it ran");
+            tracing::warn!(%group, %plugin, why, "upgrade failed; the group keeps its current plugin version");
         }
         Notice::Reconfigured { edit, failure: None } => {
-            tracing::info!(%group, %edit, "the group is reconfigured");
+            tracing::info!(%group, %edit, "group reconfigured");
         }
         Notice::Reconfigured { edit, failure: Some(why) } => {
-            tracing::warn!(%group, %edit, why, "the reconfiguration failed, and the group keeps its settings");
+            tracing::warn!(%group, %edit, why, "reconfiguration failed; the group keeps its current settings");
         }
         Notice::NotCheckpointed { failure } => {
-            tracing::warn!(%group, %failure, "the plugin could not be checkpointed");
+            tracing::warn!(%group, %failure, "plugin checkpoint failed");
         }
-        Notice::NotSaved { why } => tracing::warn!(%group, why, "a snapshot could not be written"),
+        Notice::NotSaved { why } => tracing::warn!(%group, why, "failed to write snapshot"),
         Notice::Stopped { why } => {
-            tracing::error!(%group, replica = %shared.replica, why, "the replica has stopped");
+            tracing::error!(%group, replica = %shared.replica, why, "replica stopped");
         }
     }
 }
@@ -48,10 +50,10 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
             Outcome::Reply(_) | Outcome::Frozen | Outcome::Full | Outcome::Session(_) => {}
             Outcome::Rejection(why) => {
                 let why = String::from_utf8_lossy(why);
-                tracing::info!(%group, index, %why, "the plugin rejected a timer of its own");
+                tracing::info!(%group, index, %why, "plugin rejected its own timer");
             }
             Outcome::Trapped(trap) => {
-                tracing::warn!(%group, index, %trap, "the plugin trapped when a timer fired");
+                tracing::warn!(%group, index, %trap, "plugin trapped in a timer");
             }
         }
     }

@@ -76,12 +76,12 @@ impl ObserveWorker {
                 return self.shared.tell_apply(read);
             }
             Some(QueryOutcome::Missed) => None,
-            Some(QueryOutcome::NoRoom) => Some(ReadFailure::Error(RequestError::Overloaded {
-                queue: "the room for instances of plugins",
-            })),
-            Some(QueryOutcome::Renewing) => Some(failed("its observer is being made anew")),
+            Some(QueryOutcome::NoRoom) => {
+                Some(ReadFailure::Error(RequestError::Overloaded { queue: "the plugin instance pool" }))
+            }
+            Some(QueryOutcome::Renewing) => Some(failed("the observer instance is restarting")),
             Some(QueryOutcome::Failed(fault)) => {
-                tracing::warn!(group = %self.shared.info.name, %fault, "a query failed on the host");
+                tracing::warn!(group = %self.shared.info.name, %fault, "query failed with a host fault");
                 let failure = failed(&fault.to_string());
                 self.replace(fault);
                 Some(failure)
@@ -103,7 +103,7 @@ impl ObserveWorker {
         let queried = calls.into_iter().map(|call| {
             shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
             if let Outcome::Trapped(trap) = &call.outcome {
-                tracing::info!(group = %shared.info.name, %trap, "a query trapped");
+                tracing::info!(group = %shared.info.name, %trap, "query trapped");
             }
             Queried { applied, outcome: call.outcome, fuel: call.fuel }
         });
@@ -124,13 +124,13 @@ impl ObserveWorker {
                     let tally = Tally::of_callback(callback.failure.as_ref());
                     self.shared.services.metrics.note_calls(Called::Callback, &tally);
                     if let Some(trap) = callback.failure {
-                        tracing::warn!(group = %self.shared.info.name, ?event, %trap, "a callback trapped");
+                        tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
                 ObserveEffect::MomentMissed => self.shared.tell_apply(ApplyInput::MomentMissed),
                 ObserveEffect::Failed(fault) => {
-                    tracing::warn!(group = %self.shared.info.name, %fault, "a callback failed on the host");
+                    tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
                     self.replace(fault);
                 }
             }
@@ -148,7 +148,7 @@ impl ObserveWorker {
         let propose = Input::request(self.shared.group, services.waiters.number(), request);
         let name = &self.shared.info.name;
         if services.inbox.request(name.tenant(), propose).is_err() {
-            tracing::warn!(group = %name, "a plugin's proposal was dropped: the node is overloaded");
+            tracing::warn!(group = %name, "dropped a plugin's proposal: the node is overloaded");
         }
     }
 
@@ -209,7 +209,7 @@ impl Worker for ObserveWorker {
     }
 
     fn panicked(&mut self, message: String) {
-        tracing::error!(group = %self.shared.info.name, message, "an observer panicked; it is made anew");
+        tracing::error!(group = %self.shared.info.name, message, "observer panicked; restarting it");
         let fault = HostFault::because(message);
         self.replace(ReplicaFault::Host { doing: "observing", fault });
     }

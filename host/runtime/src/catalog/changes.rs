@@ -56,7 +56,7 @@ impl Catalog {
                 Err(Attempt::Again(other)) => named = other.filter(|node| leader != Some(*node)),
             }
             if deadline.remaining() <= RETRY_PAUSE {
-                let why = "no node that leads the catalog was found";
+                let why = "no catalog leader was found";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
                     why,
@@ -144,19 +144,19 @@ impl Catalog {
         let unknown = |why| Attempt::Failed(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
         match peers.change_catalog(node, command, deadline.remaining()).await {
             Ok(CatalogAnswer::Changed(answer)) => {
-                answer::decode(answer).ok_or_else(|| unknown("the catalog's leader answered nonsense"))
+                answer::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
             }
             Ok(CatalogAnswer::NotLeader { leader }) => {
                 if let Some((node, address)) = &leader
                     && self.is_joining()
                     && let Err(error) = peers.add_address(*node, address)
                 {
-                    tracing::warn!(%node, %error, "the catalog's leader has no usable address");
+                    tracing::warn!(%node, %error, "invalid address for the catalog leader");
                 }
                 Err(Attempt::Again(leader.map(|leader| leader.0)))
             }
             Ok(CatalogAnswer::Refused { outcome_unknown: true, .. }) => {
-                Err(unknown("the catalog's leader lost the leadership before it was applied"))
+                Err(unknown("the catalog leader lost leadership before the change was applied"))
             }
             Ok(CatalogAnswer::Refused { reason, .. }) if reason == reason::TOKEN_MISSING => {
                 Err(Attempt::Failed(Denied::TokenMissing.into()))
@@ -164,16 +164,16 @@ impl Catalog {
             Ok(CatalogAnswer::Refused { reason, .. })
                 if [reason::TOKEN_INVALID, reason::PERMISSION_DENIED].contains(&reason.as_str()) =>
             {
-                let why = "the node that leads the catalog does not take it any more";
+                let why = "the catalog leader no longer accepts it";
                 Err(Attempt::Failed(Denied::TokenInvalid { why }.into()))
             }
             Ok(CatalogAnswer::Refused { reason, message, .. }) => {
-                tracing::debug!(%node, reason, message, "a change of the catalog was refused; trying again");
+                tracing::debug!(%node, reason, message, "catalog change refused; retrying");
                 Err(Attempt::Again(None))
             }
             Err(CallError::Closed) => Err(Attempt::Failed(RequestError::ShuttingDown)),
             Err(error) if error.outcome_unknown() => {
-                Err(unknown("the connection to the catalog's leader broke before it answered"))
+                Err(unknown("the connection to the catalog leader was lost before it responded"))
             }
             Err(_) => Err(Attempt::Again(None)),
         }
@@ -237,14 +237,16 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::KindChanged { group, reference } => RequestError::UpgradeRefused {
             name: group,
             reference: reference.to_string(),
-            why: "it is a plugin of another kind, whose state is kept elsewhere".to_owned(),
+            why: "the plugin is of a different kind, and store machines and memory machines cannot exchange \
+                 state"
+                .to_owned(),
         },
         CatalogError::LimitOutside { .. } => {
-            RequestError::InvalidArgument { what: "the group's limits", why }
+            RequestError::InvalidArgument { what: "a limit of the group", why }
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
-        CatalogError::NodesUnfit { .. } => RequestError::InvalidArgument { what: "the choice of nodes", why },
+        CatalogError::NodesUnfit { .. } => RequestError::InvalidArgument { what: "the node selection", why },
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },
         CatalogError::TokenUnknown { token } => RequestError::TokenNotFound { token },

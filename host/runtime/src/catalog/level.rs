@@ -61,7 +61,7 @@ impl Catalog {
                 let nodes = self.cluster.known_nodes().into_iter().filter(lags);
                 let nodes: Vec<String> = nodes.map(|node| node.to_string()).collect();
                 let why = format!(
-                    "{what} once all others run a version that knows of it: upgrade or start node {}",
+                    "all nodes must run a release that supports {what}: upgrade or start node {}",
                     nodes.join(", ")
                 );
                 return Err(RequestError::CatalogRefused { why });

@@ -44,7 +44,7 @@ impl Catalog {
         Ok(GroupView {
             id: info.id,
             name: info.name,
-            plugin: CATALOG_PLUGIN.parse().map_err(|_| internal("the catalog's name is none"))?,
+            plugin: CATALOG_PLUGIN.parse().map_err(|_| internal("the catalog's plugin name is invalid"))?,
             digest: catalog_digest(),
             kind: MachineKind::Memory,
             execution: quorate_types::ExecutionVersion::default(),

@@ -81,8 +81,8 @@ impl ControlTask {
     async fn keep_cluster(&self, id: ClusterId) {
         let kept = self.joining.keep_cluster(ClusterIdentity { id, founders: BTreeMap::new() }).await;
         match &kept {
-            Ok(()) => tracing::info!(%id, "the cluster has an id"),
-            Err(why) => tracing::warn!(%id, why, "the id of the cluster cannot be kept"),
+            Ok(()) => tracing::info!(%id, "cluster ID stored"),
+            Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
         }
         self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
     }
@@ -92,10 +92,10 @@ impl ControlTask {
         let kept = run_blocking(move || folder.finalize(level)).await;
         match &kept {
             Ok(()) => {
-                tracing::info!(%level, "the data directory is finalized: earlier releases refuse it from now on");
+                tracing::info!(%level, "data directory finalized; earlier releases can no longer open it");
             }
             Err(why) => {
-                tracing::warn!(%level, why, "the finalization cannot be recorded in the data directory");
+                tracing::warn!(%level, why, "failed to record the finalization in the data directory");
             }
         }
         self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });

@@ -32,7 +32,7 @@ fn host_fault(doing: &'static str, why: &dyn Display) -> NotOpened {
 
 /// What came of opening a replica on another thread.
 fn opened(opened: Result<Result<(), OpenError>, JoinError>) -> Result<(), NotOpened> {
-    Ok(opened.map_err(|error| host_fault("opening it", &error))??)
+    Ok(opened.map_err(|error| host_fault("opening the replica", &error))??)
 }
 
 /// Creates, opens and removes replicas, and tells the controller what came of it.
@@ -70,7 +70,7 @@ impl Hosting {
         let created = run_blocking(move || store.write(batch)).await;
         match &created {
             Ok(()) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
-            Err(why) => tracing::warn!(group = %group.name, %replica, why, "a replica cannot be created"),
+            Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
         }
         let created = created.map(|()| replica);
         self.services.control.tell(ControlInput::Created { group: group.id, created });
@@ -94,7 +94,7 @@ impl Hosting {
             // The controller names that one the next time.
             Ok(()) | Err(NotOpened::Lacks(_)) => {}
             Err(error) => {
-                tracing::warn!(group = %name, %replica, %error, "a replica cannot be brought to work");
+                tracing::warn!(group = %name, %replica, %error, "failed to start replica");
             }
         }
         self.services.control.tell(ControlInput::Opened { group: id, opened });
@@ -105,7 +105,7 @@ impl Hosting {
         let plugin = plugin.map_err(|error| match error {
             PluginFailure::Refused { .. } => NotOpened::Refused(error.to_string()),
             PluginFailure::Missing(_) | PluginFailure::Storage(_) => {
-                host_fault("compiling its plugin", &error)
+                host_fault("compiling the plugin", &error)
             }
         })?;
         let spec = ReplicaSpec {
@@ -145,7 +145,7 @@ impl Hosting {
         };
         match &removed {
             Ok(()) => tracing::info!(%group, %replica, "replica removed"),
-            Err(why) => tracing::warn!(%group, %replica, why, "a replica cannot be removed"),
+            Err(why) => tracing::warn!(%group, %replica, why, "failed to remove replica"),
         }
         self.services.control.tell(ControlInput::Removed { group, removed });
     }
@@ -155,9 +155,9 @@ impl Hosting {
         let folder = self.folder.clone();
         match run_blocking(move || folder.keep_evidence(group, replica, &why)).await {
             Ok(path) => {
-                tracing::warn!(%group, %replica, path = %path.display(), "what a replica had is kept");
+                tracing::warn!(%group, %replica, path = %path.display(), "preserved the replica's data");
             }
-            Err(error) => tracing::warn!(%group, %replica, error, "what a replica had cannot be kept"),
+            Err(error) => tracing::warn!(%group, %replica, error, "failed to preserve the replica's data"),
         }
         self.services.control.tell(ControlInput::EvidenceKept(group));
     }

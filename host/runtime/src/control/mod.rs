@@ -67,7 +67,7 @@ impl Control {
     pub(crate) fn why_not_running(&self, group: GroupId) -> String {
         match self.replica_state(group) {
             ReplicaState::Starting { why } | ReplicaState::Failed { why } => why,
-            ReplicaState::Running => "it has just been started".to_owned(),
+            ReplicaState::Running => "the replica has just started".to_owned(),
         }
     }
 }

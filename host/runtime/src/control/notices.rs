@@ -9,25 +9,28 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
     match notice {
         Notice::Broken { group, replica, why, renewal, renew } => {
             let group = name(catalog, *group);
-            tracing::warn!(%group, %replica, ?renewal, renew, why, "a replica is of no use any more");
+            tracing::warn!(%group, %replica, ?renewal, renew, why, "replica is unusable");
         }
         Notice::BreaksAgain { group, replica } => {
             let group = name(catalog, *group);
-            tracing::error!(%group, %replica, "the replicas of this group on this node break again and again: look at its disk and its memory");
+            tracing::error!(
+                %group, %replica,
+                "replicas of this group fail repeatedly on this node; check the node's disk and memory"
+            );
         }
         Notice::ChangesMembers { group, members } => {
             let group = name(catalog, *group);
             let members = members.iter().map(|member| format!("{} {}", member.role, member.node));
             let members = members.collect::<Vec<_>>().join(", ");
-            tracing::info!(%group, members, "changing the members");
+            tracing::info!(%group, members, "changing group membership");
         }
         Notice::MembersRefused { group, why } => {
             let group = name(catalog, *group);
-            tracing::warn!(%group, why, "a change of the members was refused; trying again");
+            tracing::warn!(%group, why, "membership change refused; retrying");
         }
         Notice::Activates { group, number, target } => {
             let group = name(catalog, *group);
-            tracing::info!(%group, plugin = %target, number, "activating another version or other settings");
+            tracing::info!(%group, plugin = %target, number, "activating a plugin version or settings change");
         }
     }
 }
@@ -37,13 +40,13 @@ pub(super) fn log_change(catalog: &CatalogState, change: ChangeId, error: Option
     match (change, error) {
         (ChangeId::Registration, None) => tracing::info!("registered with the cluster"),
         (ChangeId::Members(group), None) => {
-            tracing::info!(group = %name(catalog, group), "the members are as wanted");
+            tracing::info!(group = %name(catalog, group), "membership change complete");
         }
         (_, None | Some(RequestError::ShuttingDown)) => {}
         (ChangeId::Registration, Some(error @ RequestError::CatalogRefused { .. })) => {
-            tracing::error!(%error, "the cluster does not take this node; trying again");
+            tracing::error!(%error, "the cluster refused to register this node; retrying");
         }
-        (_, Some(error)) => tracing::info!(?change, %error, "the catalog cannot be told yet; trying again"),
+        (_, Some(error)) => tracing::info!(?change, %error, "failed to update the catalog; retrying"),
     }
 }
 

@@ -54,7 +54,7 @@ impl HeldPlugins {
                 Ok(())
             }
             Err(error) => {
-                tracing::warn!(%plugin, %error, "a plugin cannot be compiled");
+                tracing::warn!(%plugin, %error, "failed to compile plugin");
                 Err(match error {
                     PluginFailure::Refused { .. } => NotCompiled::Refused(error.to_string()),
                     PluginFailure::Missing(_) | PluginFailure::Storage(_) => NotCompiled::Later,
@@ -74,7 +74,7 @@ impl HeldPlugins {
             let mut is_any_gone = false;
             for plugin in unneeded {
                 if stored.remove_unused(plugin, at)? {
-                    tracing::info!(%plugin, "plugin removed: nothing refers to it any more");
+                    tracing::info!(%plugin, "unused plugin removed");
                     cache.forget(plugin);
                     is_any_gone = true;
                 }
@@ -85,7 +85,7 @@ impl HeldPlugins {
             Ok::<(), StorageError>(())
         });
         if let Err(error) = removed.await {
-            tracing::warn!(error, "a plugin that nobody needs cannot be removed");
+            tracing::warn!(error, "failed to remove an unused plugin");
         }
     }
 

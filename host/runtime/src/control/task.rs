@@ -140,7 +140,7 @@ impl ControlTask {
         known.filter(|node| catalog.was_removed(*node)).for_each(|node| self.cluster.peers.remove(node));
         for node in catalog.nodes() {
             if let Err(error) = self.cluster.peers.add_address(node.id, &node.address) {
-                tracing::warn!(node = %node.id, %error, "the catalog has no usable address of a node");
+                tracing::warn!(node = %node.id, %error, "invalid node address in the catalog");
             }
         }
         for replica in self.registry.all() {

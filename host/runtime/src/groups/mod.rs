@@ -187,7 +187,7 @@ impl Groups {
                     | RequestError::Overloaded { .. }
             );
             if !passing || !deadline.allows_another_look().await {
-                let why = format!("it was created, and has no leader yet: {error}");
+                let why = format!("the group was created but has no leader yet: {error}");
                 return Err(RequestError::GroupNotReady { group: group.id, why });
             }
         }
@@ -206,7 +206,7 @@ impl Groups {
         let group = self.catalog.find_group(name, deadline).await?;
         if group.kind != MachineKind::Memory {
             let why = format!("{name} has a {} machine, which is never checkpointed", group.kind);
-            return Err(RequestError::InvalidArgument { what: "the way of taking checkpoints", why });
+            return Err(RequestError::InvalidArgument { what: "the checkpoint mode", why });
         }
         let change = Change::SetCheckpoints { name: name.clone(), checkpoints: mode };
         self.catalog.change_group(change, deadline).await
@@ -299,7 +299,7 @@ impl Groups {
                     | RequestError::NodeRemoved { .. }
                     | RequestError::ShuttingDown),
                 ) => return Err(error),
-                Err(error) => tracing::debug!(%error, "the catalog is told as it was known before"),
+                Err(error) => tracing::debug!(%error, "failed to refresh the catalog; using the local copy"),
             }
         }
         Ok(())

@@ -66,7 +66,7 @@ impl NodeChoice {
             };
             let known = self.cluster.known_nodes().len();
             if data.len() + wanted > known || !patience.allows_another_look().await {
-                let why = format!("of the nodes that hold no data of the group, {error}");
+                let why = format!("among the nodes without a data replica of the group, {error}");
                 return Err(RequestError::NotEnoughNodes { wanted, available: error.fitting(), why });
             }
         }

@@ -48,7 +48,7 @@ impl Leadership {
             }
         };
         if tokio::time::timeout(self.config.election_timeout * 2, handed_over).await.is_err() {
-            tracing::info!("not all groups were handed to other nodes; they elect a leader on their own");
+            tracing::info!("leadership transfer incomplete; the remaining groups will elect new leaders");
         }
     }
 }

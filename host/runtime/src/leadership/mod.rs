@@ -72,15 +72,20 @@ impl Leadership {
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
                 Err(still_leads(name, cause))
             }
-            (_, Some(moved)) => Err(still_leads(name, format!("node {} has taken over instead", moved.to))),
+            (_, Some(moved)) => {
+                Err(still_leads(name, format!("node {} became the leader instead", moved.to)))
+            }
             (Ok(Ok(Err(unanswered))), None) => Err(self.router.unanswered(group, 0, unanswered)),
             (Ok(Ok(Ok(_))), None) => Err(RequestError::Internal {
-                why: "the leadership was handed over and is here still".to_owned(),
+                why: "this node is still the leader after the leadership transfer".to_owned(),
             }),
             (Ok(Err(_)), None) => Err(RequestError::ShuttingDown),
             (Err(_), None) => {
-                let why =
-                    format!("node {} did not take over within {:.1?}", successor.node, taken_over.waited());
+                let why = format!(
+                    "node {} did not become the leader within {:.1?}",
+                    successor.node,
+                    taken_over.waited()
+                );
                 Err(still_leads(name, why))
             }
         }
@@ -99,7 +104,7 @@ impl Leadership {
         loop {
             let mut statuses = self.requests.statuses().await?;
             let status =
-                statuses.remove(&group).ok_or_else(|| still_leads(name, "its replica was closed"))?;
+                statuses.remove(&group).ok_or_else(|| still_leads(name, "the replica was closed"))?;
             let reachable = self.cluster.reachable();
             let will_be_heard = status.progress.iter().any(|progress| {
                 (!progress.recently_active || progress.is_apply_lagging)
@@ -160,8 +165,8 @@ fn successor(
         return quorate_placement::successor(leader, members)
             .ok_or_else(|| {
                 let none = match others.next() {
-                    None => "it has no other voter",
-                    Some(_) => "none of its other voters that may lead was heard of lately",
+                    None => "the group has no other voter",
+                    Some(_) => "no other eligible voter has responded recently",
                 };
                 still_leads(name, none)
             })
@@ -177,7 +182,7 @@ fn successor(
         why: "holds no voter",
     })?;
     if !wanted.is_live {
-        return Err(still_leads(name, format!("node {node} was not heard of lately")));
+        return Err(still_leads(name, format!("node {node} has not responded recently")));
     }
     ready(wanted.member)
 }

@@ -78,7 +78,7 @@ impl Members {
             }
             if !patience.allows_another_look().await {
                 let gone = gone.join(", ");
-                let why = format!("node {gone} cannot be reached, and {voted_in} would have no majority");
+                let why = format!("node {gone} is unreachable, so {voted_in} would have no quorum");
                 return Err(RequestError::NotEnoughNodes { wanted, available, why });
             }
         }

@@ -8,7 +8,7 @@ use quorate_types::{GroupId, MemberRole, NodeId};
 use std::collections::BTreeSet;
 
 fn invalid<T>(why: impl Into<String>) -> Result<T, RequestError> {
-    Err(RequestError::InvalidArgument { what: "the choice of nodes", why: why.into() })
+    Err(RequestError::InvalidArgument { what: "the node selection", why: why.into() })
 }
 
 impl Members {
@@ -37,7 +37,7 @@ impl Members {
             self.check_majority("the catalog", &after, deadline).await?;
         }
         if after != before {
-            tracing::warn!(voters = ?after, "other nodes are to vote in the catalog");
+            tracing::warn!(voters = ?after, "changing the catalog's voters");
             let CatalogReply::OwnMembers(_) = self.catalog.change(change, deadline).await? else {
                 return Err(RequestError::unexpected_reply());
             };
@@ -52,7 +52,8 @@ fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<N
         let others = all.iter().find(|(_, role)| *role != MemberRole::Voter);
         if let Some((node, role)) = others {
             return invalid(format!(
-                "node {node} cannot be a {role} of the catalog: every node follows it, and those that are named vote"
+                "node {node} cannot be a {role} of the catalog: every node replicates the catalog, and only \
+                 its voters can be chosen"
             ));
         }
         Ok(all.into_iter().map(|(node, _)| node).collect::<Vec<_>>())
@@ -75,7 +76,7 @@ fn own_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<N
             after
         }
     };
-    if after.is_empty() { invalid("the catalog has at least one voter") } else { Ok(after) }
+    if after.is_empty() { invalid("the catalog needs at least one voter") } else { Ok(after) }
 }
 
 #[cfg(test)]

@@ -28,39 +28,39 @@ impl Members {
         let refused = |why: String| Err(RequestError::RecoveryRefused { name: name.clone(), why });
         if !survivors.contains(&self.cluster.node()) {
             return refused(format!(
-                "node {} was asked, and is not among the survivors",
+                "node {} received the request but is not among the survivors",
                 self.cluster.node()
             ));
         }
         if self.registry.witness(group).is_some() {
             return refused(format!(
-                "node {} was asked, and holds a witness, which has no state to go on with",
+                "node {} received the request but holds a witness, which has no state to recover from",
                 self.cluster.node()
             ));
         }
         // Only a replica that works knows what it has.
         self.router.replica(group)?;
         let statuses = self.requests.statuses().await?;
-        let Some(status) = statuses.get(&group) else { return refused("its replica was closed".to_owned()) };
+        let Some(status) = statuses.get(&group) else { return refused("the replica was closed".to_owned()) };
         let mut replicas = Vec::with_capacity(survivors.len());
         for node in survivors {
             match replica_on(&status.configuration, *node) {
                 Some(replica) => replicas.push(replica),
                 None => {
-                    let why = "holds no member";
+                    let why = "holds no replica";
                     return Err(RequestError::MemberNotFound { name: name.clone(), node: *node, why });
                 }
             }
         }
-        tracing::warn!(group = %name, ?survivors, "an operator wants the group to go on with its survivors alone");
+        tracing::warn!(group = %name, ?survivors, "group recovery requested by an operator");
         let request = Request::Recover { survivors: replicas };
         let configuration = match self.requests.ask(group, request, deadline).await {
             Ok(Answer::Configured(configuration)) => configuration,
-            Ok(other) => return refused(format!("it was answered with {other:?}")),
+            Ok(other) => return refused(format!("unexpected response: {other:?}")),
             Err(Unanswered::Refused(Refusal::NotRecovered { cause })) => return refused(cause),
             Err(unanswered) => return Err(self.router.unanswered(group, 0, unanswered)),
         };
-        tracing::warn!(group = %name, epoch = configuration.epoch, "the group goes on with its survivors");
+        tracing::warn!(group = %name, epoch = configuration.epoch, "group recovered with its surviving replicas");
         self.wait_recovered(group, configuration.epoch, deadline).await;
         Ok(GroupRecovered { epoch: configuration.epoch, members: configuration.members })
     }
@@ -80,7 +80,7 @@ impl Members {
             }
         };
         if timeout(deadline.at_most(CATALOG_TIMEOUT).remaining(), known).await.is_err() {
-            tracing::info!(%group, "the catalog cannot be told of a recovery yet");
+            tracing::info!(%group, "recovery not yet recorded in the catalog");
         }
     }
 }

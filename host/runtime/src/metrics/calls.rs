@@ -127,12 +127,12 @@ pub(super) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
     let fuel =
         each().filter(has_fuel).map(|(called, calls)| (label("call", called.name()), calls.fuel.get()));
     vec![
-        commands.family("quorate_commands_total", "Commands that groups led by this node have run."),
-        timers.family("quorate_timers_total", "Timers that fired in groups led by this node."),
-        queries.family("quorate_queries_total", "Queries that this node has run."),
-        callbacks.family("quorate_callbacks_total", "Callbacks that this node has run."),
-        Family::counters("quorate_plugin_traps_total", "Calls in which a plugin trapped.", traps),
-        Family::counters("quorate_plugin_fuel_total", "Fuel that plugins used.", fuel),
+        commands.family("quorate_commands_total", "Commands applied by groups that this node leads."),
+        timers.family("quorate_timers_total", "Timers fired in groups that this node leads."),
+        queries.family("quorate_queries_total", "Queries executed on this node."),
+        callbacks.family("quorate_callbacks_total", "Lifecycle callbacks executed on this node."),
+        Family::counters("quorate_plugin_traps_total", "Plugin calls that trapped.", traps),
+        Family::counters("quorate_plugin_fuel_total", "Fuel consumed by plugins.", fuel),
     ]
 }
 

@@ -59,14 +59,14 @@ impl NodeMetrics {
         let mut families = vec![
             Family::gauges(
                 "quorate_replicas",
-                "Replicas that this node holds or is to hold.",
+                "Replicas hosted on or assigned to this node.",
                 states.map(|(state, count)| (label("state", state), count)),
             ),
             Family::gauge("quorate_replicas_leading", "Groups that this node leads.", counts.leading),
             Family::gauge("quorate_groups_frozen", "Frozen groups led by this node.", counts.frozen),
             Family::gauge(
                 "quorate_groups_without_snapshot",
-                "Groups led by this node whose last snapshot failed, so that their logs grow.",
+                "Groups led by this node whose last snapshot failed, which prevents log compaction.",
                 counts.without_snapshot,
             ),
         ];
@@ -96,12 +96,12 @@ impl NodeMetrics {
         vec![
             Family::gauge(
                 "quorate_groups_not_shown",
-                "Groups without series of their own, beyond metrics_groups_max.",
+                "Groups omitted from per-group metrics because of metrics_groups_max.",
                 groups.count() - shown.len(),
             ),
             Family::counters(
                 "quorate_group_commands_total",
-                "Commands and timers that the group has run.",
+                "Commands and timers applied by the group.",
                 each(&|place| shown[place].counted.commands.get()),
             ),
             Family::counters(
@@ -111,12 +111,12 @@ impl NodeMetrics {
             ),
             Family::counters(
                 "quorate_group_fuel_total",
-                "Fuel that the group's commands and timers used.",
+                "Fuel consumed by the group's commands and timers.",
                 each(&|place| shown[place].counted.fuel.get()),
             ),
             Family::gauges(
                 "quorate_group_leads",
-                "Whether this node leads the group.",
+                "1 if this node leads the group, otherwise 0.",
                 each(&|place| u64::from(shown[place].leads())),
             ),
             Family::gauges(
@@ -126,7 +126,8 @@ impl NodeMetrics {
             ),
             Family::gauges(
                 "quorate_group_follower_lag_entries",
-                "Entries that the follower furthest behind lacks; 0 where this node does not lead.",
+                "Replication lag of the group's slowest follower, in entries. 0 if this node is not the \
+                 leader.",
                 each(&|place| lag(place).map_or(0, |lag| lag.follower_max)),
             ),
         ]
@@ -138,20 +139,20 @@ fn shard((work, lags): &Survey, without_majority: u64) -> Vec<Family> {
     let most = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
     let without_leader: u64 = lags.iter().map(|lag| u64::from(!lag.has_leader)).sum();
     vec![
-        Family::gauge("quorate_replicas_asleep", "Replicas of idle groups.", work.hibernating),
+        Family::gauge("quorate_replicas_asleep", "Replicas of hibernating groups.", work.hibernating),
         Family::gauge(
             "quorate_replicas_without_leader",
-            "Replicas that know of no leader, but for idle ones, or lead without a majority.",
+            "Replicas that have no known leader (excluding hibernating ones), or that lead without a quorum.",
             without_leader + without_majority,
         ),
         Family::gauge(
             "quorate_unapplied_entries_max",
-            "Committed entries not yet applied, of the replica that is furthest behind.",
+            "Largest number of committed but unapplied entries of any replica on this node.",
             most(|lag| lag.unapplied),
         ),
         Family::gauge(
             "quorate_follower_lag_entries_max",
-            "Entries that the follower furthest behind lacks, in all groups that this node leads.",
+            "Largest replication lag of any follower, in entries, across the groups that this node leads.",
             most(|lag| lag.follower_max),
         ),
     ]

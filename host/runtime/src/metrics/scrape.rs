@@ -91,48 +91,45 @@ impl NodeMetrics {
         vec![
             Family::counters(
                 "quorate_refusals_total",
-                "Requests that were answered with an error.",
+                "Requests that failed with an error, by reason.",
                 refusals.map(|(kind, count)| (label("reason", kind.reason), count.get())),
             ),
             Family::histograms(
                 "quorate_command_duration_seconds",
-                "From a client's command to its answer, at the leader.",
+                "Command latency from request to response, measured at the leader.",
                 [(Vec::new(), metrics.commands_took.read())],
             ),
             Family::histograms(
                 "quorate_query_duration_seconds",
-                "From a client's query to its answer.",
+                "Query latency from request to response.",
                 [(Vec::new(), metrics.queries_took.read())],
             ),
             Family::histograms(
                 "quorate_hop_duration_seconds",
-                "Each part of a command's way: waiting for the shard, one synced write to the log's disk, \
-                 until a majority has an entry (of one group at a time), applying what was committed together.",
+                "Latency of each stage of the write path: queuing for the shard, one log write with fsync, \
+                 replication to a quorum (sampled from one group at a time), and applying a committed \
+                 batch.",
                 hops.map(|(hop, took)| (label("hop", hop), took.read())),
             ),
             Family::gauges(
                 "quorate_queue_length",
-                "Requests and messages that wait for the shard, and replicas that wait for a thread.",
+                "Requests and messages queued for the shard, and replicas queued for a thread.",
                 queues.map(|(queue, length)| (label("queue", queue), length)),
             ),
             Family::counters(
                 "quorate_trace_spans_total",
-                "Spans that the collector of traces has taken, and that were lost.",
+                "Trace spans accepted by the collector, and spans that were lost.",
                 [("taken", taken), ("lost", lost)].map(|(result, count)| (label("result", result), count)),
             ),
-            Family::gauge(
-                "quorate_requests_in_flight",
-                "Commands and queries that wait for an answer.",
-                waiters.count(),
-            ),
+            Family::gauge("quorate_requests_in_flight", "Commands and queries in flight.", waiters.count()),
             Family::counter(
                 "quorate_elections_begun_total",
-                "Elections that a replica of this node began.",
+                "Elections started by replicas on this node.",
                 metrics.elections_begun.get(),
             ),
             Family::counter(
                 "quorate_elections_won_total",
-                "Elections that a replica of this node won.",
+                "Elections won by replicas on this node.",
                 metrics.elections_won.get(),
             ),
             Family::counter(
@@ -142,7 +139,7 @@ impl NodeMetrics {
             ),
             Family::counter(
                 "quorate_snapshot_bytes_total",
-                "Bytes of the snapshots taken.",
+                "Total size of the snapshots taken, in bytes.",
                 metrics.snapshot_bytes.get(),
             ),
             Family::counter(
@@ -152,12 +149,13 @@ impl NodeMetrics {
             ),
             Family::counter(
                 "quorate_snapshots_restored_total",
-                "Replicas that loaded a snapshot of another node.",
+                "Snapshots received from another node and restored.",
                 metrics.snapshots_restored.get(),
             ),
             Family::counter(
                 "quorate_audit_lost_total",
-                "Refusals, failed logins and what was done at this node that could not be recorded.",
+                "Audit log records that this node failed to write: denied requests, failed logins and local \
+                 actions.",
                 metrics.refusals_lost.get(),
             ),
         ]

@@ -50,37 +50,46 @@ impl NodeMetrics {
     pub(super) fn system(&self) -> Vec<Family> {
         let started = self.services.metrics.started.duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut families = vec![
-            Family::counters("process_cpu_seconds_total", "Processor time.", known(cpu_seconds())),
-            Family::gauges("process_resident_memory_bytes", "Memory in use.", known(resident_bytes())),
-            Family::gauges("process_open_fds", "Open files.", known(open_files())),
+            Family::counters(
+                "process_cpu_seconds_total",
+                "CPU time used by the process, in seconds.",
+                known(cpu_seconds()),
+            ),
+            Family::gauges(
+                "process_resident_memory_bytes",
+                "Resident memory size, in bytes.",
+                known(resident_bytes()),
+            ),
+            Family::gauges("process_open_fds", "Open file descriptors.", known(open_files())),
             Family::gauges(
                 "process_max_fds",
-                "Files that may be open.",
+                "Maximum number of open file descriptors.",
                 known(getrlimit(Resource::Nofile).current),
             ),
             Family::gauge(
                 "process_start_time_seconds",
-                "Start of the process, since the Unix epoch.",
+                "Start time of the process, in seconds since the Unix epoch.",
                 started.as_secs_f64(),
             ),
             Family::gauge(
                 "quorate_upgrade_unfinalized",
-                "1 while the node runs a newer release than its cluster is finalized at, else 0.",
+                "1 if the node runs a newer release and the cluster's upgrade to it is not finalized, \
+                 otherwise 0.",
                 u64::from(self.views.folder.level() < Level::READ),
             ),
             Family::gauge(
                 "quorate_plugin_instances",
-                "Instances of plugins that live.",
+                "Live plugin instances.",
                 u64::from(self.engine.instances()),
             ),
             Family::gauge(
                 "quorate_plugin_instances_max",
-                "Instances of plugins that may live.",
+                "Maximum number of live plugin instances.",
                 u64::from(self.config.plugin_instances_max),
             ),
             Family::gauge(
                 "quorate_plugin_memory_bytes",
-                "Linear memory of all instances.",
+                "Linear memory of all plugin instances, in bytes.",
                 quorate_machine::memory_bytes(),
             ),
         ];
@@ -102,27 +111,28 @@ impl NodeMetrics {
         vec![
             Family::gauges(
                 "quorate_disk_free_bytes",
-                "Free bytes of the data folder's disk.",
+                "Free space on the data directory's disk, in bytes.",
                 known(bytes(|disk| disk.f_bavail)),
             ),
             Family::gauges(
                 "quorate_disk_size_bytes",
-                "Size of the data folder's disk.",
+                "Size of the data directory's disk, in bytes.",
                 known(bytes(|disk| disk.f_blocks)),
             ),
             Family::gauge(
                 "quorate_clock_offset_seconds",
-                "How far the wall clock is ahead of most nodes'; 0 below half a second.",
+                "Wall clock offset from the majority of nodes, positive if ahead. 0 if under half a second.",
                 ahead_ms as f64 / MILLISECONDS,
             ),
             Family::gauge(
                 "quorate_takes_part",
-                "Whether the node has found its cluster, and its disk is neither full, nor stalled, nor failed.",
+                "1 if the node has joined its cluster and its disk is not full, stalled or failed, \
+                 otherwise 0.",
                 u64::from(takes_part),
             ),
             Family::gauges(
                 "quorate_build_info",
-                "The version that runs.",
+                "The running version of Quorate, as a label.",
                 [(label("version", env!("CARGO_PKG_VERSION")), 1_u64)],
             ),
         ]
@@ -162,22 +172,22 @@ impl NodeMetrics {
         vec![
             Family::gauges(
                 "quorate_peer_connected",
-                "Whether this node is connected to another one.",
+                "1 if this node is connected to the peer, otherwise 0.",
                 each(&|place| u64::from(peers[place].connected())),
             ),
             Family::gauges(
                 "quorate_peer_queue_messages",
-                "Messages that wait for another node.",
+                "Messages queued for the peer.",
                 each(&|place| peers[place].lanes.iter().map(|lane| lane.waiting_messages as u64).sum()),
             ),
             Family::counters(
                 "quorate_peer_messages_sent_total",
-                "Messages that were sent to another node.",
+                "Messages sent to the peer.",
                 each(&|place| peers[place].lanes.iter().map(|lane| lane.sent_messages).sum()),
             ),
             Family::counters(
                 "quorate_peer_messages_dropped_total",
-                "Messages to another node that were dropped; what is needed is sent again.",
+                "Messages to the peer that were dropped. They are resent if still needed.",
                 each(&|place| peers[place].lanes.iter().map(|lane| lane.dropped_messages).sum()),
             ),
         ]

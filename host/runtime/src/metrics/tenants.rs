@@ -30,7 +30,7 @@ impl NodeMetrics {
         let tenants = self.services.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
         Family::gauges(
             "quorate_tenant_gives_way",
-            "1 for each tenant that gives way on this node to one that wants much less.",
+            "1 for each tenant that is throttled on this node to protect a tenant with a much lighter load.",
             tenants
                 .take(self.services.config.current().metrics_groups_max)
                 .map(|(tenant, _)| (vec![("tenant", tenant)], 1_u64)),
@@ -54,12 +54,13 @@ impl NodeMetrics {
         [
             Family::gauges(
                 "quorate_tenant_quota_used",
-                "What a tenant uses on all nodes, and of watches, connections and memory on the one where it has most.",
+                "A tenant's quota usage across all nodes. For watches, connections and memory, its highest \
+                 usage on any one node.",
                 used,
             ),
             Family::gauges(
                 "quorate_tenant_quota_max",
-                "What a tenant may use, where that is limited.",
+                "A tenant's limit for each quota that is set.",
                 allowed,
             ),
         ]

@@ -13,8 +13,8 @@ impl Cluster {
     pub(crate) fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let since = clock::monotonic().saturating_sub(COPY_TOLD);
         let copy = self.runs().has_copy(node, since).then(|| {
-            "its data folder was copied and runs twice: the copy is not heard, and the log of the nodes that refuse it says \
-             where it is; stop it, and never start it again"
+            "a second process runs on a copy of its data directory and is being refused: find its address \
+             in the logs of the nodes that refuse it, stop it, and never start it again"
                 .to_owned()
         });
         alarm(&self.clocks.borrow(), node).into_iter().chain(copy).collect()

@@ -10,13 +10,13 @@ pub(super) fn alarm(report: &ClockReport, node: NodeId) -> Option<String> {
     let way = if ahead_ms > 0 { "ahead of" } else { "behind" };
     Some(if report.is_undecided {
         format!(
-            "its wall clock is {seconds}.{rest:03} s {way} another, and no majority of the nodes' clocks agrees: set all of \
-             them, and keep them right with NTP"
+            "its wall clock is {seconds}.{rest:03} s {way} another node's, and no majority of the nodes' \
+             clocks agrees: synchronize all clocks with NTP"
         )
     } else {
         format!(
-            "its wall clock is {seconds}.{rest:03} s {way} those of most nodes, so that it leads groups only where nobody \
-             else can: set the clock, and keep it right with NTP"
+            "its wall clock is {seconds}.{rest:03} s {way} the majority of nodes, so it leads a group only \
+             if no other node can: synchronize the clock with NTP"
         )
     })
 }
@@ -29,7 +29,7 @@ pub(crate) fn log_clocks(report: &ClockReport) {
         }
     }
     if report.off_ms.is_empty() {
-        tracing::info!("the wall clocks of all nodes agree");
+        tracing::info!("wall clocks of all nodes are in sync");
     }
 }
 
@@ -43,7 +43,7 @@ mod tests {
         let off_ms = BTreeMap::from([(NodeId(2), 3_600_007), (NodeId(3), -700)]);
         let report = ClockReport { is_undecided: false, off_ms };
         let text = alarm(&report, NodeId(2)).expect("an alarm");
-        assert!(text.contains("3600.007 s ahead of those of most nodes"), "{text}");
+        assert!(text.contains("3600.007 s ahead of the majority of nodes"), "{text}");
         assert!(alarm(&report, NodeId(3)).expect("an alarm").contains("0.700 s behind"));
         assert_eq!(alarm(&report, NodeId(1)), None);
         let undecided = ClockReport { is_undecided: true, ..report };

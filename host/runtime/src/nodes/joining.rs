@@ -99,9 +99,9 @@ impl Joining {
         let entered = entered.map_err(StorageFailure::Failed);
         match entered.and_then(|entered| entered.map_err(StorageFailure::from)) {
             Ok(()) => match id {
-                Some(id) => tracing::info!(%id, "the node belongs to a cluster"),
+                Some(id) => tracing::info!(%id, "node is a cluster member"),
                 None => {
-                    tracing::info!("the node joins a cluster that has no id yet");
+                    tracing::info!("joining a cluster that has no ID yet");
                     self.stopping.run_until_cancelled(self.learn_cluster()).await;
                 }
             },
@@ -117,9 +117,9 @@ impl Joining {
         if !told.contains(&wait) {
             // Nodes are started one after the other.
             if matches!(wait, BootstrapWait::Silent(_) | BootstrapWait::NotFounded(_)) {
-                tracing::info!("the node belongs to no cluster yet: {why}");
+                tracing::info!("waiting to bootstrap or join a cluster: {why}");
             } else {
-                tracing::warn!("the node belongs to no cluster yet: {why}");
+                tracing::warn!("waiting to bootstrap or join a cluster: {why}");
             }
             told.truncate(TOLD_MAX - 1);
             told.insert(0, wait);
@@ -168,7 +168,7 @@ impl Joining {
             if let Some(cluster) = cluster
                 && let Err(why) = self.keep_cluster(cluster).await
             {
-                tracing::warn!(why, "the id of the cluster cannot be kept");
+                tracing::warn!(why, "failed to store the cluster ID");
             }
         }
     }

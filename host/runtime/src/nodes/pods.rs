@@ -30,8 +30,8 @@ impl Joining {
             tracing::info!("node {old} was removed from the cluster: restarting as node {new}");
         } else {
             tracing::warn!(
-                "node {old} had another data directory: restarting as node {new}; to restore redundancy, run `quorate node \
-                 drain {old}` and `quorate node remove {old}`"
+                "node {old} previously used a different data directory: restarting as node {new}; to \
+                 restore redundancy, run `quorate node drain {old}` and `quorate node remove {old}`"
             );
         }
         self.renumbered.cancel();

@@ -29,7 +29,7 @@ impl Nodes {
             if known.status != NodeStatus::Draining {
                 self.set_status(node, NodeStatus::Draining, deadline).await?;
             }
-            self.catalog.all_read(Level::NAMED, "nodes are removed", deadline).await?;
+            self.catalog.all_read(Level::NAMED, "node removal", deadline).await?;
         }
         match self.catalog.change(Change::RemoveNode { node }, deadline).await? {
             CatalogReply::NodeRemoved(_) => {

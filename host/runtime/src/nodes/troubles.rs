@@ -139,7 +139,7 @@ impl TroubleReporter {
             let (peers, troubles) = (self.cluster.peers.clone(), troubles.clone());
             self.tasks.spawn(async move {
                 if let Err(error) = peers.tell_troubles(node, &troubles, TELL_TIMEOUT).await {
-                    tracing::debug!(%node, %error, "what is wrong here was not heard");
+                    tracing::debug!(%node, %error, "failed to send health report to peer");
                 }
             });
         }

@@ -39,7 +39,7 @@ pub(crate) async fn attest(
             let peers = peers.clone();
             tasks.spawn(async move {
                 if let Err(error) = peers.attest(node, &attestations, SEND_TIMEOUT).await {
-                    tracing::debug!(%node, %error, "what replicas have noted was not heard");
+                    tracing::debug!(%node, %error, "failed to send replica digests to peer");
                 }
             });
         }

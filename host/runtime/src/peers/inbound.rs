@@ -95,7 +95,7 @@ impl PeerReceiver {
         }
         let dropped = self.services.inbox.messages(for_shard);
         if dropped > 0 {
-            tracing::debug!(%from, dropped, "messages were dropped: the shard is busy");
+            tracing::debug!(%from, dropped, "dropped peer messages: the shard is busy");
         }
     }
 
@@ -179,7 +179,7 @@ impl PeerInbound for Inbound {
         if let Some(receiver) = self.receiver()
             && let Err(error) = receiver.cluster.peers.turn_to(by, address)
         {
-            tracing::warn!(node = %by, %error, "a node says that it is reached where nobody can be");
+            tracing::warn!(node = %by, %error, "peer advertised an invalid address");
         }
     }
 

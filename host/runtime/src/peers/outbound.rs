@@ -57,7 +57,7 @@ impl Outbound {
         let (store, services) = (self.store.clone(), self.services.clone());
         self.services.runtime.spawn_blocking(move || {
             let entries = store.entries(group, first, last, bytes_max).unwrap_or_else(|error| {
-                tracing::warn!(%group, first, last, %error, "entries of the log cannot be read back");
+                tracing::warn!(%group, first, last, %error, "failed to read log entries");
                 Vec::new()
             });
             services.inbox.feedback([Input::group(group, GroupInput::Fetched { first, entries })]);
@@ -82,7 +82,8 @@ impl Outbound {
             // The replica may go while the transfer waits for its turn.
             let Some(replica) = replica.map(|replica| Arc::downgrade(&replica)) else { return };
             let transfer = async move {
-                let replica = replica.upgrade().ok_or_else(|| io::Error::other("the replica is gone"))?;
+                let replica =
+                    replica.upgrade().ok_or_else(|| io::Error::other("the replica is no longer open"))?;
                 let opened = match replica.shared.kind {
                     MachineKind::Memory => stored(&replica, message).await,
                     MachineKind::Store => state_now(&replica, message).await,
@@ -93,12 +94,12 @@ impl Outbound {
                 Ok(SnapshotTransfer { group, to, index, term, source, message })
             };
             match cancelled.run_until_cancelled(peers.send_snapshot_when_due(node, transfer)).await {
-                None => tracing::info!(%group, %to, %node, "snapshot transfer cancelled"),
+                None => tracing::info!(%group, %to, %node, "snapshot transfer canceled"),
                 Some(Ok(())) => {
                     tracing::info!(%group, %to, %node, "snapshot sent");
                     report.delivered = true;
                 }
-                Some(Err(error)) => tracing::warn!(%group, %to, %node, %error, "a snapshot was not sent"),
+                Some(Err(error)) => tracing::warn!(%group, %to, %node, %error, "failed to send snapshot"),
             }
         });
     }

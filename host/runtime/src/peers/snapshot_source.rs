@@ -81,8 +81,10 @@ impl StoredReceiver {
 fn check_place(header: &SnapshotHeader, offer: &SnapshotOffer) -> Result<(), SnapshotRefusal> {
     let point = &header.point;
     if (point.index, point.term) != (offer.index, offer.term) {
-        let why =
-            format!("its manifest is of index {}, and index {} was announced", point.index, offer.index);
+        let why = format!(
+            "the snapshot manifest has index {}, but index {} was announced",
+            point.index, offer.index
+        );
         return Err(SnapshotRefusal::Damaged(why));
     }
     Ok(())

@@ -57,13 +57,13 @@ pub(crate) struct Preferences {
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum PluginFailure {
     /// This node does not hold its bytes.
-    #[error("the bytes of plugin {0} are not on this node")]
+    #[error("plugin {0} is not stored on this node")]
     Missing(PluginDigest),
     /// Its bytes cannot be read.
     #[error("{0}")]
     Storage(String),
     /// The engine does not take it.
-    #[error("plugin {digest} does not run on this node: {why}")]
+    #[error("plugin {digest} cannot run on this node: {why}")]
     Refused {
         /// Which.
         digest: PluginDigest,
@@ -186,7 +186,7 @@ impl PluginCache {
             work(loader.as_ref(), &bytes).map_err(|why| PluginFailure::Refused { digest, why })
         });
         loaded.await.unwrap_or_else(|error| {
-            Err(PluginFailure::Refused { digest, why: format!("the compiler broke: {error}") })
+            Err(PluginFailure::Refused { digest, why: format!("the compilation task failed: {error}") })
         })
     }
 }

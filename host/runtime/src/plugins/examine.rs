@@ -57,10 +57,10 @@ pub fn examine_and_log(
 /// Why a plugin would be of no use in any group: doing the same everywhere is not enough.
 fn broken(determinism: &DeterminismReport) -> Option<String> {
     if let Some(Err(why)) = &determinism.snapshot {
-        return Some(format!("the plugin never goes on from a state that it has saved: {why}"));
+        return Some(format!("the plugin failed to resume from its own saved state: {why}"));
     }
     let trap = determinism.first_trap.as_ref().filter(|_| determinism.trapped == determinism.commands)?;
-    Some(format!("the plugin broke at each of {} commands: {trap}", determinism.commands))
+    Some(format!("the plugin trapped on all {} test commands: {trap}", determinism.commands))
 }
 
 impl From<DeterminismFailure> for RequestError {
@@ -72,7 +72,7 @@ impl From<DeterminismFailure> for RequestError {
                 remedy: errors::PLUGIN_NOT_DETERMINISTIC.remedy,
             },
             DeterminismFailure::Host(fault) => {
-                Self::Internal { why: format!("the plugin could not be tried: {fault}") }
+                Self::Internal { why: format!("failed to check the plugin: {fault}") }
             }
         }
     }
@@ -122,8 +122,8 @@ mod tests {
     fn a_plugin_that_never_answers_or_never_loads_is_refused() {
         let engine = engine();
         for (guest, said) in [
-            (Guest::store().apply("unreachable"), "broke at each of"),
-            (Guest::memory().load("unreachable"), "never goes on from a state that it has saved"),
+            (Guest::store().apply("unreachable"), "trapped on all"),
+            (Guest::memory().load("unreachable"), "failed to resume from its own saved state"),
         ] {
             let Err(error) = examine(&engine, &guest.bytes(), &[]) else { panic!("it passed") };
             assert_eq!(error.kind(), errors::PLUGIN_DOES_NOT_RUN);

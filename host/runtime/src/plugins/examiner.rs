@@ -68,7 +68,7 @@ impl Examiner {
             };
             let threads = threads
                 .build()
-                .map_err(|error| format!("there is no thread to compile the plugin: {error}"))?;
+                .map_err(|error| format!("failed to start a thread to compile the plugin: {error}"))?;
             let done = threads.install(|| work(engine));
             meter.load().note_work(threads.broadcast(|_| clock::of_thread()).into_iter().sum());
             tokio::spawn(async move {

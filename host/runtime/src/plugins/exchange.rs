@@ -45,10 +45,10 @@ impl PluginBytes {
                         tracing::info!(%digest, %node, "plugin fetched");
                         return true;
                     }
-                    Err(error) => tracing::warn!(%digest, %error, "a fetched plugin cannot be stored"),
+                    Err(error) => tracing::warn!(%digest, %error, "failed to store a fetched plugin"),
                 },
                 Err(PluginSendError::NotFound { .. }) => {}
-                Err(error) => tracing::info!(%digest, %node, %error, "a plugin cannot be fetched"),
+                Err(error) => tracing::info!(%digest, %node, %error, "failed to fetch plugin"),
             }
         }
         false
@@ -67,7 +67,7 @@ impl PluginBytes {
             let push = self.cluster.peers.push_plugin(node, digest, reference, bytes.clone());
             match tokio::time::timeout(deadline.remaining(), push).await.ok()? {
                 Ok(()) => return Some(node),
-                Err(error) => tracing::debug!(%node, %digest, %error, "a node did not take a plugin's bytes"),
+                Err(error) => tracing::debug!(%node, %digest, %error, "failed to send plugin to peer"),
             }
             if deadline.remaining() <= RETRY_PAUSE {
                 return None;

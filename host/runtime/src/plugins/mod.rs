@@ -56,7 +56,7 @@ impl PublishedPlugins {
         let hashed = bytes.clone();
         let digest = crate::spawn_blocking(move || PluginDigest::of(&hashed)).await;
         let digest = digest
-            .map_err(|error| RequestError::Internal { why: format!("hashing the plugin failed: {error}") })?;
+            .map_err(|error| RequestError::Internal { why: format!("failed to hash the plugin: {error}") })?;
         // What was once published is not held to what is asked of plugins now.
         if let Some(published) = published(digest) {
             return Ok(published);
@@ -145,7 +145,7 @@ impl PublishedPlugins {
                 Some(_) => {}
                 None => {
                     let (wanted, available) = (majority, held_by.len());
-                    let why = "a majority of the nodes must hold a plugin's bytes before it is published"
+                    let why = "a plugin must be stored on a majority of the nodes before it is published"
                         .to_owned();
                     return Err(RequestError::NotEnoughNodes { wanted, available, why });
                 }

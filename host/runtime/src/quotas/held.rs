@@ -51,9 +51,8 @@ impl Holdings {
         let mut room = self.room();
         if let Some(max) = quota.filter(|max| count(room.taken_by(key)) >= *max) {
             let what = self.quota;
-            let why = format!(
-                "the tenant {tenant} may have {max} for {what} on each node, and has that on this one"
-            );
+            let why =
+                format!("tenant {tenant} has reached its per-node quota of {max} for {what} on this node");
             return Err(RequestError::QuotaExceeded { quota: what.to_owned(), max: Some(max), why });
         }
         let max = self.max.load(Ordering::Relaxed);

@@ -64,10 +64,10 @@ impl TenantQuotas {
         services: Services,
     ) -> Self {
         let config = &cluster.config;
-        let watches = Holdings::new("watches", "the number of watchers", config.watchers_max);
-        let uploads = Holdings::new("uploads", "the number of uploads at a time", config.uploads_max);
+        let watches = Holdings::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
+        let uploads = Holdings::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
         // How many there may be of all tenants is decided where they are accepted.
-        let connections = Holdings::new("connections", "the number of connections", usize::MAX);
+        let connections = Holdings::new("connections", "the pool of connection slots", usize::MAX);
         let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
         let management = Management::new(services.config.clone());
         Self {
@@ -174,8 +174,8 @@ impl TenantQuotas {
             return Ok(());
         }
         let why = format!(
-            "the tenant {tenant} may have {max} for plugin_memory_bytes on each node, and has {bytes} on one, until \
-             some of its groups are idle"
+            "tenant {tenant} has reached its per-node quota of {max} for plugin_memory_bytes: it uses \
+             {bytes} on one node; memory is released when its groups become idle"
         );
         Err(RequestError::QuotaExceeded { quota: "plugin_memory_bytes".to_owned(), max: Some(max), why })
     }
@@ -194,7 +194,7 @@ impl TenantQuotas {
             return self.shares(leader, uses);
         }
         let asked = self.cluster.peers.share_quotas(leader, uses.as_ref(), deadline.remaining()).await;
-        asked.inspect_err(|error| tracing::debug!(%leader, %error, "nobody divides the quotas")).ok()
+        asked.inspect_err(|error| tracing::debug!(%leader, %error, "failed to get quota shares")).ok()
     }
 
     /// Takes what tenants use on a node, if it says so, and tells what they may use there; none: this node

@@ -39,7 +39,7 @@ impl From<OpenError> for NotOpened {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::Storage(error) => {
-                ReplicaFault::Host { doing: "reading it from disk", fault: error.into() }.into()
+                ReplicaFault::Host { doing: "reading the replica from disk", fault: error.into() }.into()
             }
             OpenError::Replica(error) => error,
         }
@@ -122,7 +122,7 @@ impl ReplicaOpener {
         let (group, applied) = (&info.name, replica.applied().index);
         tracing::debug!(%group, replica = %number, applied, "replica opened");
         if !foreign.is_empty() {
-            tracing::info!(%group, ?foreign, "removed snapshots that the log does not know");
+            tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
         }
         let progress = Progress {
             state: ReplicaState::Running,

@@ -95,12 +95,18 @@ impl PluginLog {
             match decision {
                 LineDecision::Drop => continue,
                 LineDecision::BeginDropping => {
-                    tracing::warn!(target: "plugin", %tenant, %group, index, "the plugin writes more than {max} lines a second: lines are dropped from here on");
+                    tracing::warn!(
+                        target: "plugin", %tenant, %group, index,
+                        "plugin exceeded the log rate limit of {max} lines per second; dropping lines"
+                    );
                     continue;
                 }
                 LineDecision::Write { after: 0 } => {}
                 LineDecision::Write { after } => {
-                    tracing::warn!(target: "plugin", %tenant, %group, index, dropped = after, "{after} lines of the plugin were dropped before the next one");
+                    tracing::warn!(
+                        target: "plugin", %tenant, %group, index, dropped = after,
+                        "dropped {after} plugin log lines"
+                    );
                 }
             }
             match level {

@@ -85,7 +85,7 @@ pub(crate) fn write_durably(
     match state.flush().map_err(|error| error.to_string())? {
         Some(durable) if durable.index >= index => Ok(info),
         // A snapshot of another node is just being loaded in place of the state.
-        _ => Err(format!("the state was replaced while the snapshot at entry {index} was written")),
+        _ => Err(format!("the state was replaced while the snapshot at entry {index} was being written")),
     }
 }
 

@@ -43,7 +43,7 @@ impl LocalWitness {
     }
 
     pub(crate) fn fail(&self, why: String) {
-        tracing::error!(group = %self.group, replica = %self.replica, why, "a witness has stopped");
+        tracing::error!(group = %self.group, replica = %self.replica, why, "witness stopped");
         self.state().failure.get_or_insert(why);
     }
 }

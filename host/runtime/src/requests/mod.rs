@@ -113,7 +113,7 @@ impl Requests {
         let is_sign_of_life = command.is_sign_of_life();
         meter(&replica.shared, is_sign_of_life)?;
         if deadline.remaining().is_zero() {
-            let what = "its turn".to_owned();
+            let what = "the command to be admitted".to_owned();
             return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
         }
         let (reply, answer) = oneshot::channel();
@@ -142,7 +142,7 @@ impl Requests {
             Ok(Answer::Frozen) => Err(self.router.frozen(group)),
             Ok(Answer::Full) => Err(self.router.full(group)),
             Ok(other) => {
-                Err(RequestError::Internal { why: format!("a command was answered with {other:?}") })
+                Err(RequestError::Internal { why: format!("unexpected response to a command: {other:?}") })
             }
             Err(unanswered) => Err(self.router.unanswered(group, bytes, unanswered)),
         }
@@ -276,7 +276,7 @@ fn rate_exceeded(replica: &ReplicaShared, exceeded: RateExceeded) -> RequestErro
 
 fn inbox_error(error: InboxError) -> RequestError {
     match error {
-        InboxError::Full => RequestError::Overloaded { queue: "the node's inbox" },
+        InboxError::Full => RequestError::Overloaded { queue: "the node's request queue" },
         InboxError::Stopped => RequestError::ShuttingDown,
     }
 }

@@ -40,9 +40,8 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Queried, RequestError> {
         let answered = self.queries(group, &[request], consistency, deadline).await?.pop();
-        answered.ok_or_else(|| RequestError::Internal {
-            why: "a query was answered without an answer".to_owned(),
-        })
+        answered
+            .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })
     }
 
     /// Answers the first of these queries as [`query`](Self::query) does, and with it as many of those behind it as
@@ -149,14 +148,14 @@ impl Requests {
             Unread::Refused(refusal) => self.router.refused(group, 0, refusal),
             // A majority that runs may take that long, as while it elects a leader.
             Unread::Unconfirmed if waited < self.attempts.attempt_max => {
-                let what = "a majority to confirm how new the state must be".to_owned();
+                let what = "a quorum to confirm the read index".to_owned();
                 RequestError::DeadlineExceeded { what, waited }
             }
             Unread::Unconfirmed => {
                 RequestError::NoQuorum { group, why: "no majority confirmed the read", waited }
             }
             Unread::Late => {
-                let what = "the state to be new enough and the plugin to answer".to_owned();
+                let what = "the replica to catch up and the plugin to respond".to_owned();
                 RequestError::DeadlineExceeded { what, waited }
             }
         }

@@ -146,18 +146,14 @@ impl Router {
             Refusal::NotLeader { leader } => {
                 RequestError::NotLeader { group, leader: self.cluster.leader_hint(leader) }
             }
-            Refusal::Overloaded { .. } => {
-                RequestError::Overloaded { queue: "the queue of the group's commands" }
-            }
-            Refusal::TooManyReads { .. } => {
-                RequestError::Overloaded { queue: "the queue of the group's reads" }
-            }
+            Refusal::Overloaded { .. } => RequestError::Overloaded { queue: "the group's command queue" },
+            Refusal::TooManyReads { .. } => RequestError::Overloaded { queue: "the group's read queue" },
             Refusal::TooLarge { bytes: _, bytes_max } => {
                 RequestError::CommandTooLarge { group, bytes, bytes_max }
             }
             Refusal::Unavailable { cause } => RequestError::GroupNotReady { group, why: cause.to_owned() },
             Refusal::Configuration { cause } => {
-                RequestError::InvalidArgument { what: "the configuration", why: cause }
+                RequestError::InvalidArgument { what: "the membership configuration", why: cause }
             }
             Refusal::Witness => RequestError::NotLeader { group, leader: None },
             refusal @ (Refusal::NotTransferred { .. }

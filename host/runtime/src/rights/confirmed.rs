@@ -88,7 +88,7 @@ impl Confirmed {
     pub(super) async fn await_word(&self, deadline: Deadline) -> Result<(), RequestError> {
         while !self.age().was_asked() {
             if deadline.remaining() <= WORD_PAUSE {
-                let why = "nobody has said yet whether clients have to show a token";
+                let why = "the node does not know yet whether clients must authenticate";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
                     why,

@@ -58,10 +58,10 @@ impl Rights {
             Ok(()) => {
                 *self.kept.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(security);
                 if kept.unwrap_or_default() != security {
-                    tracing::info!(step = %security.step, "what is done with clients that show no token has changed");
+                    tracing::info!(step = %security.step, "client authentication mode changed");
                 }
             }
-            Err(error) => tracing::warn!(error, "the step of the cluster's security cannot be kept"),
+            Err(error) => tracing::warn!(error, "failed to store the client authentication mode"),
         }
     }
 }
@@ -70,13 +70,13 @@ impl Rights {
 fn tell_what_is_open(step: SecurityStep, config: &NodeConfig) {
     if step != SecurityStep::Required {
         tracing::info!(
-            "this cluster asks nobody for a token: whoever reaches the port of a node may read, change and delete \
-             everything; `quorate cluster secure` changes that"
+            "authentication is disabled: anyone who can reach a node's port can read, change and delete all \
+             data; run `quorate cluster secure` to require tokens"
         );
     } else if !config.tls.as_ref().is_some_and(TlsSettings::nodes_prove) {
         tracing::warn!(
-            "clients have to show tokens, but whoever reaches the port of a node may pass for another node: the \
-             section [tls] of the configuration changes that"
+            "clients must authenticate, but nodes need not: anyone who can reach a node's port can \
+             impersonate another node; require mTLS in the [tls] section of the configuration"
         );
     }
 }

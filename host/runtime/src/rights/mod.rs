@@ -122,7 +122,7 @@ impl Rights {
 
     async fn holder(&self, text: &str, deadline: Deadline) -> Result<Who, RequestError> {
         let invalid = |why| RequestError::from(Denied::TokenInvalid { why });
-        let text: TokenText = text.parse().map_err(|_| invalid("its text was cut or changed"))?;
+        let text: TokenText = text.parse().map_err(|_| invalid("it is truncated or malformed"))?;
         self.confirmed.refresh(deadline).await?;
         let digest = text.secret.digest();
         let proves = || self.state().access().token(text.token).map(|token| token.secret == digest);
@@ -133,7 +133,7 @@ impl Rights {
         }
         match proved {
             Some(true) => Ok(Who::Token(text.token)),
-            _ => Err(invalid("it was revoked, or is one of another cluster")),
+            _ => Err(invalid("it was revoked or belongs to another cluster")),
         }
     }
 

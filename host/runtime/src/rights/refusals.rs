@@ -142,7 +142,7 @@ impl RefusalTrail {
     pub(crate) async fn keep(self: Arc<Self>, stopping: CancellationToken) {
         let folder = self.folder.clone();
         if let Err(error) = run_blocking(move || folder.mend_refusals()).await {
-            tracing::warn!(error, "refusals that were written down earlier cannot be read");
+            tracing::warn!(error, "failed to read earlier audit records");
         }
         let keep = async {
             loop {
@@ -170,7 +170,7 @@ impl RefusalTrail {
             let count = due.len();
             let Err(why) = self.append(of, due).await else { continue };
             self.metrics.refusals_lost.add(u64::try_from(count).unwrap_or(u64::MAX));
-            tracing::warn!(count, why, "refusals cannot be written down");
+            tracing::warn!(count, why, "failed to write audit records");
         }
     }
 
@@ -191,7 +191,7 @@ impl RefusalTrail {
             };
             run_blocking(append).await
         };
-        timeout(WRITE_PATIENCE, write).await.unwrap_or_else(|_| Err("the disk does not answer".to_owned()))
+        timeout(WRITE_PATIENCE, write).await.unwrap_or_else(|_| Err("the disk write timed out".to_owned()))
     }
 
     /// All that are kept, the latest last.

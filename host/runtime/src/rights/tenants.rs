@@ -60,7 +60,7 @@ impl Tenants {
         }
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| RequestError::Internal {
-            why: format!("the system gives no randomness: {error}"),
+            why: format!("failed to get random bytes from the operating system: {error}"),
         })?;
         let secret = Secret::new(random);
         let expires_ms = make.valid_for.map(|valid_for| {
@@ -76,7 +76,7 @@ impl Tenants {
         };
         match self.change(AccessChange::CreateToken(new), deadline).await? {
             CatalogReply::Token(token) => {
-                tracing::info!(id = %token.id, name = token.name, grant = %token.grant, "token made");
+                tracing::info!(id = %token.id, name = token.name, grant = %token.grant, "token created");
                 let text = TokenText { token: token.id, index: token.index, secret };
                 Ok((token, text.reveal()))
             }
@@ -158,8 +158,8 @@ impl Tenants {
                 self.change(AccessChange::SetSecurity { step: SecurityStep::Listed }, deadline).await?;
             } else if patience.remaining() <= LOOK_PAUSE {
                 let why = format!(
-                    "clients without a token would be served by a node that has yet to hear that they may be refused: \
-                     start or remove node {}, or say that it is to be done without it",
+                    "a node that has not learned that authentication is being enabled could still serve \
+                     clients without a token: start or remove node {}, or skip it with `--without`",
                     missing.join(", ")
                 );
                 return Err(RequestError::CatalogRefused { why });
@@ -184,11 +184,11 @@ impl Tenants {
             self.catalog.require_finalized(level, "this quota", deadline).await?;
         }
         let what = match level {
-            Level::TENANTS => "there are tenants and tokens",
-            Level::RATES => "tenants have quotas of what they use in a second",
-            Level::FULL => "tenants have weights and quotas of what they store",
-            Level::NOTED => "tokens get other roles",
-            _ => "tenants have quotas of what they hold on each node",
+            Level::TENANTS => "tenants and tokens",
+            Level::RATES => "tenant rate limits",
+            Level::FULL => "tenant weights and storage quotas",
+            Level::NOTED => "changing a token's role",
+            _ => "per-node tenant quotas",
         };
         self.catalog.all_read(level, what, deadline).await?;
         self.catalog.change(Change::Access(change), deadline).await

@@ -31,7 +31,7 @@ pub(crate) fn start(
     let run = move || {
         take_short_turns();
         if catch_unwind(AssertUnwindSafe(|| writer.run(&receiver))).is_err() {
-            writer.fail(StorageFailure::Failed("the thread that writes the log panicked".to_owned()));
+            writer.fail(StorageFailure::Failed("the log writer thread panicked".to_owned()));
         }
     };
     let thread = thread::Builder::new().name("log-writer".to_owned()).spawn(run)?;
@@ -113,7 +113,7 @@ impl LogThread {
     }
 
     fn fail(&mut self, failure: StorageFailure) {
-        tracing::error!(?failure, "the log cannot be written: this node takes no part");
+        tracing::error!(?failure, "failed to write the Raft log; this node is unavailable");
         self.services.health.fail(failure);
         self.services.inbox.feedback(self.writer.failed(self.registry.groups()));
     }
@@ -121,10 +121,10 @@ impl LogThread {
 
 fn refusal(group: GroupId, error: &StorageError) -> RefusedWrite {
     if matches!(error, StorageError::NoReplica { .. }) {
-        tracing::debug!(%group, "dropped what a replica that is gone still had to write");
+        tracing::debug!(%group, "dropped pending writes of a removed replica");
         return RefusedWrite::ReplicaGone;
     }
-    tracing::error!(%group, %error, "what a replica wants to write does not fit its log");
+    tracing::error!(%group, %error, "write is inconsistent with the replica's log");
     RefusedWrite::Unfit { why: error.to_string() }
 }
 

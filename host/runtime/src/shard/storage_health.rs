@@ -60,9 +60,9 @@ impl StorageHealth {
     /// The disk has stalled, or goes on.
     pub(crate) fn set_stalled(&self, is_stalled: bool) {
         if is_stalled {
-            tracing::error!("the disk finishes no write: this node takes no part until it does");
+            tracing::error!("disk stalled; this node is unavailable until writes complete again");
         } else {
-            tracing::info!("the disk writes again: this node takes part again");
+            tracing::info!("disk recovered; this node is available again");
         }
         self.stalled.send_replace(is_stalled);
     }

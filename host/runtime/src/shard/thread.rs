@@ -189,7 +189,7 @@ impl ShardThread {
     /// The machine goes on after so long a suspension. Appliers sleep by a clock that has stood still, and
     /// would let their timers fire late.
     fn resume(&self, suspended: Duration) {
-        tracing::warn!(?suspended, "this machine was suspended, and goes on");
+        tracing::warn!(?suspended, "system resumed from suspend");
         for replica in self.registry.all() {
             replica.apply(ApplyInput::Woken(Wake::Timers));
         }
@@ -234,7 +234,7 @@ impl Stepped {
         }
         catch_unwind(AssertUnwindSafe(|| self.step())).unwrap_or_else(|_| {
             // Panics of single replicas are caught within the shard: this is a defect of the node's own.
-            tracing::error!("the shard panicked; this node takes no part until it is restarted");
+            tracing::error!("shard panicked; this node is unavailable until it is restarted");
             self.has_panicked = true;
             self.thread.services.inbox.stop();
             self.thread.registry.all().iter().for_each(|replica| replica.shared.events.set_stalled(true));
@@ -313,8 +313,9 @@ impl Stepped {
 /// Explains why raft cannot go on with a replica. Most often its disk has lost entries that it acknowledged.
 pub(crate) fn raft_failed(cause: &str) -> String {
     format!(
-        "raft cannot go on with what is in its log ({cause}): if that is so again after a restart of this node, what is on its \
-         disk is incomplete or of no use; remove this replica with `quorate group members remove`, and place a new one with \
-         `quorate group members add`, or if it is the catalog's, start the node with an empty data folder and another number"
+        "raft cannot continue from this replica's log ({cause}): if this recurs after a node restart, the \
+         data on disk is incomplete or corrupt; remove the replica with `quorate group members remove` and \
+         add a new one with `quorate group members add`; for a catalog replica, start the node with an \
+         empty data directory and a new node ID"
     )
 }

@@ -41,7 +41,7 @@ pub(super) fn take_stock(folder: &DataFolder) -> Result<BTreeMap<GroupId, HeldRe
     kept.extend(loaded.damaged.iter().map(|damaged| damaged.group));
     let strays = folder.destroy_strays(&kept)?;
     if !strays.is_empty() {
-        tracing::info!(?strays, "removed what was left of groups that are gone");
+        tracing::info!(?strays, "removed leftover data of groups that are no longer on this node");
     }
     let whole = |replica: ReplicaId| HeldReplica { replica: Some(replica), damage: None };
     let mut held: BTreeMap<GroupId, HeldReplica> =
@@ -50,7 +50,7 @@ pub(super) fn take_stock(folder: &DataFolder) -> Result<BTreeMap<GroupId, HeldRe
         if replica.group.is_catalog() {
             return Err(replica.error);
         }
-        tracing::error!(group = %replica.group, error = %replica.error, "a replica is damaged and does not run");
+        tracing::error!(group = %replica.group, error = %replica.error, "replica is damaged and was not started");
         let damage = Some(replica.error.to_string());
         held.insert(replica.group, HeldReplica { replica: replica.replica, damage });
     }

@@ -46,7 +46,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// Its configuration does not fit.
-    #[error("the configuration cannot be used: {why}")]
+    #[error("invalid configuration: {why}")]
     Config {
         /// What is wrong with it.
         why: String,
@@ -61,10 +61,10 @@ pub enum StartError {
     #[error("{0}")]
     Address(#[from] AddressError),
     /// The operating system gives no thread.
-    #[error("a thread cannot be started: {0}")]
+    #[error("failed to start a thread: {0}")]
     Thread(#[source] io::Error),
     /// The catalog's own replica cannot be opened.
-    #[error("the catalog of this node cannot be opened: {why}")]
+    #[error("failed to open this node's catalog replica: {why}")]
     Catalog {
         /// What is wrong with it.
         why: String,
@@ -117,7 +117,7 @@ impl RunningNode {
         });
         let node = started
             .await
-            .map_err(|error| StartError::Config { why: format!("starting broke: {error}") })??;
+            .map_err(|error| StartError::Config { why: format!("the startup task failed: {error}") })??;
         let Shared { registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
         let joining = node.parts.joining.clone();
         if cluster.config.is_ordinal {
@@ -157,7 +157,7 @@ impl RunningNode {
         loader: Option<Arc<dyn PluginLoader>>,
     ) -> Result<Self, StartError> {
         if config.founders.is_empty() || config.address.is_empty() {
-            let why = format!("node {} knows no node of its cluster, or has no address", config.node);
+            let why = format!("node {} has an empty node list or no address of its own", config.node);
             return Err(StartError::Config { why });
         }
         config.founders.iter().try_for_each(|(_, address)| check_address(address))?;
@@ -176,8 +176,9 @@ impl RunningNode {
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
-            Exporter::new(&config, address)
-                .map_err(|error| StartError::Config { why: format!("{address} takes no traces: {error}") })
+            Exporter::new(&config, address).map_err(|error| StartError::Config {
+                why: format!("invalid trace collector address {address}: {error}"),
+            })
         });
         let (outgoing, exporter) = exporter.transpose()?.unzip();
         let traces = Traces::new(outgoing, config.traces_begun_per_million);
@@ -251,7 +252,7 @@ impl RunningNode {
         shared.services.inbox.stop();
         shared.tasks.close();
         if timeout(DRAIN_TIMEOUT, shared.tasks.wait()).await.is_err() {
-            tracing::warn!("a task holds up the end of the node; it is cut off");
+            tracing::warn!("timed out waiting for a task during shutdown; abandoning it");
         }
         let workers = shared.services.workers.clone();
         let drain = tokio::task::spawn_blocking(move || {
@@ -261,7 +262,7 @@ impl RunningNode {
             workers.stop();
         });
         if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
-            tracing::warn!("a plugin holds up the end of the node; it is cut off");
+            tracing::warn!("timed out waiting for a plugin during shutdown; abandoning it");
         }
         for replica in shared.registry.all() {
             shared.registry.remove(replica.shared.group);

@@ -80,7 +80,7 @@ pub(super) fn start_engine(config: &NodeConfig, folder: &DataFolder) -> Result<E
     if let Some(folder) = config.compiled_folder.clone() {
         match Engine::new(&engine_config(config, CodeCacheConfig { folder, owner: None, bytes_max })) {
             Err(error @ EngineError::CodeCache { .. }) => {
-                tracing::warn!(%error, "this node keeps the code of compiled plugins for itself");
+                tracing::warn!(%error, "shared compilation cache unavailable; using the data directory instead");
             }
             done => return done,
         }

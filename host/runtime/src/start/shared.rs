@@ -103,6 +103,6 @@ pub(super) fn cluster(
         runs: Default::default(),
         folder: identity.folder,
         member_of: identity.member_of.clone(),
-        standing: watch::Sender::new(Standing::Outside("it has just started".to_owned())),
+        standing: watch::Sender::new(Standing::Outside("the node has just started".to_owned())),
     }
 }

@@ -69,13 +69,13 @@ impl Versions {
             return Err(RequestError::UpgradeRefused { name, reference, why });
         }
         let trial = self.trials.begin(name.tenant()).ok_or_else(|| {
-            refused("another version is being tried on this node for the same tenant".to_owned())
+            refused("another verification for the same tenant is in progress on this node".to_owned())
         })?;
         let next_code = CodeId { plugin: next_digest, ..replica.shared.progress().plugin };
         let next = self.plugin_to_try(&group, next_code, deadline).await.map_err(refused)?;
         let turn = trial.turn(deadline.remaining() / SHADOW_PART_OF_DEADLINE).await;
         let turn = turn.ok_or_else(|| {
-            refused("versions are being tried on this node for other tenants, whose turn it was".to_owned())
+            refused("timed out waiting for other tenants' verifications on this node".to_owned())
         })?;
         let running = replica.shared.progress().plugin;
         let plugin = self.plugin_to_try(&group, running, deadline).await.map_err(refused)?;
@@ -97,7 +97,7 @@ impl Versions {
         match ran.await {
             Ok(Ok(report)) => Ok(report),
             Ok(Err(failure)) => Err(refused(failure.to_string())),
-            Err(error) => Err(refused(format!("the host broke: {error}"))),
+            Err(error) => Err(refused(format!("the verification task failed: {error}"))),
         }
     }
 
@@ -142,7 +142,8 @@ impl Versions {
         let base = shared.snapshots.latest();
         if let Some(base) = base.as_ref().filter(|base| base.bytes > SHADOW_SNAPSHOT_BYTES_MAX) {
             return Err(format!(
-                "its newest snapshot has {} bytes, and at most {SHADOW_SNAPSHOT_BYTES_MAX} are copied into memory",
+                "the group's latest snapshot is {} bytes, but at most {SHADOW_SNAPSHOT_BYTES_MAX} can be \
+                 copied into memory",
                 base.bytes
             ));
         }
@@ -154,7 +155,7 @@ impl Versions {
         let behind = activation.filter(|activation| activation.index > from);
         if let Some(activation) = behind.as_ref().filter(|activation| activation.failure.is_none()) {
             return Err(format!(
-                "entry {} of its log, behind its newest snapshot, changed the version of its plugin or its settings",
+                "log entry {}, after the group's latest snapshot, changed its plugin version or settings",
                 activation.index
             ));
         }

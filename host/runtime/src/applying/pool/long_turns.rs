@@ -216,7 +216,10 @@ pub(super) fn watch(shared: &Arc<Shared>) {
             && let Err(error) = start_thread(shared)
             && !std::mem::replace(&mut is_told, true)
         {
-            tracing::warn!(%error, pool = shared.name, "there is no thread to be had beside turns that last");
+            tracing::warn!(
+                %error, pool = shared.name,
+                "failed to start a spare thread during long-running plugin calls"
+            );
         }
         if is_free && lasted.is_none_or(|lasted| lasted.elapsed() >= EXPECTED_MAX) {
             shared.long_turns.sleep();

@@ -49,7 +49,7 @@ impl Worker for Jobs {
     }
 
     fn panicked(&mut self, message: String) {
-        tracing::error!(message, "work in the background panicked");
+        tracing::error!(message, "background task panicked");
     }
 }
 
