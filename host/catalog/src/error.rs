@@ -8,7 +8,7 @@ use quorate_types::{GroupId, GroupName, NodeId, PluginDigest, PluginReference, T
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
     /// The command, or an answer, does not read or holds what it may not.
-    #[error("the change is not one: {cause}")]
+    #[error("invalid catalog change: {cause}")]
     Malformed { cause: String },
     /// No node has this number.
     #[error("there is no node {node}: `quorate node list` shows those there are")]
@@ -17,7 +17,7 @@ pub enum CatalogError {
     #[error("node {node} is draining and is given no new replicas: choose another, or make it active again")]
     NodeDraining { node: NodeId },
     /// Another node has this address.
-    #[error("the address {address} is that of node {node}: every node needs one of its own")]
+    #[error("address {address} is already used by node {node}: each node needs a unique address")]
     AddressTaken {
         address: String,
         /// Whose it is.
@@ -30,12 +30,12 @@ pub enum CatalogError {
         cause: String,
     },
     /// No plugin is published under this reference.
-    #[error("no plugin {reference} is published: upload it, or choose one that `quorate plugin list` shows")]
+    #[error("plugin {reference} is not published: upload it, or choose one from `quorate plugin list`")]
     PluginUnknown { reference: PluginReference },
     /// The version is published with other bytes.
     #[error(
-        "{reference} is published already, with the digest {digest}: a version never changes, so give the \
-        new bytes another one"
+        "{reference} is already published with digest {digest}: versions are immutable, so publish under a new \
+        version"
     )]
     VersionTaken {
         reference: PluginReference,
@@ -43,34 +43,36 @@ pub enum CatalogError {
         digest: PluginDigest,
     },
     /// A group runs the plugin.
-    #[error("{reference} is run by the group {group}: delete the groups that run it first")]
+    #[error("{reference} is in use by group {group}: delete the groups that run it first")]
     PluginInUse {
         reference: PluginReference,
         /// One of the groups.
         group: GroupName,
     },
     /// No group has this name.
-    #[error("there is no group {name}: `quorate group list` shows those there are")]
+    #[error("there is no group {name}: run `quorate group list` to see the groups")]
     GroupUnknown { name: GroupName },
     /// A group has this name.
-    #[error("the name {name} is that of group {id}: choose another, or delete that group first")]
+    #[error("group {name} already exists with ID {id}: choose another name, or delete that group first")]
     NameTaken {
         name: GroupName,
         /// Whose it is.
         id: GroupId,
     },
     /// The node holds no replica of the group, nor is it to.
-    #[error("node {node} holds no replica of the group {group}: `quorate group members list` shows which do")]
+    #[error(
+        "node {node} has no replica of group {group}: run `quorate group members list` to see its replicas"
+    )]
     MemberUnknown { group: GroupName, node: NodeId },
     /// No group has this number any more, or yet.
-    #[error("there is no group with the number {id}")]
+    #[error("there is no group with ID {id}")]
     GroupGone { id: GroupId },
     /// The group has run nothing before what it runs.
-    #[error("the group {name} has run nothing before what it runs, so there is nothing to roll back to")]
+    #[error("group {name} has no previous plugin version to roll back to")]
     NothingBefore { name: GroupName },
     /// No upgrade of the group is under way.
     #[error(
-        "no upgrade of the group {name} is under way: `quorate group history {name}` shows those that were"
+        "no upgrade of group {name} is in progress: run `quorate group history {name}` to see past upgrades"
     )]
     NoUpgrade { name: GroupName },
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
@@ -78,8 +80,8 @@ pub enum CatalogError {
     ChangeInProgress { name: GroupName },
     /// The plugin keeps its state elsewhere than the group's.
     #[error(
-        "{reference} is a plugin of another kind than the group {group} runs, and cannot take its state \
-        over: create a group of its own for it"
+        "{reference} is a different kind of machine than group {group} runs, and cannot use its state: create a \
+        new group for this plugin"
     )]
     KindChanged { group: GroupName, reference: PluginReference },
     /// A limit no group may have.
@@ -95,29 +97,29 @@ pub enum CatalogError {
     },
     /// The node of that number lives in another data folder.
     #[error(
-        "node {node} is known with another data folder: a node that has lost its folder has forgotten what \
-        it promised, and must not come back under its number; start it with the folder it had"
+        "node {node} is registered with a different data directory: start it with its original directory; a node \
+        that lost its data has lost its Raft votes and log, and must not rejoin with the same ID"
     )]
     OtherFolder { node: NodeId },
     /// The node of that number was removed.
-    #[error("node {node} was removed, and its number is never used again: give the node another")]
+    #[error("node {node} was removed, and its ID cannot be reused: choose a new node ID")]
     NodeRemoved { node: NodeId },
     /// The node holds a replica.
     #[error(
-        "node {node} holds a replica of the group {group}: `quorate node drain {node}` moves all that it holds"
+        "node {node} still has a replica of group {group}: run `quorate node drain {node}` to move its replicas"
     )]
     NodeInUse { node: NodeId, group: GroupName },
     /// There is no such tenant.
-    #[error("there is no tenant {tenant}: `quorate tenant list` shows those there are")]
+    #[error("there is no tenant {tenant}: run `quorate tenant list` to see the tenants")]
     TenantUnknown { tenant: TenantName },
     /// A group has the tenant's name, or runs one of its plugins.
-    #[error("the tenant {tenant} is needed by the group {group}: delete the groups that need it first")]
+    #[error("tenant {tenant} is in use by group {group}: delete the groups that depend on it first")]
     TenantInUse { tenant: TenantName, group: GroupName },
     /// No token has this number any more, or yet.
-    #[error("there is no token {token}: `quorate token list` shows those there are")]
+    #[error("there is no token {token}: run `quorate token list` to see the tokens")]
     TokenUnknown { token: TokenId },
     /// A tenant would have more than it may.
-    #[error("the tenant {tenant} may have {max} for {quota}, and would have {value}")]
+    #[error("tenant {tenant} would exceed its quota: {quota} would be {value}, and the limit is {max}")]
     QuotaExceeded {
         tenant: TenantName,
         quota: String,

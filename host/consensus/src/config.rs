@@ -118,16 +118,13 @@ impl ShardConfig {
         const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
         let refuse = |field, cause| Err(ConfigError { field, cause });
         if self.heartbeat_interval.is_zero() {
-            return refuse("heartbeat_interval", "must be longer than nothing");
+            return refuse("heartbeat_interval", "must be greater than zero");
         }
         if self.election_timeout < self.heartbeat_interval * HEARTBEATS_PER_ELECTION_MIN {
             return refuse("election_timeout", "must be at least three heartbeat intervals");
         }
         if self.lease_margin.is_zero() || self.lease_margin >= self.election_timeout {
-            return refuse(
-                "lease_margin",
-                "must be longer than nothing and shorter than the election timeout",
-            );
+            return refuse("lease_margin", "must be greater than zero and shorter than the election timeout");
         }
         for (field, value) in [
             ("entry_bytes_max", self.entry_bytes_max),

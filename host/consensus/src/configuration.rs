@@ -47,16 +47,16 @@ pub(crate) fn next(
     let mut known: BTreeMap<ReplicaId, Member> = BTreeMap::new();
     for member in members {
         if member.replica.0 == 0 {
-            return Err("0 is no replica".into());
+            return Err("0 is not a valid replica ID".into());
         }
         if known.insert(member.replica, *member).is_some() {
-            return Err(format!("replica {} is named twice", member.replica));
+            return Err(format!("replica {} is listed twice", member.replica));
         }
         if let Some(now) = current.member(member.replica)
             && now.node != member.node
         {
             return Err(format!(
-                "replica {} is on node {}: on node {} it would be another replica, with a number of its own",
+                "replica {} is on node {}: a replica on node {} needs a new replica ID",
                 member.replica, now.node, member.node
             ));
         }
@@ -64,16 +64,16 @@ pub(crate) fn next(
             && now.role.is_witness() != member.role.is_witness()
         {
             return Err(format!(
-                "replica {} is a {} and cannot become a {}: remove it, and add a replica with another number",
+                "replica {} is a {} and cannot become a {}: remove it, and add a replica with a new ID",
                 member.replica, now.role, member.role
             ));
         }
     }
     if !members.iter().any(|member| member.role.votes()) {
-        return Err("none of them votes".into());
+        return Err("the group would have no voters".into());
     }
     if !members.iter().any(|member| member.role == MemberRole::Voter) {
-        return Err("those of them that vote are witnesses, which hold no state".into());
+        return Err("all voters would be witnesses, which store no state".into());
     }
     let mut target = Configuration::new(members.to_vec());
     target.epoch = current.epoch;
@@ -83,7 +83,7 @@ pub(crate) fn next(
     keep_moved_priority(current, &mut target);
     check_priorities(&target)?;
     match changes(current, &target).len() {
-        0 => return Err("these are the members".into()),
+        0 => return Err("the group already has these members".into()),
         // A single change needs no joint configuration.
         1 => {}
         _ => {
@@ -136,7 +136,7 @@ pub(crate) fn with_priorities(
     priorities: &BTreeMap<ReplicaId, u32>,
 ) -> Result<Configuration, String> {
     if let Some(stranger) = priorities.keys().find(|replica| current.member(**replica).is_none()) {
-        return Err(format!("replica {stranger} is no member"));
+        return Err(format!("replica {stranger} is not a member"));
     }
     if let Some(witness) = priorities.keys().find(|replica| current.is_witness(**replica)) {
         return Err(format!("replica {witness} is a witness, which never leads"));
@@ -145,12 +145,12 @@ pub(crate) fn with_priorities(
     next.priorities.extend(priorities);
     next.priorities.retain(|_, priority| *priority != Configuration::DEFAULT_PRIORITY);
     check_priorities(&next)?;
-    if next == *current { Err("these are the priorities".into()) } else { Ok(next) }
+    if next == *current { Err("the group already has these priorities".into()) } else { Ok(next) }
 }
 
 fn check_priorities(configuration: &Configuration) -> Result<(), String> {
     if configuration.voters().all(|voter| configuration.priority(voter) == 0) {
-        return Err("none of its voters may lead".into());
+        return Err("no voter would be eligible to lead".into());
     }
     Ok(())
 }
@@ -246,13 +246,13 @@ mod tests {
         let moved = Member { node: NodeId(9), ..member(2, MemberRole::Voter) };
         for (members, cause) in [
             (voters(&[1, 1]), "twice"),
-            (voters(&[0]), "0 is no replica"),
-            (vec![], "none of them votes"),
-            (vec![member(1, MemberRole::Learner)], "none of them votes"),
+            (voters(&[0]), "0 is not a valid replica ID"),
+            (vec![], "would have no voters"),
+            (vec![member(1, MemberRole::Learner)], "would have no voters"),
             (vec![member(1, MemberRole::Voter), moved], "on node 2"),
-            (voters(&[2, 1]), "these are the members"),
+            (voters(&[2, 1]), "already has these members"),
             (vec![member(1, MemberRole::Voter), member(2, MemberRole::Witness)], "cannot become a witness"),
-            (vec![member(3, MemberRole::Witness)], "are witnesses"),
+            (vec![member(3, MemberRole::Witness)], "would be witnesses"),
         ] {
             let refused = next(&current, &members, None).expect_err(cause);
             assert!(refused.contains(cause), "{refused}");

@@ -29,17 +29,17 @@ pub fn lane(message: &RaftMessage) -> Lane {
 /// Why a message from a peer is not listened to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MessageError {
-    #[error("its type is not known to this build")]
+    #[error("unknown message type")]
     Type,
-    #[error("entry {index} was damaged on its way: its checksum does not fit")]
+    #[error("entry {index} was corrupted in transit: checksum mismatch")]
     Checksum { index: u64 },
-    #[error("its entries are not in a row")]
+    #[error("the entries are not consecutive")]
     Entries,
-    #[error("it names no snapshot, or one without members")]
+    #[error("the snapshot is missing or has no members")]
     Snapshot,
-    #[error("it has no term")]
+    #[error("the term is missing")]
     Term,
-    #[error("its sender is no replica")]
+    #[error("invalid sender replica ID")]
     Sender,
 }
 

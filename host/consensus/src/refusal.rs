@@ -4,34 +4,38 @@ use quorate_types::{Member, ReplicaId};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Nothing was appended: ask the leader.
-    #[error("this replica does not lead the group")]
+    #[error("this replica is not the group's leader")]
     NotLeader {
         /// The replica that does, if it is known.
         leader: Option<Member>,
     },
     /// Nothing was appended: more waits already than the group may hold.
-    #[error("{waiting_bytes} bytes of this group's commands wait already, and {waiting_bytes_max} may")]
+    #[error(
+        "the group's command queue is full: {waiting_bytes} bytes are pending, and the limit is \
+        {waiting_bytes_max}"
+    )]
     Overloaded { waiting_bytes: usize, waiting_bytes_max: usize },
     /// Nothing was appended: as many reads as may wait do.
-    #[error("{waiting_reads_max} reads of this group wait already")]
+    #[error("the group's read queue is full: {waiting_reads_max} reads are pending")]
     TooManyReads { waiting_reads_max: usize },
     /// Nothing was appended: the command will never fit.
-    #[error("the command has {bytes} bytes, and the log takes at most {bytes_max}")]
+    #[error("the command is {bytes} bytes, which exceeds the log's limit of {bytes_max}")]
     TooLarge {
         bytes: usize,
         /// What an entry has room for.
         bytes_max: usize,
     },
     /// Nothing was appended, for a passing cause: try again.
-    #[error("the group cannot take this now: {cause}")]
+    #[error("the group is temporarily unavailable: {cause}")]
     Unavailable { cause: &'static str },
     /// Nothing was appended: the members asked for are none that a group can have.
-    #[error("the members cannot be changed to these: {cause}")]
+    #[error("invalid membership change: {cause}")]
     Configuration { cause: String },
     /// Nothing was appended, or only that newcomers are learners: a replica that is to vote lacks too much of
     /// the log.
     #[error(
-        "replica {replica} is to vote and has not caught up: {} (the allowed lag is {lag_entries_max} entries)",
+        "replica {replica} cannot become a voter because it has not caught up: {} (the allowed lag is \
+        {lag_entries_max} entries)",
         lacks(*lag_entries)
     )]
     NotCaughtUp {
@@ -41,13 +45,13 @@ pub enum Refusal {
         lag_entries_max: u64,
     },
     /// The group was not recovered, and is as it was.
-    #[error("the group is not recovered: {cause}")]
+    #[error("cannot recover the group: {cause}")]
     NotRecovered { cause: String },
     /// The leadership was not handed over as asked.
-    #[error("the leadership was not handed over: {cause}")]
+    #[error("leadership transfer failed: {cause}")]
     NotTransferred { cause: &'static str },
     /// The entry was appended, and then the leadership was lost: it may or may not be applied.
-    #[error("the leadership was lost before the entry was committed: its outcome is not known")]
+    #[error("leadership was lost before the entry was committed: the outcome is unknown")]
     Lost,
     /// The replica was closed, or has failed. What was appended may or may not be applied.
     #[error("the replica was closed")]
@@ -65,7 +69,7 @@ pub enum Refusal {
 
 fn lacks(lag_entries: Option<u64>) -> String {
     match lag_entries {
-        Some(lag_entries) => format!("it lacks {lag_entries} entries"),
+        Some(lag_entries) => format!("it is {lag_entries} entries behind"),
         None => "it is not responding, or is still receiving or applying entries".to_owned(),
     }
 }

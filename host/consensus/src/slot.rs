@@ -66,7 +66,7 @@ fn is_final(effect: &Effect) -> bool {
 pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().cloned();
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-        .unwrap_or_else(|| "raft panicked without saying why".to_owned())
+        .unwrap_or_else(|| "Raft panicked without a message".to_owned())
 }
 
 fn unknown_status(group: GroupId) -> ReplicaStatus {

@@ -45,9 +45,9 @@ struct EngineInner {
 pub enum EngineError {
     /// wasmtime refused the settings or found no room for its pool of instances.
     #[error(
-        "the WebAssembly engine does not start: {reason}. Most often this process may not have enough address space, which \
-         costs no memory: run `ulimit -v unlimited` before it, or lift the limit of its container; a node needs less with a \
-         lower plugin_instances_max"
+        "failed to start the WebAssembly engine: {reason}. The usual cause is a limit on virtual address space, \
+        which uses no physical memory: run `ulimit -v unlimited` first, raise the container's limit, or lower \
+        the node's plugin_instances_max"
     )]
     Refused {
         /// What it said.
@@ -55,7 +55,8 @@ pub enum EngineError {
     },
     /// The system allows fewer memory maps than the instances would take.
     #[error(
-        "{instances_max} instances of plugins need up to {needed} memory maps, and this system allows {limit}: run `sysctl -w vm.max_map_count={needed}`, or lower plugin_instances_max"
+        "{instances_max} plugin instances need up to {needed} memory maps, but this system allows {limit}: run \
+        `sysctl -w vm.max_map_count={needed}`, or lower plugin_instances_max"
     )]
     MapLimit {
         /// How many instances the configuration allows.
@@ -66,7 +67,7 @@ pub enum EngineError {
         limit: u64,
     },
     /// The folder for compiled code cannot be used.
-    #[error("the folder {path} for compiled code cannot be used: {source}", path = path.display())]
+    #[error("cannot use the code cache directory {path}: {source}", path = path.display())]
     CodeCache {
         /// Which.
         path: PathBuf,
@@ -207,7 +208,7 @@ impl Engine {
         imports::wasi::add(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
         let pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
         let exports = Exports::of(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
-            reason: "its exports are not where they were when it was checked".into(),
+            reason: "the compiled exports do not match the validated exports".into(),
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());

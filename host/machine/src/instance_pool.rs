@@ -138,13 +138,16 @@ impl InstancePool {
         if !self.has_memory(0) {
             let (bytes, max) = (memory_bytes(), self.memory_bytes_max);
             return HostFault::no_room(format!(
-                "this node has no memory for another instance of a {kind} machine: those that live have {bytes} bytes, and {max} are allowed; raise plugin_memory_bytes_max or move groups to other nodes"
+                "this node has no memory for another {kind} machine instance: running instances use {bytes} \
+                bytes, and the limit is {max}; raise plugin_memory_bytes_max or move groups to other nodes"
             ));
         }
         let Taken { all, memory_machines, .. } = taken;
         let max = self.instances_max;
         HostFault::no_room(format!(
-            "this node has no room for another instance of a {kind} machine: {all} instances live, {memory_machines} of them of memory machines, and {max} may; raise plugin_instances_max or move groups to other nodes"
+            "this node cannot start another {kind} machine instance: {all} instances are running \
+            ({memory_machines} for memory machines), and the limit is {max}; raise plugin_instances_max or move \
+            groups to other nodes"
         ))
     }
 

@@ -89,7 +89,7 @@ pub(crate) fn classify(
         Some(wasmtime::Trap::Interrupt) => match watchdog {
             Watchdog::IsTrap => trap(TrapKind::Watchdog, "it took longer than this node allows".into()),
             Watchdog::IsFault => Err(HostFault::because(
-                "the watchdog ended a plugin's call: it had fuel left, so this machine is too slow or overloaded",
+                "the watchdog interrupted a plugin call that still had fuel: this node is too slow or overloaded",
             )),
         },
         _ if state.memory.refused => trap(

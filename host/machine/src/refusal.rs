@@ -6,7 +6,8 @@ use quorate_proto::errors::{self, ErrorKind};
 pub enum PluginRefusal {
     /// More bytes than a plugin may have.
     #[error(
-        "the plugin has {bytes} bytes and may have {bytes_max}: build it optimised for size and without debug information, or raise the limit"
+        "the plugin is {bytes} bytes, which exceeds the limit of {bytes_max}: build it optimized for size and \
+        without debug information, or raise the limit"
     )]
     TooLarge {
         /// How many it has.
@@ -16,7 +17,8 @@ pub enum PluginRefusal {
     },
     /// Something else than WebAssembly.
     #[error(
-        "this is no WebAssembly component but {found}: upload the .wasm file that `quorate plugin build` writes"
+        "expected a WebAssembly component, but found {found}: upload the .wasm file that `quorate plugin build` \
+        writes"
     )]
     NotWasm {
         /// What it looks like.
@@ -24,12 +26,14 @@ pub enum PluginRefusal {
     },
     /// A core module instead of a component.
     #[error(
-        "this is a core WebAssembly module, and a plugin is a component: build it with `quorate plugin build`, or wrap it with `wasm-tools component embed` and `wasm-tools component new`"
+        "this is a core WebAssembly module, but a plugin must be a component: build it with `quorate plugin \
+        build`, or wrap it with `wasm-tools component embed` and `wasm-tools component new`"
     )]
     CoreModule,
     /// WebAssembly that breaks its rules or needs a feature that plugins do not have.
     #[error(
-        "the component is not valid at byte {offset}: {reason}. Plugins have no threads, relaxed SIMD, garbage collection or asynchronous calls, since replicas could differ by them"
+        "the component is not valid at byte {offset}: {reason}. Plugins cannot use threads, relaxed SIMD, \
+        garbage collection or asynchronous calls, which could make replicas diverge"
     )]
     Invalid {
         /// Where.
@@ -38,7 +42,7 @@ pub enum PluginRefusal {
         reason: String,
     },
     /// Imports from outside the contract.
-    #[error("the component imports {names}, which quorate:machine@{contract} does not have: {advice}")]
+    #[error("the component imports {names}, which quorate:machine@{contract} does not provide: {advice}")]
     ForeignImport {
         /// The imports, quoted; the first few of them.
         names: String,
@@ -49,7 +53,8 @@ pub enum PluginRefusal {
     },
     /// An interface of another version of the contract.
     #[error(
-        "the component was built for version {found} of quorate:machine (\"{name}\"), and this host has {expected}: build it again with the WIT files of {expected}"
+        "the component was built for version {found} of quorate:machine (\"{name}\"), but this host supports \
+        {expected}: rebuild it with the WIT files of {expected}"
     )]
     WrongVersion {
         /// The import or export.
@@ -81,16 +86,22 @@ pub enum PluginRefusal {
     },
     /// Neither a store machine nor a memory machine.
     #[error(
-        "the component neither imports quorate:machine/store nor exports quorate:machine/snapshot, so there is no place where its state could be kept: build it for the world store-machine or memory-machine, and use the store if it is the former"
+        "the component neither imports quorate:machine/store nor exports quorate:machine/snapshot, so it cannot \
+        persist its state: build it for the world store-machine or memory-machine; a store machine must use the \
+        store"
     )]
     NoKind,
     /// Both a store machine and a memory machine.
     #[error(
-        "the component imports quorate:machine/store and exports quorate:machine/snapshot; its state can be in one place only: build it for the world store-machine or memory-machine"
+        "the component imports quorate:machine/store and exports quorate:machine/snapshot, but may use only one \
+        of them: build it for the world store-machine or memory-machine"
     )]
     TwoKinds,
     /// More parts than a plugin may have.
-    #[error("the component has {found} {what} and may have {max}: make it smaller, or raise the limit")]
+    #[error(
+        "the component has {found} {what}, which exceeds the limit of {max}: make it smaller, or raise the \
+        limit"
+    )]
     TooMany {
         /// Of what.
         what: &'static str,
@@ -100,7 +111,7 @@ pub enum PluginRefusal {
         max: u64,
     },
     /// The compiler or the linker would not take it.
-    #[error("the component does not compile: {reason}")]
+    #[error("failed to compile the component: {reason}")]
     DoesNotCompile {
         /// What it said.
         reason: String,
@@ -134,9 +145,7 @@ impl PluginRefusal {
     #[must_use]
     pub fn remedy(&self) -> &'static str {
         match self {
-            Self::Invalid { .. } => {
-                "build it again with `quorate plugin build`, without the feature that the message names"
-            }
+            Self::Invalid { .. } => "rebuild it with `quorate plugin build`, without the unsupported feature",
             _ => self.kind().remedy,
         }
     }

@@ -69,13 +69,13 @@ impl SlotsByKind {
             let mebibytes = config.memory_reservation_bytes >> 20;
             tracing::warn!(
                 mebibytes,
-                "this process has little address space (`ulimit -v`): no plugin has more memory than this"
+                "address space is limited (`ulimit -v`); plugin memory is capped at this size"
             );
             return Ok((Self { memory, store: None }, config));
         }
         let store = SlotsByVersion::new(&config, config.memory_keep_resident_bytes).inspect_err(|_| {
             tracing::info!(
-                "this process has no address space for slots of store machines, whose entries take longer"
+                "not enough address space for a separate store machine pool; applying entries will be slower"
             );
         });
         let store = store.ok();

@@ -89,24 +89,28 @@ impl fmt::Display for BootstrapWait {
         match self {
             Self::Silent(nodes) => {
                 let why = nodes.values().map(String::as_str).collect::<Vec<_>>();
-                write!(formatter, "it does not hear all the nodes that [[nodes]] lists: {}", why.join("; "))
+                write!(formatter, "not all nodes listed in [[nodes]] are reachable: {}", why.join("; "))
             }
             Self::Older(nodes) => {
                 write!(formatter, "node {} runs an older version: upgrade it first", list(nodes))
             }
             Self::OtherList { node, theirs, ours } => write!(
                 formatter,
-                "the [[nodes]] of node {node} are {}, and those of this one {}: give all the same",
+                "[[nodes]] lists {} on node {node}, but {} on this node: use the same list on all nodes",
                 list(theirs),
                 list(ours)
             ),
             Self::TwoClusters([(one, first), (other, second)]) => write!(
                 formatter,
-                "node {one} belongs to the cluster {first} and node {other} to the cluster {second}: take the nodes of \
-                 one of them out of [[nodes]]"
+                "node {one} belongs to cluster {first}, but node {other} belongs to cluster {second}: remove one \
+                cluster's nodes from [[nodes]]"
             ),
             Self::NotFounded(nodes) => {
-                write!(formatter, "node {} belongs to no cluster yet that this one could join", list(nodes))
+                write!(
+                    formatter,
+                    "node {} does not yet belong to a cluster that this node could join",
+                    list(nodes)
+                )
             }
         }
     }
@@ -152,7 +156,7 @@ impl Bootstrap {
         let why = |node: &NodeId| match answers.get(node) {
             Some(Ok(_)) => None,
             Some(Err(NotMet::Silent(why))) => Some((*node, why.clone())),
-            _ => Some((*node, format!("node {node} was not asked"))),
+            _ => Some((*node, format!("node {node} was not contacted"))),
         };
         let silent: BTreeMap<NodeId, String> =
             self.listed.iter().filter(|node| **node != self.node).filter_map(why).collect();

@@ -42,10 +42,11 @@ pub struct Wanted<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
     /// A group of no replicas.
-    #[error("a group has at least one replica")]
+    #[error("a group needs at least one replica")]
     NoneWanted,
     /// Too few nodes fit.
-    #[error("{wanted} replicas need as many nodes, and {fitting} of {known} fit{}", unfit(.not_live, .not_open, .other_engine))]
+    #[error("not enough nodes for {wanted} replicas: {fitting} of \
+        {known} nodes are eligible{}", unfit(.not_live, .not_open, .other_engine))]
     TooFew {
         /// How many replicas were asked for.
         wanted: usize,
@@ -78,7 +79,7 @@ fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> S
     let reasons = [
         (not_live, "cannot be reached"),
         (not_open, "is draining"),
-        (other_engine, "has another engine, as its version is another"),
+        (other_engine, "runs a version with a different engine"),
     ];
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     let told = reasons.iter().filter(|(nodes, _)| !nodes.is_empty());
@@ -225,14 +226,15 @@ mod tests {
                 other_engine: ids(&[3])
             }
         );
-        let told = "3 of 6 fit: node 1 cannot be reached; node 2 is draining; node 3 has another engine";
+        let told = "3 of 6 nodes are eligible: node 1 cannot be reached; node 2 is draining; \
+            node 3 runs a version with a different engine";
         assert!(error.to_string().contains(told), "{error}");
     }
 
     #[test]
     fn an_error_says_how_many_nodes_are_missing_and_why() {
         let text = place(&[node(1, 0)], three()).expect_err("one node").to_string();
-        assert!(text.contains("3 replicas") && text.contains("1 of 1 fit"), "{text}");
+        assert!(text.contains("3 replicas") && text.contains("1 of 1 nodes are eligible"), "{text}");
     }
 
     #[test]

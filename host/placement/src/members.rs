@@ -56,18 +56,19 @@ impl fmt::Display for MembersWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         match self {
-            Self::Joint => formatter.write_str("the old members and the new ones to agree"),
+            Self::Joint => formatter.write_str("the old and new members to agree"),
             Self::CatchUp(nodes) => write!(formatter, "node {} to catch up", list(nodes)),
             Self::Majority(nodes) => {
                 write!(
                     formatter,
-                    "node {} to be heard of: without it the group would have no majority",
+                    "node {} to respond: without it the group would have no quorum",
                     list(nodes)
                 )
             }
             Self::Priority(nodes) => write!(
                 formatter,
-                "a voter that may lead: those on node {} have priority 0, so give one of them another",
+                "a voter that is eligible to lead: the voters on node {} have priority 0, so raise the priority \
+                of one",
                 list(nodes)
             ),
         }

@@ -13,7 +13,7 @@ pub enum ReplicaFault {
     },
     /// An entry came that does not follow the last one.
     #[error(
-        "entry {index} came where entry {expected} was to be applied: the log or the applied point is wrong"
+        "expected to apply entry {expected}, but received entry {index}: the log or the applied index is wrong"
     )]
     Gap {
         index: u64,
@@ -22,8 +22,8 @@ pub enum ReplicaFault {
     },
     /// Applying the same entries again gave something else: the plugin or the host is not deterministic.
     #[error(
-        "applying the entries behind {base} up to {index} again gave other outcomes than the first time: \
-        the plugin's results depend on something that is not in the log"
+        "replaying the entries after {base} up to {index} gave different outcomes than the first run: the \
+        plugin's results depend on something that is not in the log"
     )]
     Diverged {
         /// Where both began.
@@ -33,9 +33,8 @@ pub enum ReplicaFault {
     },
     /// Most replicas of the group had another digest.
     #[error(
-        "it has diverged: what it had made of everything up to entry {index} is not what most replicas of \
-        its group had{}: its state is wrong, or its node's results depend on something that is not in the \
-        log",
+        "the replica has diverged: its digest at entry {index} differs from the majority's{}: its state is \
+        corrupt, or its node's results depend on something that is not in the log",
         since(*agreed)
     )]
     Outvoted {
@@ -47,10 +46,9 @@ pub enum ReplicaFault {
     /// The state on disk ends before the log begins, and no snapshot closes the gap: the disk has lost what
     /// was on it.
     #[error(
-        "its state ends at entry {applied}, its log begins behind entry {begins_behind}, and no snapshot on \
-        this node closes the gap: the disk has lost what was written to it; remove this replica with \
-        `quorate group members remove`, and place a new one with `quorate group members add`, which gets \
-        the state from the others"
+        "the state ends at entry {applied}, the log starts after entry {begins_behind}, and no snapshot on this \
+        node closes the gap: the disk has lost data; remove this replica with `quorate group members remove`, \
+        and add a new one with `quorate group members add`, which copies the state from the other replicas"
     )]
     StateBehindLog {
         /// The last entry in the state.
@@ -66,7 +64,7 @@ pub enum ReplicaFault {
         failure: CallFailure,
     },
     /// A snapshot is not of what the group runs.
-    #[error("the snapshot at entry {index} is of {found}, and the group runs {expected}")]
+    #[error("the snapshot at entry {index} belongs to {found}, but the group runs {expected}")]
     SnapshotOfOther {
         index: u64,
         /// What it is of.
@@ -80,18 +78,18 @@ pub enum ReplicaFault {
     PluginMissing { code: CodeId },
     /// An observer was asked for a moment that it can no longer reach: the replica has gone on. Ask again
     /// with a newer read point.
-    #[error("the observer cannot reach entry {index} any more: take a newer read point")]
+    #[error("the observer can no longer reach entry {index}: use a newer read point")]
     Behind {
         /// The entry it should have stood at.
         index: u64,
     },
     /// The replica met a fault before.
-    #[error("the replica is stopped, by an earlier fault: {cause}")]
+    #[error("the replica was stopped by an earlier fault: {cause}")]
     Stopped { cause: String },
 }
 
 fn since(agreed: u64) -> String {
-    if agreed == 0 { String::new() } else { format!(", and at entry {agreed} all still agreed") }
+    if agreed == 0 { String::new() } else { format!(", and all replicas still agreed at entry {agreed}") }
 }
 
 impl ReplicaFault {

@@ -36,7 +36,7 @@ impl Sink {
     fn with<T>(&self, write: impl FnOnce(&mut Counted) -> io::Result<T>) -> io::Result<T> {
         match self.0.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
             Some(counted) => write(counted),
-            None => Err(io::Error::other("the snapshot is finished already")),
+            None => Err(io::Error::other("the snapshot is already finished")),
         }
     }
 }
@@ -93,7 +93,7 @@ impl LentReader {
 
     fn take(self) -> Result<Lent, HostFault> {
         let lent = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        lent.ok_or_else(|| HostFault::because("a source was taken back twice"))
+        lent.ok_or_else(|| HostFault::because("a snapshot source was reclaimed twice"))
     }
 }
 
@@ -107,7 +107,7 @@ impl Read for Source {
                 Ok(0)
             }
             Some(lent) => lent.source.read(buffer),
-            None => Err(io::Error::other("the snapshot was taken back")),
+            None => Err(io::Error::other("the snapshot source was already reclaimed")),
         }
     }
 }

@@ -13,7 +13,8 @@ pub(crate) fn open_snapshot(
     let (header, source) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
     if header.point.index != index {
         let found = header.point.index;
-        let fault = HostFault::because(format!("the snapshot at entry {index} says it is at entry {found}"));
+        let fault =
+            HostFault::because(format!("the snapshot at entry {index} has index {found} in its header"));
         return Err(ReplicaFault::Host { doing: "opening a snapshot", fault });
     }
     let expected = start.header(header.point.clone());

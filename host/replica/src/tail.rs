@@ -82,7 +82,7 @@ pub(crate) fn load(
     // Reading on to the end lets a source that checks the whole of its content say so.
     match source.read(&mut [0; 1]).map_err(HostFault::from).map_err(reading())? {
         0 => Ok(Ok(instance)),
-        _ => Err(reading()(damaged("something stands behind its end"))),
+        _ => Err(reading()(damaged("unexpected trailing data"))),
     }
 }
 
@@ -91,12 +91,12 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
     source.read_exact(&mut length).map_err(early)?;
     let length = u64::from(u32::from_le_bytes(length));
     if length > ENTRY_BYTES_MAX {
-        return Err(damaged("an entry claims to be larger than any may be"));
+        return Err(damaged("an entry exceeds the maximum size"));
     }
     let mut bytes = Vec::new();
     source.take(length).read_to_end(&mut bytes)?;
     if u64::try_from(bytes.len()) != Ok(length) {
-        return Err(damaged("it ends too early"));
+        return Err(damaged("unexpected end of data"));
     }
     let message = TailEntry::decode(Bytes::from(bytes))
         .map_err(|error| HostFault::new("decoding an entry of a snapshot's tail", error))?;
@@ -108,7 +108,7 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
 
 fn early(error: io::Error) -> HostFault {
     match error.kind() {
-        ErrorKind::UnexpectedEof => damaged("it ends too early"),
+        ErrorKind::UnexpectedEof => damaged("unexpected end of data"),
         _ => error.into(),
     }
 }

@@ -14,9 +14,7 @@ pub(crate) fn read_failed(
     error: rocksdb::Error,
 ) -> StorageError {
     match error.kind() {
-        ErrorKind::Corruption => {
-            corruption(group, index, format!("the database says: {}", error.into_string()))
-        }
+        ErrorKind::Corruption => corruption(group, index, format!("database error: {}", error.into_string())),
         _ => StorageError::database("be read", path)(error),
     }
 }

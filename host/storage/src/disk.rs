@@ -30,7 +30,8 @@ pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).open(path)?;
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT) {
-        tracing::debug!(path = %path.display(), %error, "a file is written through the system's cache");
+        tracing::debug!(path = %path.display(), %error, "direct I/O is unavailable; writing the file through the \
+            page cache");
     }
     Ok(file)
 }
@@ -70,7 +71,7 @@ pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 
 /// Makes the names in a folder durable.
 pub(crate) fn sync_folder(path: &Path) -> Result<(), StorageError> {
-    File::open(path).and_then(|folder| sync(&folder)).map_err(StorageError::io("sync the folder", path))
+    File::open(path).and_then(|folder| sync(&folder)).map_err(StorageError::io("sync the directory", path))
 }
 
 /// Creates a folder and those above it, durably. One that is there is no error.
@@ -89,7 +90,7 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), StorageError> {
 fn create_one(folder: &Path) -> Result<(), StorageError> {
     let is_here = folder.is_dir();
     if !is_here {
-        fs::create_dir(folder).map_err(StorageError::io("create the folder", folder))?;
+        fs::create_dir(folder).map_err(StorageError::io("create the directory", folder))?;
     }
     let Some(parent) = folder.parent() else { return Ok(()) };
     // An empty parent is the current folder.
@@ -108,15 +109,15 @@ fn create_one(folder: &Path) -> Result<(), StorageError> {
 pub(crate) fn remove_folder(path: &Path) -> Result<(), StorageError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        result => result.map_err(StorageError::io("remove the folder", path)),
+        result => result.map_err(StorageError::io("remove the directory", path)),
     }
 }
 
 /// The names in a folder, in order.
 pub(crate) fn names(path: &Path) -> Result<Vec<String>, StorageError> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(path).map_err(StorageError::io("list the folder", path))? {
-        let entry = entry.map_err(StorageError::io("list the folder", path))?;
+    for entry in fs::read_dir(path).map_err(StorageError::io("list the directory", path))? {
+        let entry = entry.map_err(StorageError::io("list the directory", path))?;
         names.push(entry.file_name().to_string_lossy().into_owned());
     }
     names.sort();

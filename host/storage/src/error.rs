@@ -11,7 +11,8 @@ use std::{
 pub enum StorageError {
     /// Another process holds the data folder.
     #[error(
-        "the data folder {path} is in use by another process{}: stop that process, or give this node a folder of its own",
+        "the data directory {path} is in use by another process{}: stop that process, or give this node its own \
+        directory",
         holder.map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
     InUse {
@@ -22,8 +23,9 @@ pub enum StorageError {
 
     /// The data folder was written for another node.
     #[error(
-        "the data folder {path} belongs to node {found} of cluster {cluster:?}, and this is node {expected}: start it with the \
-         folder of node {expected}; only a node that has never run begins with an empty one"
+        "the data directory {path} belongs to node {found} of cluster {cluster:?}, but this is node {expected}: \
+        start it with the directory of node {expected}; use an empty directory only for a node that has never \
+        run"
     )]
     OtherNode {
         path: PathBuf,
@@ -37,8 +39,9 @@ pub enum StorageError {
 
     /// The data folder was written for another cluster.
     #[error(
-        "the data folder {path} belongs to cluster {found:?}, and this node to cluster {expected:?}: correct the name of the \
-         cluster or the folder in the configuration; only a node that has never run begins with an empty folder"
+        "the data directory {path} belongs to cluster {found:?}, but this node is configured for cluster \
+        {expected:?}: correct the cluster name or the directory in the configuration; use an empty directory \
+        only for a node that has never run"
     )]
     OtherCluster {
         path: PathBuf,
@@ -63,8 +66,8 @@ pub enum StorageError {
 
     /// The folder holds something, and nothing says that it is a data folder.
     #[error(
-        "{path} is no data folder: it holds {found:?} but no file {identity:?}; nothing in it was touched; give the node an empty \
-         folder, or one that does not exist yet"
+        "{path} is not a data directory: it contains {found:?} but no file {identity:?}; nothing in it was \
+        modified; use an empty directory, or one that does not exist yet"
     )]
     ForeignContent {
         path: PathBuf,
@@ -75,33 +78,36 @@ pub enum StorageError {
     },
 
     /// The path leads to something that is no folder.
-    #[error("{path} is not a folder: give the node an empty folder, or one that does not exist yet")]
+    #[error("{path} is not a directory: use an empty directory, or one that does not exist yet")]
     NotAFolder { path: PathBuf },
 
     /// The identity of a data folder cannot be read.
     #[error(
-        "the file {path} of the data folder cannot be understood ({why}): put it back as it was when the node was stopped, \
-         never an older copy of the folder; if that cannot be, leave this node off: the groups go on while a majority of their replicas runs"
+        "the file {path} in the data directory is invalid ({why}): restore it as it was when the node stopped, \
+        never an older copy of the directory; if that is not possible, leave this node off: groups stay \
+        available while they have a quorum"
     )]
     DamagedIdentity { path: PathBuf, why: String },
 
     /// Something that a data folder must have is gone.
     #[error(
-        "{path} is missing from the data folder: put the whole folder back as it was when the node was stopped, never an older \
-         copy; if that cannot be, leave this node off, because what it promised to its peers is lost: the groups go on while a majority of their replicas runs"
+        "{path} is missing from the data directory: restore the whole directory as it was when the node stopped, \
+        never an older copy; if that is not possible, leave this node off, because its Raft votes and log are \
+        lost: groups stay available while they have a quorum"
     )]
     Missing { path: PathBuf },
 
     /// The name of the cluster cannot be kept.
     #[error(
-        "the cluster name {cluster:?} cannot be used: it must have 1 to {bytes_max} bytes and no control characters"
+        "invalid cluster name {cluster:?}: it must have 1 to {bytes_max} bytes and no control characters"
     )]
     ClusterName { cluster: String, bytes_max: usize },
 
     /// What is on disk is not what was written.
     #[error(
-        "what group {group} has on disk is damaged: {what}{}: remove its replica from this node with `quorate group members remove`, and \
-         place a new one with `quorate group members add`; if other groups are damaged too, check the disk",
+        "the data of group {group} on disk is damaged: {what}{}: remove its replica from this node with `quorate \
+        group members remove`, and add a new one with `quorate group members add`; if other groups are damaged \
+        too, check the disk",
         index.map(|index| format!(" at index {index}")).unwrap_or_default()
     )]
     Corruption {
@@ -114,9 +120,9 @@ pub enum StorageError {
 
     /// A record in a database of the node cannot be understood.
     #[error(
-        "the database {path} holds a record that is damaged ({what}): check the disk, and put the whole folder back as it \
-         was when the node was stopped, never an older copy; if that cannot be, leave this node off: the groups go on while a \
-         majority of their replicas runs"
+        "a record in the database {path} is damaged ({what}): check the disk, and restore the whole data \
+        directory as it was when the node stopped, never an older copy; if that is not possible, leave this node \
+        off: groups stay available while they have a quorum"
     )]
     DamagedRecord {
         path: PathBuf,
@@ -126,7 +132,8 @@ pub enum StorageError {
 
     /// The bytes of a plugin are not those that were stored.
     #[error(
-        "the stored bytes of plugin {digest} are damaged ({what}): fetch them again from another node; check this node's disk"
+        "the stored copy of plugin {digest} is damaged ({what}): fetch it again from another node, and check \
+        this node's disk"
     )]
     DamagedPlugin {
         digest: PluginDigest,
@@ -135,7 +142,7 @@ pub enum StorageError {
     },
 
     /// Bytes to be stored are not those of their digest.
-    #[error("the bytes are not those of plugin {expected}: their digest is {found}; fetch them again")]
+    #[error("plugin digest mismatch: expected {expected}, found {found}; fetch the plugin again")]
     OtherDigest {
         /// The digest that they were to have.
         expected: PluginDigest,
@@ -160,17 +167,17 @@ pub enum StorageError {
     },
 
     /// This node holds that replica already.
-    #[error("this node holds replica {replica} of group {group} already: it cannot be created twice")]
+    #[error("replica {replica} of group {group} already exists on this node")]
     ReplicaExists { group: GroupId, replica: ReplicaId },
 
     /// The replica was removed from this node.
     #[error(
-        "replica {replica} of group {group} was removed from this node and cannot come back: place a new replica"
+        "replica {replica} of group {group} was removed from this node and cannot be recreated: add a new replica"
     )]
     Removed { group: GroupId, replica: ReplicaId },
 
     /// A write that would leave a hole in a log, or go back behind its beginning. A mistake of the caller.
-    #[error("the log of group {group} cannot take that: {what}")]
+    #[error("invalid operation on the log of group {group}: {what}")]
     LogOrder {
         group: GroupId,
         /// The points that were asked for, and those that the log holds.
@@ -178,7 +185,9 @@ pub enum StorageError {
     },
 
     /// Entries that were asked for are no longer in the log.
-    #[error("the log of group {group} begins behind index {truncated}: entry {index} is only in a snapshot")]
+    #[error(
+        "the log of group {group} is compacted through index {truncated}: entry {index} is only in a snapshot"
+    )]
     Compacted {
         group: GroupId,
         /// The entry that was asked for.
@@ -198,15 +207,11 @@ pub enum StorageError {
     },
 
     /// The replica whose state or snapshots these were is gone.
-    #[error(
-        "the {what} of group {group} were removed from this node while something still used them: open them again"
-    )]
+    #[error("the {what} of group {group} were removed from this node while still in use: reopen them")]
     Gone { group: GroupId, what: &'static str },
 
     /// The state is not whole, because a load was begun and not finished.
-    #[error(
-        "the state of group {group} is not whole, because a load of it was not finished: load a snapshot first"
-    )]
+    #[error("the state of group {group} is incomplete because a load did not finish: load a snapshot first")]
     Loading { group: GroupId },
 
     /// There is no such snapshot.
@@ -222,16 +227,16 @@ pub enum StorageError {
     },
 
     /// A state that is to be sent cannot be read.
-    #[error("the state of group {group} at index {index} cannot be read to be sent: {why}")]
+    #[error("failed to read the state of group {group} at index {index} for sending: {why}")]
     SnapshotUnreadable { group: GroupId, index: u64, why: String },
 
     /// What arrived of a snapshot is not what its manifest says.
-    #[error("the snapshot of group {group} at index {index} was damaged on its way: {what}; send it again")]
+    #[error("the snapshot of group {group} at index {index} was damaged in transit: {what}; send it again")]
     SnapshotDamaged { group: GroupId, index: u64, what: String },
 
     /// A chunk does not begin where the last one ended.
     #[error(
-        "the chunk begins at byte {found} of the snapshot, and byte {expected} is next: go on from there"
+        "the snapshot chunk starts at byte {found}, but byte {expected} was expected: resume from that offset"
     )]
     ChunkOffset {
         expected: u64,
@@ -245,20 +250,22 @@ pub enum StorageError {
 
     /// A database cannot be opened because its files are damaged.
     #[error(
-        "the database {path} is damaged ({message}): check the disk, and put the whole folder back as it was when the node was \
-         stopped, never an older copy; if that cannot be, leave this node off: the groups go on while a majority of their replicas runs"
+        "the database {path} is damaged ({message}): check the disk, and restore the whole data directory as it \
+        was when the node stopped, never an older copy; if that is not possible, leave this node off: groups \
+        stay available while they have a quorum"
     )]
     DamagedDatabase { path: PathBuf, message: String },
 
     /// The states of the groups are damaged. Everything in them can be had again.
     #[error(
-        "the states in {path} are damaged ({message}): check the disk, and restart this node, which then makes them anew from \
-         snapshots and logs"
+        "the state database {path} is damaged ({message}): check the disk, and restart this node to rebuild it \
+        from snapshots and logs"
     )]
     DamagedStates { path: PathBuf, message: String },
 
     #[error(
-        "the database {path} cannot {action}: {message}; check the disk's space and health, and the process's limit of open files"
+        "the database {path} cannot {action}: {message}; check the disk's free space and health, and the \
+        process's open file limit"
     )]
     Database { path: PathBuf, action: &'static str, message: String },
 }
@@ -289,14 +296,14 @@ impl StorageError {
         let Self::Io { source, .. } = self else { return None };
         Some(match source.kind() {
             io::ErrorKind::PermissionDenied => {
-                "run this as the user who owns the folder, or give the user who runs it the right to read and write there"
+                "run as the user who owns the directory, or give the current user read and write permission for it"
             }
             io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => {
-                "see what stands at that path, which may be a link that leads nowhere: correct it, or name another folder"
+                "check the path, which may be a broken symbolic link: correct it, or use another directory"
             }
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "make room on that disk",
-            io::ErrorKind::ReadOnlyFilesystem => "name a folder on a disk that can be written",
-            _ => "check the disk, and how it is mounted",
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free up space on that disk",
+            io::ErrorKind::ReadOnlyFilesystem => "use a directory on a writable file system",
+            _ => "check the disk and its mount options",
         })
     }
 

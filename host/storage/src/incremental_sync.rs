@@ -45,7 +45,7 @@ impl SyncThread {
 }
 
 fn ended() -> io::Error {
-    io::Error::other("the thread that syncs files has failed")
+    io::Error::other("the file sync thread failed")
 }
 
 impl BackgroundSync {
@@ -123,7 +123,7 @@ impl IncrementalSyncFile {
 
     fn attempt(&mut self, step: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
         if self.has_failed {
-            return Err(io::Error::other("a write or a sync of the file failed before"));
+            return Err(io::Error::other("an earlier write or sync of the file failed"));
         }
         let done = step(self);
         self.has_failed = done.is_err();

@@ -79,7 +79,7 @@ fn mark(path: &Path, offset: u64) -> Result<(), StorageError> {
         }
         Ok(())
     };
-    mark().map_err(StorageError::io("mark what is missing in", path))
+    mark().map_err(StorageError::io("mark the missing data in", path))
 }
 
 /// Cuts an unfinished last change off the manifest of a database. Nothing was built on it: files are removed
@@ -113,13 +113,13 @@ fn cut(path: &Path, broken: &BrokenRecord) -> Result<bool, StorageError> {
             return Ok(false);
         }
         if bytes > 0 {
-            tracing::warn!(path = %path.display(), offset, bytes, "cut off an unfinished write");
+            tracing::warn!(path = %path.display(), offset, bytes, "truncated an incomplete write");
         }
         file.set_len(offset)?;
         sync(&file)?;
         Ok(true)
     };
-    cut().map_err(StorageError::io("cut an unfinished write off", path))
+    cut().map_err(StorageError::io("truncate an incomplete write in", path))
 }
 
 /// Whether a sector of the record was never written. One that was written, has a sector of zeros in it and is damaged
@@ -145,6 +145,6 @@ fn lacks_sector(file: &mut File, broken: &BrokenRecord) -> io::Result<bool> {
 
 fn damaged(database: &Path, file: &Path, offset: u64) -> StorageError {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let message = format!("{name}, byte {offset}: what stands there is not what was written");
+    let message = format!("{name}, byte {offset}: the data differs from what was written");
     StorageError::DamagedDatabase { path: database.to_owned(), message }
 }

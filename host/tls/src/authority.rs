@@ -30,7 +30,7 @@ pub struct Certified {
 pub struct Authority(Issuer<'static, KeyPair>);
 
 fn failed(error: rcgen::Error) -> TlsError {
-    TlsError::new("the certificate cannot be made", error)
+    TlsError::new("failed to create the certificate", error)
 }
 
 fn pem(what: &str, bytes: &[u8]) -> String {

@@ -30,7 +30,7 @@ impl Authorities {
     /// When there is none.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
         let read = files::certificates(pem).and_then(|authorities| files::roots(&authorities));
-        Ok(Self(Arc::new(read.map_err(|why| TlsError::new("the authorities", why))?)))
+        Ok(Self(Arc::new(read.map_err(|why| TlsError::new("the CA certificates", why))?)))
     }
 }
 
@@ -79,11 +79,7 @@ async fn secure(
         let why = error.get_ref().and_then(|why| why.downcast_ref::<Error>());
         // What the library says of it is what it has met instead.
         let is_other_protocol = matches!(why, Some(Error::InvalidMessage(_)));
-        if is_other_protocol {
-            io::Error::new(error.kind(), "whoever answers does not speak TLS")
-        } else {
-            error
-        }
+        if is_other_protocol { io::Error::new(error.kind(), "the server does not speak TLS") } else { error }
     })
 }
 
@@ -124,7 +120,7 @@ impl Connector {
                 if settings.plain != Plain::Everybody {
                     return Err(error);
                 }
-                tracing::warn!(%node, %error, "a node is spoken to without TLS, since it does not speak it as it should");
+                tracing::warn!(%node, %error, "TLS handshake failed; connecting to the node without TLS");
                 Ok(Box::new(open(&uri).await?))
             }
         }

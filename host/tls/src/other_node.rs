@@ -31,7 +31,7 @@ fn inside<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'
 
 /// Another node than the one that was looked for has proved to be at an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("node {0} answers there")]
+#[error("the address belongs to node {0}")]
 pub struct OtherNode(pub NodeId);
 
 impl OtherNode {

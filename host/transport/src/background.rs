@@ -45,7 +45,10 @@ impl Background {
             }
             builder
                 .build()
-                .map_err(|error| tracing::warn!(%error, "what is to give way goes on among everything else"))
+                .map_err(|error| {
+                    tracing::warn!(%error, "failed to start the background runtime; running \
+                    background work at normal priority")
+                })
                 .ok()
         });
         runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone())

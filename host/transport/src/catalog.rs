@@ -46,7 +46,7 @@ impl PeersHandle {
             deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
         };
         let reply = client.change_catalog(request).await.map_err(|status| target.ended(&status))?;
-        let empty = || CallError::Answer { node: target.node, cause: "an empty answer".to_owned() };
+        let empty = || CallError::Answer { node: target.node, cause: "empty response".to_owned() };
         reply.into_inner().reply.map(from_wire).ok_or_else(empty)
     }
 }

@@ -23,7 +23,7 @@ pub fn check_address(address: &str) -> Result<(), AddressError> {
     let refuse = |cause: String| AddressError { address: address.chars().take(200).collect(), cause };
     let uri: Uri = format!("http://{address}").parse().map_err(|error| refuse(format!("{error}")))?;
     if uri.authority().is_none_or(|authority| authority.as_str() != address) {
-        return Err(refuse("it is more than a host and a port".to_owned()));
+        return Err(refuse("it contains more than a host and a port".to_owned()));
     }
     if uri.host().is_none_or(str::is_empty) {
         return Err(refuse("it has no host".to_owned()));
@@ -69,7 +69,7 @@ impl Target {
         };
         let channel = match tokio::time::timeout(config.connect_timeout, connecting).await {
             Ok(connected) => connected.map_err(|error| self.not_connected(&error))?,
-            Err(_) => return Err(self.unreachable_because("it does not answer".to_owned())),
+            Err(_) => return Err(self.unreachable_because("no response".to_owned())),
         };
         let frame_bytes_max = config.frame_bytes_max();
         Ok(PeerClient::new(channel)

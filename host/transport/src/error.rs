@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// A text that is no address of a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{address:?} is not the address of a node ({cause}): give HOST:PORT, such as 10.0.0.7:7400")]
+#[error("invalid node address {address:?} ({cause}): use HOST:PORT, such as 10.0.0.7:7400")]
 pub struct AddressError {
     pub address: String,
     pub cause: String,
@@ -14,13 +14,13 @@ pub struct AddressError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// No address of the node is known. Nothing was sent.
-    #[error("no address of node {node} is known")]
+    #[error("the address of node {node} is unknown")]
     UnknownNode { node: NodeId },
     /// The node could not be reached. Nothing was sent.
     #[error("node {node} cannot be reached at {address}: {cause}")]
     Connect { node: NodeId, address: String, cause: String },
     /// The node does not listen to this one. Nothing was done.
-    #[error("node {node} at {address} refuses this node: {refused}")]
+    #[error("node {node} at {address} rejected this node: {refused}")]
     Refused {
         node: NodeId,
         address: String,
@@ -29,12 +29,14 @@ pub enum CallError {
     },
     /// The node lives in another data folder than it is known with. Nothing was sent.
     #[error(
-        "node {node} at {address} lives in another data folder than the cluster knows: it has lost what it promised; start it with the folder it had"
+        "node {node} at {address} has a different data directory than it registered with, and has lost its Raft \
+        votes and log: start it with its original directory"
     )]
     OtherFolder { node: NodeId, address: String },
     /// The node belongs to another cluster of the same name. Nothing was sent.
     #[error(
-        "node {node} at {address} belongs to {}, and not to that of this node: correct the address, or take it out of [[nodes]]",
+        "node {node} at {address} belongs to {}, not to this node's cluster: correct the address, or remove it \
+        from [[nodes]]",
         named(.cluster.as_ref())
     )]
     OtherCluster { node: NodeId, address: String, cluster: Option<ClusterId> },
@@ -43,12 +45,12 @@ pub enum CallError {
     Removed { node: NodeId, address: String },
     /// Another process of the node is heard. Nothing was sent.
     #[error(
-        "another process answers for node {node} at {address} than the one that is heard: if both go on, one lives in a copy \
-         of its data folder"
+        "a different process than the connected one responded as node {node} at {address}: if both keep running, \
+        one is using a copy of the node's data directory"
     )]
     OtherRun { node: NodeId, address: String },
     /// The node cannot read what the cluster says and writes. Nothing was sent.
-    #[error("node {node} at {address} runs a version that cannot read what this cluster writes: upgrade it")]
+    #[error("node {node} at {address} runs a version that cannot read this cluster's formats: upgrade it")]
     Behind {
         node: NodeId,
         address: String,
@@ -56,16 +58,18 @@ pub enum CallError {
         level: Level,
     },
     /// The call is larger than may be sent. Nothing was sent.
-    #[error("{bytes} bytes are more than the {bytes_max} that may be sent to another node at once")]
+    #[error(
+        "the message is {bytes} bytes, which exceeds the limit of {bytes_max} for messages between nodes"
+    )]
     TooLarge { bytes: usize, bytes_max: usize },
     /// The connection broke before the answer came. What was asked for may have been done.
-    #[error("the connection to node {node} broke before it answered: {cause}")]
+    #[error("the connection to node {node} was lost before it responded: {cause}")]
     Broken { node: NodeId, cause: String },
     /// No answer came in time. What was asked for may have been done.
-    #[error("node {node} did not answer within {waited:.1?}")]
+    #[error("node {node} did not respond within {waited:.1?}")]
     TimedOut { node: NodeId, waited: Duration },
     /// The answer was none that this version knows. What was asked for may have been done.
-    #[error("node {node} answered what this version does not understand: {cause}")]
+    #[error("unexpected response from node {node}: {cause}")]
     Answer { node: NodeId, cause: String },
     /// This node is shutting down.
     #[error("this node is shutting down")]
@@ -111,7 +115,7 @@ pub enum PluginSendError {
     #[error("{0}")]
     Refused(#[from] UploadRefusal),
     /// The other node does not hold it.
-    #[error("node {node} does not hold the plugin")]
+    #[error("node {node} does not have the plugin")]
     NotFound { node: NodeId },
     /// The other node could not be reached, or the connection broke.
     #[error("{0}")]

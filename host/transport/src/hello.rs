@@ -12,34 +12,36 @@ use tonic::{Code, Status};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HelloRefused {
     /// The call did not begin with a hello.
-    #[error("the call did not say who makes it; something else than a node of this version is calling")]
+    #[error("the request has no handshake; the caller is not a node of this version")]
     Missing,
     /// The called node belongs to another cluster.
-    #[error("it belongs to the cluster {cluster:?}; correct the address or the cluster's name")]
+    #[error("the peer belongs to the cluster {cluster:?}; correct the address or the cluster name")]
     WrongCluster {
         /// The called node's cluster.
         cluster: String,
     },
     /// Another node answers at the address.
-    #[error("node {node} answers there; correct the address")]
+    #[error("the address belongs to node {node}; correct the address")]
     WrongNode {
         /// The node that answers.
         node: NodeId,
     },
     /// The called node speaks another version.
     #[error(
-        "it speaks version {version} of the protocol between nodes, this one {PROTOCOL_VERSION}; run the same release on both"
+        "the peer uses version {version} of the node protocol, but this node uses {PROTOCOL_VERSION}; run the \
+        same release on both"
     )]
     ProtocolVersion {
         /// The version of the called node.
         version: u32,
     },
     /// The called node does not know the caller.
-    #[error("it does not know this node, or knows that it has left the cluster")]
+    #[error("the peer does not know this node, or knows that it has left the cluster")]
     UnknownCaller,
     /// The called node knows the caller with another data folder.
     #[error(
-        "it knows this node with another data folder: a node that has lost its folder has forgotten what it promised, and must not come back under its number; start it with the folder it had"
+        "this node is registered with a different data directory: start it with its original directory; a node \
+        that lost its data has lost its Raft votes and log, and must not rejoin with the same ID"
     )]
     OtherFolder {
         /// The called node's cluster, if it has an id.
@@ -47,7 +49,7 @@ pub enum HelloRefused {
     },
     /// The called node belongs to another cluster of the same name.
     #[error(
-        "it belongs to {}, and not to the cluster of this node; correct the address, or take that node out of [[nodes]]",
+        "the peer belongs to {}, not to this node's cluster; correct the address, or remove that node from [[nodes]]",
         named(.cluster.as_ref())
     )]
     OtherCluster {
@@ -56,19 +58,22 @@ pub enum HelloRefused {
     },
     /// The caller was removed from the cluster.
     #[error(
-        "this node was removed from the cluster; to have the machine back, give it an empty folder and another number"
+        "this node was removed from the cluster; to add the machine again, use an empty data directory and a new \
+        node ID"
     )]
     Removed {
         /// The called node's cluster, if it has an id.
         cluster: Option<ClusterId>,
     },
     /// Another run of the caller was heard just now.
-    #[error("it has heard another process of this node just now, and waits until that is over")]
+    #[error(
+        "the peer recently heard from another process with this node's ID, and is waiting for it to stop"
+    )]
     OtherRun,
     /// Another run of the caller goes on.
     #[error(
-        "it hears another process of this node: this one lives in a copy of its data folder; stop it, and never start it \
-         again"
+        "another process is running with this node's ID: this process is using a copy of its data directory; \
+        stop this process, and never start it again"
     )]
     RunsTwice {
         /// The called node's cluster, if it has an id.
@@ -76,18 +81,17 @@ pub enum HelloRefused {
     },
     /// The called node takes only nodes that show a certificate.
     #[error(
-        "it takes only nodes whose certificate names this cluster and their number; set the section [tls] of the \
-         configuration"
+        "the peer requires a certificate that names this cluster and the node ID; configure the [tls] section"
     )]
     Unproven,
     /// A refusal that this version does not know.
-    #[error("it gives a reason that this version does not know ({0})")]
+    #[error("the peer gave a reason that this version does not know ({0})")]
     Other(i32),
 }
 
 /// A cluster in a message.
 pub(crate) fn named(cluster: Option<&ClusterId>) -> String {
-    cluster.map_or_else(|| "a cluster without an id".to_owned(), |cluster| format!("the cluster {cluster}"))
+    cluster.map_or_else(|| "a cluster without an ID".to_owned(), |cluster| format!("the cluster {cluster}"))
 }
 
 /// The id of a cluster as it stands in messages.
@@ -219,7 +223,7 @@ impl PeerIdentity {
         };
         Status::with_details(
             Code::FailedPrecondition,
-            format!("node {} refuses the call: {}", self.node, kind.as_str_name()),
+            format!("node {} rejected the request: {}", self.node, kind.as_str_name()),
             refusal.encode_to_vec().into(),
         )
     }

@@ -17,13 +17,13 @@ pub struct PluginUpload {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UploadRefusal {
     /// Too many plugins arrive there at once.
-    #[error("the node already takes as many plugins as it may at once; try again later")]
+    #[error("the node has reached its limit of concurrent plugin transfers; try again later")]
     Busy,
     /// More bytes than the node takes.
-    #[error("the plugin is larger than the node takes: {0}")]
+    #[error("the plugin exceeds the node's size limit: {0}")]
     TooLarge(String),
     /// Not the announced bytes.
-    #[error("the plugin was damaged on the way: {0}")]
+    #[error("the plugin was damaged in transit: {0}")]
     Damaged(String),
     /// No plugin that the node can run.
     #[error("the node cannot run this plugin: {0}")]
@@ -32,7 +32,7 @@ pub enum UploadRefusal {
     #[error("the node could not store the plugin: {0}")]
     Storage(String),
     /// The sender's stream was not of the agreed form.
-    #[error("the plugin's stream was not of the agreed form: {0}")]
+    #[error("protocol error in the plugin transfer: {0}")]
     Protocol(String),
 }
 

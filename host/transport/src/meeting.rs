@@ -67,7 +67,7 @@ pub(crate) fn to_wire(met: &Met) -> MeetReply {
 fn from_wire(reply: &MeetReply) -> Result<Met, String> {
     let id = id_from_wire(&reply.cluster_id).map_err(|error| error.to_string())?;
     if reply.founders.len() > FOUNDERS_MAX {
-        return Err(format!("a cluster that {} nodes have founded", reply.founders.len()));
+        return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
     let founders = || reply.founders.iter().map(|founder| (NodeId(founder.node), FolderId(founder.folder)));
     let knows = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {

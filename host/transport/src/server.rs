@@ -180,7 +180,7 @@ impl Shared {
     async fn first<T>(&self, frames: &mut Streaming<T>) -> Result<Option<T>, Status> {
         match tokio::time::timeout(self.config.connect_timeout, frames.message()).await {
             Ok(first) => first,
-            Err(_) => Err(Status::deadline_exceeded("no hello came")),
+            Err(_) => Err(Status::deadline_exceeded("handshake timed out")),
         }
     }
 
@@ -201,14 +201,14 @@ impl Shared {
             let envelope = match frame {
                 Ok(Some(LaneFrame { frame: Some(lane_frame::Frame::Envelope(envelope)) })) => envelope,
                 Ok(Some(_)) => {
-                    let cause = "a frame that has no place there";
+                    let cause = "unexpected frame";
                     tracing::warn!(%from, %lane, cause, "lane closed");
                     return Some(Status::invalid_argument(cause));
                 }
                 Ok(None) => return None,
                 Err(status) => {
                     // A node that goes away ends its lanes like this; the lanes to it tell of that.
-                    tracing::debug!(%from, %lane, cause = describe(&status), "lane broke");
+                    tracing::debug!(%from, %lane, cause = describe(&status), "lane failed");
                     return Some(status);
                 }
             };
@@ -227,7 +227,7 @@ impl Shared {
         for message in &envelope.messages {
             if message.from_node != from.0 || message.to_node != self.identity.node.0 {
                 let (from_node, to_node) = (message.from_node, message.to_node);
-                return Err(format!("a message from node {from_node} to node {to_node}"));
+                return Err(format!("misrouted message from node {from_node} to node {to_node}"));
             }
         }
         self.inbound.receive(from, lane, envelope.messages);
@@ -254,7 +254,7 @@ impl peer_server::Peer for PeerServer {
         };
         let greeting = self.shared.greeting(hello.hello.as_ref(), connection.as_ref())?;
         let lane = LaneKind::try_from(hello.kind).ok().and_then(Lane::from_wire);
-        let lane = lane.ok_or_else(|| Status::invalid_argument("a lane of an unknown kind"))?;
+        let lane = lane.ok_or_else(|| Status::invalid_argument("unknown lane kind"))?;
         let (welcomes, answer) = mpsc::channel(1);
         let shared = self.shared.clone();
         self.shared.tasks.spawn(async move {
@@ -328,7 +328,7 @@ impl peer_server::Peer for PeerServer {
                     biased;
                     () = shared.shutdown.cancelled() => return Err(Status::unavailable("the node is shutting down")),
                     () = tokio::time::sleep(shared.config.plugin_timeout) => {
-                        return Err(Status::deadline_exceeded("the plugin did not come in time"));
+                        return Err(Status::deadline_exceeded("the plugin transfer timed out"));
                     }
                     taken = push => taken?,
                 }
@@ -392,7 +392,7 @@ impl peer_server::Peer for PeerServer {
         let request = request.into_inner();
         let from = self.shared.check(request.hello.as_ref(), connection.as_ref())?;
         let shares = self.shared.inbound.share_quotas(from, quotas::uses(request));
-        let shares = shares.ok_or_else(|| Status::unavailable("this node does not lead the catalog"))?;
+        let shares = shares.ok_or_else(|| Status::unavailable("this node is not the catalog leader"))?;
         Ok(Response::new(quotas::reply(shares)))
     }
 

@@ -31,7 +31,7 @@ impl Strangers {
             let id = |cluster: Option<ClusterId>| cluster.map_or("none".to_owned(), |id| id.to_string());
             let Greeting { node, cluster, .. } = *greeting;
             let (cluster, own_cluster) = (id(cluster), id(own));
-            tracing::warn!(%node, address, cluster, own_cluster, "a node is not heard: {why}");
+            tracing::warn!(%node, address, cluster, own_cluster, "rejected a peer: {why}");
         }
     }
 
@@ -51,23 +51,23 @@ fn why(admission: Admission) -> Option<&'static str> {
         // Most often it has just started again.
         Admission::Welcome | Admission::OtherRun => return None,
         Admission::Unknown => {
-            "the cluster knows no node of its number, and it does not say that it belongs to it; a node joins with an \
-             empty data folder"
+            "its node ID is unknown, and it does not claim to belong to this cluster; a new node must join with \
+            an empty data directory"
         }
         Admission::OtherFolder => {
-            "the cluster knows it with another data folder; start it with the folder it had, or with an empty one under \
-             another number"
+            "it is registered with a different data directory; start it with its original directory, or with an \
+            empty one and a new node ID"
         }
         Admission::OtherCluster => {
             "it belongs to another cluster of the same name; correct the addresses in its [[nodes]]"
         }
         Admission::Removed => {
-            "it was removed from the cluster; stop it, or give it an empty data folder and another number"
+            "it was removed from the cluster; stop it, or give it an empty data directory and a new node ID"
         }
         Admission::RunsTwice => {
-            "it lives in a copy of the data folder of a node that goes on; stop it, and never start it again"
+            "it is using a copy of a running node's data directory; stop it, and never start it again"
         }
-        Admission::Behind { .. } => "it runs a version that cannot read what this cluster writes; upgrade it",
+        Admission::Behind { .. } => "it runs a version that cannot read this cluster's formats; upgrade it",
     })
 }
 

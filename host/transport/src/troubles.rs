@@ -63,7 +63,7 @@ impl Troubles {
                 NodeFailure::DiskFull(why) => (Kind::DiskFull, why),
                 NodeFailure::DiskFailed(why) => (Kind::DiskFailed, why),
                 // For nodes that know no stalled disks.
-                NodeFailure::DiskStalled => (Kind::DiskStalled, "it finishes no write".to_owned()),
+                NodeFailure::DiskStalled => (Kind::DiskStalled, "disk writes are stalled".to_owned()),
             };
             v1::NodeFailure { kind: kind.into(), why }
         });

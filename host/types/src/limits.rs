@@ -112,54 +112,54 @@ limits! {
     fuel_per_snapshot: 10_000, 100_000_000_000, 10_000_000_000_000;
     /// Fuel for one migration of the state.
     fuel_per_migration: 10_000, 100_000_000_000, 10_000_000_000_000;
-    /// What one save of a memory machine writes.
+    /// Size of the state that a memory machine writes in one save.
     snapshot_bytes_max: 1, GIB, 64 * GIB;
-    /// Linear memories of an instance.
+    /// Total linear memory of an instance.
     memory_bytes_max: 64 * KIB, 256 * MIB, 4 * GIB;
     /// Table elements of an instance.
     table_elements_max: 1, TABLE_ELEMENTS_MAX as u64, TABLE_ELEMENTS_MAX as u64;
-    /// One command, or the request of a query.
+    /// Size of one command or query.
     command_bytes_max: 1, MIB, COMMAND_BYTES_MAX as u64;
-    /// One reply or rejection.
+    /// Size of one reply or rejection.
     reply_bytes_max: 1, 4 * MIB, 16 * MIB;
-    /// One event: its topic and payload.
+    /// Size of one event, including its topic and payload.
     event_bytes_max: 1, 64 * KIB, MIB;
-    /// Events of one command.
+    /// Events emitted by one command.
     events_per_command_max: 0, 256, 65_536;
-    /// One log line; the rest of a longer one is cut.
+    /// Size of one log line; longer lines are truncated.
     log_line_bytes_max: 0, 4 * KIB, 64 * KIB;
-    /// Log lines of one call; further ones are dropped.
+    /// Log lines per call; further lines are dropped.
     log_lines_per_command_max: 0, 64, 4_096;
-    /// One key of the store.
+    /// Size of one store key.
     key_bytes_max: 1, 4 * KIB, 64 * KIB;
-    /// One value of the store.
+    /// Size of one store value.
     value_bytes_max: 1, 4 * MIB, 16 * MIB;
-    /// Keys and values that one command puts, deletes, or names as ends of ranges.
+    /// Total size of the keys, values and range bounds in one command's puts and deletes.
     changed_bytes_per_command_max: 1, 16 * MIB, 256 * MIB;
-    /// Replies, rejections, events, log lines and changes of the store, of all commands of one entry; later
-    /// ones are not run.
+    /// Total size of the replies, rejections, events, log lines and store changes of one log entry; past this
+    /// limit, the entry's remaining commands are not run.
     entry_output_bytes_max: 64 * KIB, 64 * MIB, GIB;
-    /// What one migration puts, deletes, or names as ends of ranges.
+    /// Total size of the keys, values and range bounds in one migration's puts and deletes.
     changed_bytes_per_migration_max: 1, 256 * MIB, 4 * GIB;
-    /// Bytes that one call of the host copies out of the plugin.
+    /// Bytes that one host call copies out of the plugin.
     host_call_bytes_max: 64 * KIB, 32 * MIB, 512 * MIB;
     /// Commands that one lifecycle callback may propose.
     proposals_per_callback_max: 0, 64, 4_096;
-    /// Timers that are pending at once, and that one command may set or cancel.
+    /// Pending timers, and also the timers that one command may set or cancel.
     timers_max: 0, 256, 4_096;
-    /// How soon a timer may be due after the command that sets it.
+    /// Minimum delay between a command and a timer that it sets.
     timer_delay_ms_min: 1, 10, 60_000;
-    /// The longest backoff before a trapped timer is retried; 0 disables retries.
+    /// Maximum backoff before a trapped timer is retried; 0 disables retries.
     timer_retry_ms_max: 0, 0, 86_400_000;
-    /// Sessions that are open at once.
+    /// Concurrently open sessions.
     sessions_max: 0, 1_024, 65_536;
-    /// Commands of one session from `answered_below` on.
+    /// Unacknowledged commands per session, counted from `answered_below`.
     session_commands_max: 1, 256, 4_096;
-    /// Answers kept for one session; the last one may pass it.
+    /// Size of the cached replies of one session; the last reply may exceed the limit.
     session_reply_bytes_max: 1, 4 * MIB, 64 * MIB;
-    /// Answers kept for all sessions, likewise.
+    /// Size of the cached replies of all sessions; the last reply may exceed the limit.
     sessions_reply_bytes_max: 1, 64 * MIB, GIB;
-    /// The longest time-out of a session; the shortest is a second.
+    /// Maximum session timeout; the minimum timeout is one second.
     session_timeout_ms_max: 1_000, 86_400_000, 2_592_000_000;
 }
 
@@ -180,7 +180,7 @@ mod tests {
     use std::{env, fs, path::Path};
 
     const TABLE_HEAD: &str =
-        "| name | what it bounds | default | least | most |\n| --- | --- | ---: | ---: | ---: |\n";
+        "| Name | Description | Default | Minimum | Maximum |\n| --- | --- | ---: | ---: | ---: |\n";
 
     fn grouped(number: u64) -> String {
         match number {

@@ -12,7 +12,7 @@ pub struct SessionId {
 
 /// A text that is not the id of a session.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not the id of a session: that is two numbers with a hyphen between them, such as 3-17")]
+#[error("invalid session ID {text:?}: expected two numbers separated by a hyphen, such as 3-17")]
 pub struct SessionIdError {
     /// The text.
     pub text: String,

@@ -39,7 +39,7 @@ pub struct TokenText {
 
 /// A text that is no token. It does not say the text, which may be nearly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is not the whole text of a token, which begins with {PREFIX}_")]
+#[error("malformed or incomplete token: a token begins with {PREFIX}_")]
 pub struct TokenError;
 
 impl Secret {

@@ -29,12 +29,12 @@ impl fmt::Display for Needs {
         match self {
             Self::Nothing => formatter.write_str("nothing"),
             Self::Token => formatter.write_str("any token"),
-            Self::Role(role) => write!(formatter, "the role {role} in the tenant"),
+            Self::Role(role) => write!(formatter, "the {role} role in the tenant"),
             Self::RoleOrOperator(role) => {
-                write!(formatter, "the role {role} in the tenant, or operator of the cluster")
+                write!(formatter, "the {role} role in the tenant, or the cluster operator role")
             }
-            Self::Operator => formatter.write_str("the role operator of the cluster"),
-            Self::ClusterAdmin => formatter.write_str("the role admin of the cluster"),
+            Self::Operator => formatter.write_str("the cluster operator role"),
+            Self::ClusterAdmin => formatter.write_str("the cluster admin role"),
         }
     }
 }

@@ -97,7 +97,7 @@ impl<T> Allowed<T> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// The cluster asks for tokens, and none was shown.
-    #[error("this cluster serves only those who show a token")]
+    #[error("this cluster requires a token")]
     TokenMissing,
     /// The token that was shown is of no use.
     #[error("the token is not valid: {why}")]
@@ -106,16 +106,16 @@ pub enum Denied {
         why: &'static str,
     },
     /// The token's role is too weak, or another one.
-    #[error("the token has the role {grant}, and this takes {needs}")]
+    #[error("the token has the role {grant}, but this action requires {needs}")]
     Role { grant: Grant, needs: Needs },
     /// The name is not one of the token's tenant, whether there is such a thing or not.
-    #[error("the token is one of the tenant {own}, and what is named is not")]
+    #[error("the token belongs to tenant {own}, and cannot access resources outside it")]
     OtherTenant { own: TenantName },
     /// The plugin is one of another tenant that does not share its own, whether there is such a plugin or not.
-    #[error("the plugin {plugin} is neither one of the token's tenant nor a shared one")]
+    #[error("plugin {plugin} does not belong to the token's tenant and is not shared")]
     OtherPlugin { plugin: PluginReference },
     /// It takes no commands and no queries.
-    #[error("the group {name} is paused, or its whole tenant")]
+    #[error("group {name} or its tenant is paused")]
     Paused { name: GroupName },
 }
 

@@ -10,7 +10,7 @@ impl Replica {
     pub(super) fn may_change(&self) -> Result<(), Refusal> {
         if self.promotion.is_some() {
             return Err(Refusal::Unavailable {
-                cause: "another change of its members waits for some to catch up",
+                cause: "another membership change is waiting for replicas to catch up",
             });
         }
         self.check_change()
@@ -24,10 +24,10 @@ impl Replica {
             return unavailable("its leader is new and has not committed anything yet");
         }
         if raft.has_pending_conf() || self.configuration.is_joint() || self.proposals.changing.is_some() {
-            return unavailable("another change of its members is under way");
+            return unavailable("another membership change is in progress");
         }
         if raft.lead_transferee.is_some() {
-            return unavailable("its leadership is being handed over");
+            return unavailable("a leadership transfer is in progress");
         }
         Ok(())
     }
@@ -122,11 +122,11 @@ impl Replica {
         self.check_own_role(next)?;
         let change = configuration::change(&self.configuration, next);
         let state = self.raw.apply_conf_change(&change).map_err(|error| {
-            ReplicaFault(format!("a committed change of its members cannot be made: {error}"))
+            ReplicaFault(format!("failed to apply a committed membership change: {error}"))
         })?;
         if !configuration::is_in(&state, next) {
             return Err(ReplicaFault(format!(
-                "a committed change of its members leads to {state:?} instead of {next:?}"
+                "a committed membership change resulted in {state:?} instead of {next:?}"
             )));
         }
         self.configuration = next.clone();

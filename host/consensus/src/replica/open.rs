@@ -35,7 +35,7 @@ impl Replica {
         let commit = start.hard_state.commit.max(applied);
         if commit > last.index {
             return fault(format!(
-                "its log ends at {} and is committed up to {commit}: entries were lost from its disk",
+                "the log ends at index {} but the commit index is {commit}: entries were lost from its disk",
                 last.index
             ));
         }
@@ -124,16 +124,22 @@ fn whole_log(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
     }
     let last = index.last().unwrap_or(truncated);
     if last.index < truncated.index {
-        return fault(format!("its log ends at {} and begins behind {}", last.index, truncated.index));
+        return fault(format!(
+            "the log ends at index {} but starts after index {}",
+            last.index, truncated.index
+        ));
     }
     if let Some(newest) = entries.last()
         && newest.point() != last
     {
-        return fault(format!("its entries end at {}, and its log at {}", newest.index, last.index));
+        return fault(format!(
+            "the loaded entries end at index {}, but the log ends at index {}",
+            newest.index, last.index
+        ));
     }
     let first = entries.first().map_or(last.index + 1, |entry| entry.index);
     if first <= truncated.index || (first..).zip(entries).any(|(index, entry)| entry.index != index) {
-        return fault("its entries are not in a row behind where its log begins".to_owned());
+        return fault("the entries are not consecutive from the start of the log".to_owned());
     }
     Ok(index)
 }

@@ -129,7 +129,7 @@ impl Replica {
             None
         } else {
             let (point, configuration) = read_snapshot(ready.snapshot())
-                .ok_or_else(|| ReplicaFault("it was given a snapshot without members".to_owned()))?;
+                .ok_or_else(|| ReplicaFault("received a snapshot without members".to_owned()))?;
             self.check_own_role(&configuration)?;
             self.proposals.committed(self.group, point.index, 0, effects);
             self.raw.mut_store().restore(point, configuration.clone());
@@ -273,7 +273,7 @@ impl Replica {
                 .map_err(|error| ReplicaFault(format!("entry {index} cannot be applied: {error}")))?;
             if EntryBody::is_withheld(&entry.data) {
                 return Err(ReplicaFault(format!(
-                    "entry {index} has no content, and this replica is no witness"
+                    "entry {index} has no content, but this replica is not a witness"
                 )));
             }
             if let EntryBody::Configuration(configuration) = &body {

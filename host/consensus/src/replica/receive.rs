@@ -71,7 +71,7 @@ impl Replica {
 
     fn warn_ignored(&self, from: ReplicaId, node: NodeId, cause: &dyn Display) {
         let group = self.group;
-        tracing::warn!(%group, %from, %node, "a message from a peer is ignored: {cause}");
+        tracing::warn!(%group, %from, %node, "ignoring a message from a peer: {cause}");
     }
 
     fn learn_address(&mut self, replica: ReplicaId, node: NodeId) {
@@ -165,7 +165,7 @@ impl Replica {
             self.applying.fetching = None;
             if !found {
                 return Err(ReplicaFault(format!(
-                    "entry {first} is committed and not applied, and could not be read from the log"
+                    "failed to read committed entry {first} from the log to apply it"
                 )));
             }
             if first == self.applying.handed + 1 {

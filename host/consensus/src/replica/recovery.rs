@@ -69,22 +69,22 @@ impl Replica {
     fn recovered_by(&self, survivors: &[ReplicaId], peers: &Peers) -> Result<Configuration, Refusal> {
         // One whose configuration is in the log and not committed waits for survivors that may be lost by now, too.
         if self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed) {
-            return refused("it is being recovered already");
+            return refused("a recovery is already in progress");
         }
         if self.is_leader() || self.lease.forbids_vote(self.now) {
-            return refused("it has, or had a moment ago, a leader");
+            return refused("the group has a leader, or had one very recently");
         }
         if self.must_wait() {
             return refused("this replica is loading a snapshot");
         }
         if self.is_witness {
-            return refused("this replica is a witness, which holds no state to go on with");
+            return refused("this replica is a witness, which has no state to recover from");
         }
         if !survivors.contains(&self.replica) {
-            return refused("this replica is not among the survivors named");
+            return refused("this replica is not among the listed survivors");
         }
         if survivors.iter().collect::<BTreeSet<_>>().len() != survivors.len() {
-            return refused("a survivor is named twice");
+            return refused("a survivor is listed twice");
         }
         let mut members = Vec::new();
         for survivor in survivors {
@@ -93,7 +93,7 @@ impl Replica {
                     members.push(Member { role: MemberRole::Witness, ..*member });
                 }
                 Some(member) => members.push(Member { role: MemberRole::Voter, ..*member }),
-                None => return refused(format!("replica {survivor} is no member")),
+                None => return refused(format!("replica {survivor} is not a member")),
             }
         }
         if self.majority_lives(peers) {
@@ -131,7 +131,7 @@ impl Replica {
 
     /// Takes on this configuration, whatever the one before was.
     pub(super) fn force(&mut self, next: &Configuration) -> Result<(), ReplicaFault> {
-        let fault = |error| ReplicaFault(format!("its members cannot be forced: {error}"));
+        let fault = |error| ReplicaFault(format!("failed to force a membership change: {error}"));
         if self.configuration.is_joint() {
             self.raw.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
             self.configuration.outgoing.clear();
@@ -148,7 +148,7 @@ impl Replica {
         }
         self.configuration = next.clone();
         if !configuration::is_in(&self.raw.raft.prs().conf().to_conf_state(), next) {
-            return Err(ReplicaFault(format!("forcing its members did not lead to {next:?}")));
+            return Err(ReplicaFault(format!("the forced membership change did not result in {next:?}")));
         }
         // A leader may have committed entries by the members on the way, which no check knows.
         self.checked_commit = self.raw.raft.raft_log.committed;
@@ -207,8 +207,8 @@ impl Replica {
         let committed = self.raw.store().configuration_at(self.applying.handed).clone();
         self.force(&committed)?;
         let cause =
-            "not all survivors elected this replica: one is gone, or has more of the log. If it is a \
-                     witness that has more, name the survivors without it"
+            "not all survivors elected this replica: one is unreachable or has a more recent log; if a witness \
+            has the more recent log, omit it from the survivors"
                 .to_owned();
         refuse(self.group, [request], &Refusal::NotRecovered { cause }, effects);
         Ok(())
@@ -239,7 +239,7 @@ impl Replica {
             let holds_nothing = self.configuration.members.is_empty();
             if message.epoch > own && !holds_nothing {
                 return Err(ReplicaFault(format!(
-                    "its group was recovered without it, in epoch {}: what it holds is of no use any more",
+                    "the group was recovered without this replica in epoch {}: its data is obsolete",
                     message.epoch
                 )));
             }

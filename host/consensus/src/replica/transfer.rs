@@ -29,29 +29,29 @@ impl Replica {
     ) -> Result<(), Refusal> {
         self.leading()?;
         if self.transfer.is_some() {
-            return Err(Refusal::Unavailable { cause: "its leadership is being handed over" });
+            return Err(Refusal::Unavailable { cause: "a leadership transfer is in progress" });
         }
         let successor = match to {
             Some(to) if to == self.replica => {
                 let Some(leader) = self.outward_leader() else {
                     return Err(Refusal::Unavailable {
-                        cause: "its leader is new and not yet on disk as such",
+                        cause: "the new leader has not yet persisted its term",
                     });
                 };
                 effects.push(Effect::LeaderTransferred { group: self.group, request, leader });
                 return Ok(());
             }
             Some(to) if self.configuration.is_witness(to) => {
-                return refused("the replica named is a witness, which never leads");
+                return refused("the target replica is a witness, which never leads");
             }
             Some(to) if self.configuration.priority(to) == 0 => {
-                return refused("the replica named has priority 0 and never leads");
+                return refused("the target replica has priority 0 and never leads");
             }
             Some(to) if self.configuration.voters().any(|voter| voter == to) => to,
-            Some(_) => return refused("the replica named is no voter of the group"),
+            Some(_) => return refused("the target replica is not a voter of the group"),
             None => match self.successor() {
                 Some(successor) => successor,
-                None => return refused("no other voter could take it"),
+                None => return refused("no other voter is eligible to lead"),
             },
         };
         self.begin_transfer(successor, Some(request), to.is_some());
@@ -90,9 +90,9 @@ impl Replica {
         }
         let cause = if self.is_leader() {
             self.raw.raft.abort_leader_transfer();
-            "the successor did not take it within an election timeout"
+            "the target replica did not become leader within an election timeout"
         } else {
-            "it was given up, and nobody has it yet"
+            "the leader stepped down, and no new leader has been elected yet"
         };
         self.end_transfer(&Refusal::NotTransferred { cause }, effects);
     }
@@ -112,9 +112,9 @@ impl Replica {
             }
             Some(leader) => {
                 let cause = if leader.replica == self.replica {
-                    "the successor did not take it"
+                    "the target replica did not become leader"
                 } else {
-                    "another replica has taken it"
+                    "another replica became leader"
                 };
                 self.end_transfer(&Refusal::NotTransferred { cause }, effects);
             }

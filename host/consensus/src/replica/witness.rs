@@ -56,9 +56,9 @@ impl Replica {
     pub(super) fn check_own_role(&self, configuration: &Configuration) -> Result<(), ReplicaFault> {
         match configuration.member(self.replica) {
             Some(member) if member.role.is_witness() != self.is_witness => Err(ReplicaFault(format!(
-                "its group has it as a {}, and it was made as {}",
+                "the group lists this replica as a {}, but it was created as {}",
                 member.role,
-                if self.is_witness { "a witness" } else { "a replica that holds data" }
+                if self.is_witness { "a witness" } else { "a data replica" }
             ))),
             _ => Ok(()),
         }
@@ -77,7 +77,7 @@ impl Replica {
         }
         match message.entries.iter().find(|entry| EntryBody::is_withheld(&entry.data)) {
             Some(entry) => {
-                Err(format!("entry {} has no content, and this replica is no witness", entry.index))
+                Err(format!("entry {} has no content, but this replica is not a witness", entry.index))
             }
             None => Ok(()),
         }

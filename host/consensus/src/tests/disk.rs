@@ -139,7 +139,7 @@ fn nobody_hears_of_a_leader_whose_term_is_not_on_disk() {
     effects.extend(lone.propose(1, b"early"));
     effects.extend(lone.step(vec![read(2, ReadMode::Linearizable), read(3, ReadMode::Lease)]));
     let to_itself = Input::request(GROUP, RequestId(4), Request::TransferLeader { to: Some(ReplicaId(1)) });
-    let cause = "its leader is new and not yet on disk as such";
+    let cause = "the new leader has not yet persisted its term";
     assert_eq!(refusals(&lone.step(vec![to_itself])), [(4, Refusal::Unavailable { cause })]);
     effects.extend(lone.ticks(3));
     let status = lone.status();

@@ -58,7 +58,7 @@ fn entries_that_cannot_be_read_back_end_the_replica() {
     let (mut lone, _) = restarted();
     let effects = lone.step(vec![fetched(2, vec![])]);
     let failed = effects.iter().any(
-        |effect| matches!(effect, Effect::ReplicaFailed { cause, .. } if cause.contains("could not be read")),
+        |effect| matches!(effect, Effect::ReplicaFailed { cause, .. } if cause.contains("failed to read")),
     );
     assert!(failed, "{effects:?}");
 }

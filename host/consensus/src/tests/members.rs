@@ -159,7 +159,7 @@ fn one_change_at_a_time() {
         )
     };
     let effects = lone.step(vec![propose(1, voters(1..=4)), propose(2, voters(1..=2))]);
-    let cause = "another change of its members is under way";
+    let cause = "another membership change is in progress";
     assert_eq!(refusals(&effects), [(2, Refusal::Unavailable { cause })]);
 }
 

@@ -55,14 +55,14 @@ fn a_log_that_lost_what_was_committed_is_not_driven() {
 fn a_log_with_gaps_is_not_driven() {
     let mut gap = start();
     gap.entries = vec![entry(2, 1), entry(4, 1)];
-    assert!(failure(gap).contains("not in a row"));
+    assert!(failure(gap).contains("not consecutive"));
     let mut before = start();
     before.entries = vec![entry(1, 1)];
-    assert!(failure(before).contains("not in a row"));
+    assert!(failure(before).contains("not consecutive"));
     let mut end = start();
     end.log = crate::LogIndex::of(&[entry(2, 1), entry(3, 1)]).expect("an index");
     end.entries = vec![entry(2, 1)];
-    assert!(failure(end).contains("its entries end at 2"));
+    assert!(failure(end).contains("entries end at index 2"));
 }
 
 #[test]

@@ -156,10 +156,10 @@ fn replicas_that_have_stopped_are_lost_though_their_nodes_live() {
 #[test]
 fn survivors_that_cannot_be_are_refused() {
     let mut cluster = with_two_of_five(4);
-    refused(&mut cluster, 1, &[2], "not among the survivors");
-    refused(&mut cluster, 1, &[], "not among the survivors");
+    refused(&mut cluster, 1, &[2], "not among the listed survivors");
+    refused(&mut cluster, 1, &[], "not among the listed survivors");
     refused(&mut cluster, 1, &[1, 1], "twice");
-    refused(&mut cluster, 1, &[1, 9], "no member");
+    refused(&mut cluster, 1, &[1, 9], "not a member");
     assert_eq!(cluster.status(1).configuration.epoch, 0);
 }
 
@@ -178,7 +178,7 @@ fn a_survivor_that_has_less_than_another_does_not_recover_the_group() {
     }
     cluster.heal();
     cluster.run_ms(6_000);
-    refused(&mut cluster, behind, &[behind, ahead], "more of the log");
+    refused(&mut cluster, behind, &[behind, ahead], "more recent log");
     assert_eq!(cluster.status(behind).configuration.members, voters(1..=5), "it is as it was");
     let request = recover(&mut cluster, ahead, &[behind, ahead]);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
@@ -188,7 +188,7 @@ fn a_survivor_that_has_less_than_another_does_not_recover_the_group() {
 #[test]
 fn a_recovery_without_the_survivors_named_comes_to_nothing() {
     let mut cluster = with_two_of_five(6);
-    refused(&mut cluster, 1, &[1, 2, 3], "one is gone");
+    refused(&mut cluster, 1, &[1, 2, 3], "one is unreachable");
     let request = recover(&mut cluster, 1, &[1, 2]);
     assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
 }
@@ -208,7 +208,7 @@ fn members_of_the_old_majority_that_come_back_are_put_aside() {
         }
         cluster.until("put aside", |cluster| cluster.failures.len() == 3);
         for node in 3..=5 {
-            assert!(cluster.failures[&NodeId(node)].contains("recovered without it, in epoch 1"));
+            assert!(cluster.failures[&NodeId(node)].contains("recovered without this replica in epoch 1"));
         }
         cluster.run_ms(5_000);
         assert_eq!(cluster.status(1).term, term, "they disturb nobody");

@@ -325,7 +325,11 @@ fn a_replica_is_a_witness_from_its_first_day_to_its_last() {
     cluster.may_fail = true;
     let start = cluster.hosted(3, GROUP).disk.start(GROUP, usize::MAX);
     cluster.input(NodeId(3), Input::Open(Box::new(RaftState { is_witness: false, ..start })));
-    assert!(cluster.failures[&NodeId(3)].contains("has it as a witness"), "{:?}", cluster.failures);
+    assert!(
+        cluster.failures[&NodeId(3)].contains("lists this replica as a witness"),
+        "{:?}",
+        cluster.failures
+    );
 }
 
 #[test]
@@ -353,7 +357,7 @@ fn a_recovery_counts_no_witness_as_having_data() {
     let Answer::Refused(Refusal::NotRecovered { cause }) = recover(&mut cluster, behind, &[behind, 3]) else {
         panic!("recovered")
     };
-    assert!(cause.contains("without it"), "{cause}");
+    assert!(cause.contains("omit it"), "{cause}");
     // What is lost now was committed: it is not held against anybody any more.
     cluster.checks.committed.clear();
     assert!(matches!(recover(&mut cluster, behind, &[behind]), Answer::Applied { .. }));

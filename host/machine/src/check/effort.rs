@@ -98,8 +98,8 @@ pub(crate) fn validate(
         effort.add(&operator, after.saturating_sub(before), locals + before.max(after));
     }
     operators.finish().map_err(invalid)?;
-    at_most("loops within loops in one function", effort.loop_depth_most, limits.loop_depth_max)?;
+    at_most("levels of nested loops in one function", effort.loop_depth_most, limits.loop_depth_max)?;
     let units = effort.units().saturating_add(units::FUNCTION + locals * units::LOCAL);
-    at_most("units of compiling effort in one function", units, limits.function_effort_max)?;
+    at_most("units of compilation effort in one function", units, limits.function_effort_max)?;
     Ok(units)
 }

@@ -77,20 +77,20 @@ fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {
     }
     let Some(version) = bytes.strip_prefix(b"\0asm") else {
         return refused(match std::str::from_utf8(&bytes[..bytes.len().min(64)]) {
-            Ok(text) if text.trim_start().starts_with('(') => "WebAssembly in text form".into(),
-            Ok(text) if text.trim_start().starts_with('<') => "a page of HTML or XML".into(),
+            Ok(text) if text.trim_start().starts_with('(') => "WebAssembly in text format".into(),
+            Ok(text) if text.trim_start().starts_with('<') => "an HTML or XML page".into(),
             Ok(text) => {
-                format!("a text that begins with \"{}\"", shown(text.lines().next().unwrap_or_default()))
+                format!("text that begins with \"{}\"", shown(text.lines().next().unwrap_or_default()))
             }
-            Err(_) if bytes.starts_with(b"\x7fELF") => "a program or library for Linux".into(),
+            Err(_) if bytes.starts_with(b"\x7fELF") => "a Linux executable or library".into(),
             Err(_) if bytes.starts_with(b"\x1f\x8b") => "a gzip file".into(),
-            Err(_) => "a file of another kind".into(),
+            Err(_) => "a file of an unknown type".into(),
         });
     };
     match version {
         [1, 0, 0, 0, ..] => Err(PluginRefusal::CoreModule),
         [_, 0, 1, 0, ..] => Ok(()),
-        _ => refused("a file that begins like WebAssembly and is not of version 1".into()),
+        _ => refused("a WebAssembly file with a binary version other than 1".into()),
     }
 }
 
@@ -170,9 +170,11 @@ fn foreign_imports(foreign: &[String]) -> PluginRefusal {
         names.push(format!("{} more", foreign.len() - NAMES_MAX));
     }
     let advice = if foreign.iter().any(|name| name.starts_with("wasi:")) {
-        "a plugin reaches no file, network or environment, and of WASI 0.2 only the part that is the same on every replica is offered. Build for a target without WASI (Rust: wasm32-unknown-unknown), or have the toolchain stub it (componentize-py: --stub-wasi; jco: --backend-qjs-stub-wasi)"
+        "plugins cannot access files, the network or the environment, and only the deterministic subset of WASI \
+        0.2 is available. Build for a target without WASI (Rust: wasm32-unknown-unknown), or stub WASI in the \
+        toolchain (componentize-py: --stub-wasi; jco: --backend-qjs-stub-wasi)"
     } else {
-        "a plugin may import nothing else, so that every replica does the same. Remove what needs it"
+        "other imports are not allowed, because plugins must be deterministic. Remove the code that needs them"
     };
     PluginRefusal::ForeignImport { names: names.join(", "), contract: CONTRACT_VERSION, advice }
 }

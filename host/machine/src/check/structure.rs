@@ -55,7 +55,7 @@ pub(crate) fn read(bytes: &[u8], limits: &PluginLimits) -> Result<Structure, Plu
     // The parser fails on bytes that stop before the end, so the last `End` was the outermost one.
     let types = outermost.ok_or_else(|| PluginRefusal::Invalid {
         offset: bytes.len(),
-        reason: "it stops in the middle".into(),
+        reason: "unexpected end of file".into(),
     })?;
     Ok(Structure { types, imports, exports })
 }
@@ -163,7 +163,7 @@ impl<'a> Counts<'a> {
 
     fn add_effort(&mut self, units: u64) -> Result<(), PluginRefusal> {
         self.effort = self.effort.saturating_add(units);
-        at_most("units of compiling effort", self.effort, self.limits.effort_max)
+        at_most("units of compilation effort", self.effort, self.limits.effort_max)
     }
 
     fn weigh(&mut self, add: impl FnOnce(&mut Weight)) {

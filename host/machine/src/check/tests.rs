@@ -41,10 +41,10 @@ fn what_is_no_webassembly_is_named() {
         (b"(component)", "text form"),
         (b"<!DOCTYPE html><html>", "HTML"),
         (b"fn main() {}\nmore", "\"fn main() {}\""),
-        (b"\x7fELF\x02\x01\x01\xff", "a program or library for Linux"),
+        (b"\x7fELF\x02\x01\x01\xff", "a Linux executable or library"),
         (b"\x1f\x8b\x08\x00\xff", "gzip"),
-        (b"\xff\xff\xff", "another kind"),
-        (b"\0asm\x07\0\0\0", "not of version 1"),
+        (b"\xff\xff\xff", "unknown type"),
+        (b"\0asm\x07\0\0\0", "version other than 1"),
     ];
     for (bytes, expected) in cases {
         let refusal = refusal(bytes);
@@ -119,7 +119,7 @@ fn foreign_imports_are_named() {
     let guest = Guest::store().top(r#"(import "acme:clock/now@1.0.0" (instance))"#);
     let message = refusal(&guest.bytes()).to_string();
     assert!(
-        message.contains("imports \"acme:clock/now@1.0.0\", which quorate:machine@0.1.0 does not have"),
+        message.contains("imports \"acme:clock/now@1.0.0\", which quorate:machine@0.1.0 does not provide"),
         "{message}"
     );
 }
@@ -265,10 +265,10 @@ fn every_part_is_counted() {
         ("tables", PluginLimits { tables_max: 0, ..defaults() }),
         ("functions", PluginLimits { functions_max: 5, ..defaults() }),
         (
-            "units of compiling effort in one function",
+            "units of compilation effort in one function",
             PluginLimits { function_effort_max: 499, ..defaults() },
         ),
-        ("units of compiling effort", PluginLimits { effort_max: 999, ..defaults() }),
+        ("units of compilation effort", PluginLimits { effort_max: 999, ..defaults() }),
         ("bytes in one function", PluginLimits { function_bytes_max: 10, ..defaults() }),
         ("nested components", PluginLimits { components_max: 0, ..defaults() }),
     ];
@@ -306,12 +306,15 @@ fn functions_that_take_minutes_to_compile_are_refused_in_no_time() {
         let refusal = refusal(bytes);
         assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
     };
-    let one = "units of compiling effort in one function";
+    let one = "units of compilation effort in one function";
     // Each took between twenty seconds and minutes, from 30 to 250 KB.
     refused(&repeated(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""), one);
     refused(&repeated(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""), one);
     refused(&repeated(1, "", 12_000, "loop local.get 0 br_if 0 end ", ""), one);
-    refused(&repeated(1, "loop ", 150, "", "local.get 0 br_if 0 end "), "loops within loops in one function");
+    refused(
+        &repeated(1, "loop ", 150, "", "local.get 0 br_if 0 end "),
+        "levels of nested loops in one function",
+    );
     // A branch table counts each of its targets.
     let table = format!("local.get 0 br_table {} ", "0 ".repeat(1_000));
     refused(&repeated(300, "", 100, &format!("block {table} end "), ""), one);
@@ -329,7 +332,7 @@ fn functions_that_do_nothing_take_their_time_as_well() {
     for bytes in [empty, locals] {
         let refusal = check(&bytes, &limits).expect_err("more than the limit");
         assert!(
-            matches!(refusal, PluginRefusal::TooMany { what: "units of compiling effort", .. }),
+            matches!(refusal, PluginRefusal::TooMany { what: "units of compilation effort", .. }),
             "{refusal}"
         );
     }

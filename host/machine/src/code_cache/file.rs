@@ -23,15 +23,15 @@ const TERMS_DIGITS: usize = 16;
 /// Why a file is not used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Refused {
-    #[error("there is none")]
+    #[error("the cache file does not exist")]
     Missing,
-    #[error("it cannot be read: {0}")]
+    #[error("failed to read the cache file: {0}")]
     Unreadable(String),
-    #[error("it is damaged")]
+    #[error("the cache file is corrupt")]
     Damaged,
-    #[error("it is of another plugin, engine, processor or node")]
+    #[error("the cache file belongs to another plugin, engine, CPU or node")]
     Foreign,
-    #[error("the engine does not take it: {0}")]
+    #[error("the engine rejected the cache file: {0}")]
     Engine(String),
 }
 

@@ -123,7 +123,8 @@ impl CodeCache {
                 Some(component)
             }
             Err(refused) => {
-                tracing::warn!(%plugin, file = %path.display(), %refused, "compiled code is not used; the plugin is compiled anew");
+                tracing::warn!(%plugin, file = %path.display(), %refused, "ignoring cached code; recompiling the \
+                    plugin");
                 let _ = fs::remove_file(path);
                 None
             }
@@ -133,7 +134,8 @@ impl CodeCache {
     /// Keeps a component's code. What fails costs the time of compiling it again, and is told.
     pub(crate) fn keep(&self, plugin: CodeId, component: &Component) {
         if let Err(error) = self.try_keep(plugin, component) {
-            tracing::warn!(%plugin, error = %format!("{error:#}"), "compiled code is not kept; the plugin will be compiled again");
+            tracing::warn!(%plugin, error = %format!("{error:#}"), "failed to cache compiled code; the plugin \
+                will be compiled again");
         }
     }
 
@@ -188,7 +190,7 @@ fn check_private(folder: &Path) -> io::Result<()> {
     if mode & WRITTEN_BY_OTHERS == 0 {
         return Ok(());
     }
-    let why = "others than its owner may write to it, and what is in it is run as it is";
+    let why = "it is writable by other users, and its contents are executed as native code";
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }
 

@@ -34,7 +34,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     state.at_most("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(chunk.len()))?;
     let Some(mut sink) = context.data_mut().sink.take() else {
-        return Err(context.data_mut().fault(HostFault::because("a snapshot is saved to nowhere")));
+        return Err(context.data_mut().fault(HostFault::because("no snapshot is open for writing")));
     };
     // Written from the plugin's memory without a copy: the sink is out of the way for as long.
     let written = sink.write_all(chunk.as_le_slice(&context));
@@ -49,7 +49,7 @@ fn read(mut context: Context<'_>, limit: u32) -> Result<(Vec<u8>,)> {
     let limit = u64::from(limit.min(CHUNK_BYTES_MAX));
     fuel::charge(&mut context, fuel::CALL)?;
     let Some(source) = context.data_mut().source.as_mut() else {
-        return Err(context.data_mut().fault(HostFault::because("a snapshot is loaded from nowhere")));
+        return Err(context.data_mut().fault(HostFault::because("no snapshot is open for reading")));
     };
     // As many bytes as are asked for, however the source hands them out: the size of a chunk decides what the
     // plugin allocates, so it must be the same on every replica.

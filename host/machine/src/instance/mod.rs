@@ -156,9 +156,7 @@ impl WasmInstance {
         R: ComponentNamedList + Lift + 'static,
     {
         if mem::replace(&mut self.spent, true) {
-            return Err(HostFault::because(
-                "an instance of a plugin was called again after a trap or a fault",
-            ));
+            return Err(HostFault::because("a plugin instance was called again after a trap or a fault"));
         }
         let calling = |error: wasmtime::Error| HostFault::because(format!("calling a plugin: {error:#}"));
         self.store.data_mut().begin(terms.phase, terms.position);
@@ -284,14 +282,14 @@ fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
     let config = &plugin.config;
     if limits.memory_bytes_max > config.memory_reservation_bytes {
         return Err(HostFault::because(format!(
-            "the group allows {} bytes of memory, and this node has address space for {}: lift the limit of its process \
-             (`ulimit -v unlimited`)",
+            "the group allows {} bytes of memory, but this node has address space for only {}: raise the process \
+            limit (`ulimit -v unlimited`)",
             limits.memory_bytes_max, config.memory_reservation_bytes
         )));
     }
     if limits.table_elements_max > u64::from(config.table_elements_max) {
         return Err(HostFault::because(format!(
-            "the group allows {} table elements and this node's engine has room for {}: raise table_elements_max",
+            "the group allows {} table elements, but this node's engine supports only {}: raise table_elements_max",
             limits.table_elements_max, config.table_elements_max
         )));
     }
@@ -427,7 +425,7 @@ impl WasmInstance {
     /// Gets back what an instance was lent for a call.
     fn take_overlay(&mut self) -> Result<Overlay, HostFault> {
         let store = self.store.data_mut().store.take();
-        store.ok_or_else(|| HostFault::because("the overlay of a command is gone"))
+        store.ok_or_else(|| HostFault::because("the command's store overlay is missing"))
     }
 
     /// Lets a query or callback read the store. The overlay stays empty: writes are refused by the phase.

@@ -236,7 +236,7 @@ fn a_shared_folder_to_which_others_may_write_is_not_used() {
     fs::create_dir(&shared.folder).expect("made");
     fs::set_permissions(&shared.folder, fs::Permissions::from_mode(0o777)).expect("it is this user's");
     let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small() }).expect_err("it is open");
-    assert!(error.to_string().contains("others than its owner"), "{error}");
+    assert!(error.to_string().contains("writable by other users"), "{error}");
 }
 
 #[test]
@@ -255,5 +255,5 @@ fn a_folder_that_cannot_be_is_an_error() {
     fs::write(folder.path().join("code"), "a file").expect("written");
     let code_cache = Some(cache(&folder, None, ROOM));
     let error = Engine::new(&EngineConfig { code_cache, ..small() }).expect_err("no folder");
-    assert!(error.to_string().contains("for compiled code cannot be used"), "{error}");
+    assert!(error.to_string().contains("cannot use the code cache directory"), "{error}");
 }

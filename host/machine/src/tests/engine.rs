@@ -98,7 +98,7 @@ fn a_group_that_allows_more_than_the_engine_has_room_for_does_not_start() {
 fn settings_that_cannot_be_are_an_error() {
     let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small() })
         .expect_err("256 TiB of tables");
-    assert!(error.to_string().contains("does not start"), "{error}");
+    assert!(error.to_string().contains("failed to start"), "{error}");
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn a_wait_without_end_is_a_fault_of_the_host() {
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
     let held: Vec<_> = (0..2).map(|_| start(plugin.as_ref()).expect("there is room")).collect();
     let fault = start(plugin.as_ref()).err().expect("both places are taken");
-    assert!(fault.to_string().contains("2 instances live"), "{fault}");
+    assert!(fault.to_string().contains("2 instances are running"), "{fault}");
     assert!(fault.to_string().contains("raise plugin_instances_max"), "{fault}");
     drop(held);
     assert!(start(plugin.as_ref()).is_ok());
@@ -71,7 +71,7 @@ fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let fault = start(memory.as_ref()).err().expect("no room is left at all");
     assert!(fault.is_no_room(), "{fault}");
     assert!(
-        fault.to_string().contains("16 instances live, 15 of them of memory machines, and 16 may"),
+        fault.to_string().contains("16 instances are running (15 for memory machines), and the limit is 16"),
         "{fault}"
     );
     assert!(!store.has_room());
@@ -90,7 +90,7 @@ fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
     let first = start(large.as_ref()).expect("18 of 36 memories");
     let second = start(large.as_ref()).expect("the other 18");
     let fault = start(large.as_ref()).err().expect("no memory is left");
-    assert!(fault.to_string().contains("no room for another instance"), "{fault}");
+    assert!(fault.to_string().contains("cannot start another"), "{fault}");
     assert_eq!(engine.instances(), 2, "what did not come to be counts for nothing");
     drop((first, second));
     assert!(start(large.as_ref()).is_ok());

@@ -21,13 +21,12 @@ impl fmt::Display for BlockedOn {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Plugin(code) => {
-                write!(formatter, "it waits for the plugin {code}, which is fetched and compiled")
+                write!(formatter, "waiting for plugin {code} to be fetched and compiled")
             }
-            Self::Room => formatter.write_str(
-                "it waits for room for its instance: as many live on this node as may (plugin_instances_max)",
-            ),
+            Self::Room => formatter
+                .write_str("waiting for a free plugin instance: this node has reached plugin_instances_max"),
             Self::Preparation(index) => {
-                write!(formatter, "it waits for its checkpoint at entry {index}, which is being prepared")
+                write!(formatter, "waiting for the checkpoint at entry {index} to be prepared")
             }
         }
     }

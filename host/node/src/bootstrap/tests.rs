@@ -74,7 +74,7 @@ fn nobody_founds_while_one_is_missing_older_or_lists_others() {
     assert_eq!(waits(&mut bootstrap, Err(NotMet::Older)), BootstrapWait::Older(vec![NodeId(3)]));
     let other = Met { listed: nodes(&[1, 3]), ..new(3) };
     let wait = waits(&mut bootstrap, Ok(other));
-    assert!(wait.to_string().contains("of node 3 are 1, 3, and those of this one 1, 2, 3"), "{wait}");
+    assert!(wait.to_string().contains("lists 1, 3 on node 3, but 1, 2, 3 on this node"), "{wait}");
     // What was heard before that is too old.
     assert_eq!(bootstrap.hear(&answers([(2, Ok(new(2))), (3, Ok(new(3)))])), BootstrapStep::AskAgain);
 }

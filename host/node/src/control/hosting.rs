@@ -224,7 +224,8 @@ impl Hosting {
     fn mismatch(&mut self, group: GroupId, engine_fingerprint: &str) {
         if self.states.get(&group) != Some(&ReplicaState::Running) {
             let why = format!(
-                "the group runs on the engine {engine_fingerprint}, and this node has another one: run the same version of Quorate everywhere"
+                "the group requires engine {engine_fingerprint}, but this node has a different engine: run the \
+                same version of Quorate on all nodes"
             );
             self.states.insert(group, ReplicaState::Failed { why });
         }

@@ -50,9 +50,11 @@ impl fmt::Display for ChangeWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Placement(wait) => wait.fmt(formatter),
-            Self::Successor(to, from) => write!(formatter, "replica {to} to lead in place of node {from}"),
-            Self::Committed => formatter.write_str("a change of its members to be committed"),
-            Self::Known => formatter.write_str("most of its voters to know of the change"),
+            Self::Successor(to, from) => {
+                write!(formatter, "replica {to} to take over leadership from node {from}")
+            }
+            Self::Committed => formatter.write_str("a membership change to be committed"),
+            Self::Known => formatter.write_str("a majority of voters to learn of the change"),
         }
     }
 }

@@ -177,7 +177,7 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
     let wanted = group.upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
     let max = policy.group_memory_bytes_max;
     (wanted > max)
-        .then(|| format!("its address space allows a memory_bytes_max of {max}, and not of {wanted}"))
+        .then(|| format!("its address space limits memory_bytes_max to {max}, but {wanted} is required"))
 }
 
 /// Whether a group with a replica on this node is about to run this plugin.

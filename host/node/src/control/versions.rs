@@ -45,7 +45,7 @@ impl fmt::Display for UpgradeWait {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         match self {
-            Self::Compiled(nodes) => write!(formatter, "node {} to have compiled the plugin", list(nodes)),
+            Self::Compiled(nodes) => write!(formatter, "node {} to compile the plugin", list(nodes)),
             Self::Absent(nodes) => write!(formatter, "node {}, which cannot be reached", list(nodes)),
             Self::Applied => formatter.write_str("the activation to be applied"),
         }

@@ -22,8 +22,8 @@ impl fmt::Display for Conditions {
             Self::Disturbed => {
                 "on a replica that was restarted and answered queries and callbacks in between"
             }
-            Self::FromSnapshot => "on a replica that began from a snapshot",
-            Self::Repacked => "when the same commands were packed into entries of the log in another way",
+            Self::FromSnapshot => "on a replica that started from a snapshot",
+            Self::Repacked => "when the same commands were batched into log entries differently",
         })
     }
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Difference {
         let command = shown(command);
         write!(
             formatter,
-            "at command {number} ({command}) {what} {first} at first, and {second} {conditions}"
+            "at command {number} ({command}) {what} {first} in the first run, but {second} {conditions}"
         )
     }
 }
@@ -67,18 +67,18 @@ pub(super) fn between_calls(
         (first, second) => first == second,
     };
     let counted = |count: usize, call: &Call, what: &str| {
-        if count == 0 { format!("no {what}") } else { format!("{count} {what} of {}", outcome(call)) }
+        if count == 0 { format!("no {what}") } else { format!("{count} {what} with {}", outcome(call)) }
     };
     if !same_outcome {
         Some(("the outcome was", outcome(first), outcome(second)))
     } else if first.events != second.events {
         let events = |call: &Call| counted(call.events.len(), call, "events");
-        Some(("what it emitted was", events(first), events(second)))
+        Some(("the plugin emitted", events(first), events(second)))
     } else if first.timers != second.timers {
-        let timers = |call: &Call| counted(call.timers.len(), call, "changes of timers");
-        Some(("what it did to timers was", timers(first), timers(second)))
+        let timers = |call: &Call| counted(call.timers.len(), call, "timer changes");
+        Some(("the plugin made", timers(first), timers(second)))
     } else if with_fuel && first.fuel != second.fuel {
-        Some(("the fuel it burnt was", first.fuel.to_string(), second.fuel.to_string()))
+        Some(("the fuel used was", first.fuel.to_string(), second.fuel.to_string()))
     } else {
         None
     }
@@ -89,9 +89,9 @@ fn outcome(call: &Call) -> String {
         Outcome::Reply(reply) => format!("the reply {}", shown(reply)),
         Outcome::Rejection(rejection) => format!("the rejection {}", shown(rejection)),
         Outcome::Trapped(trap) => format!("a trap ({})", trap.kind),
-        Outcome::Frozen => "nothing: the group is frozen".to_owned(),
-        Outcome::Full => "nothing: the group is full".to_owned(),
-        Outcome::Session(_) => "nothing: it is about a session".to_owned(),
+        Outcome::Frozen => "none (the group is frozen)".to_owned(),
+        Outcome::Full => "none (the group is full)".to_owned(),
+        Outcome::Session(_) => "none (a session operation)".to_owned(),
     }
 }
 

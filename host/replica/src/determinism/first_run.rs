@@ -189,14 +189,14 @@ impl<'a> FirstRun<'a> {
         let last = entry.command + log::count(entry).saturating_sub(1);
         let migrations = [&first.result, &second.result].map(|result| {
             result.activation.as_ref().map(|record| match &record.failure {
-                None => "took on the state".to_owned(),
-                Some(why) => format!("refused ({why})"),
+                None => "succeeded".to_owned(),
+                Some(why) => format!("failed ({why})"),
             })
         });
         if let [Some(first), Some(second)] = migrations
             && first != second
         {
-            return Err(self.differ(last, ("a migration behind it", first, second), conditions));
+            return Err(self.differ(last, ("the subsequent migration", first, second), conditions));
         }
         if first.saved != second.saved {
             return Err(self.differ(last, saved(first, &second), conditions));
@@ -204,7 +204,7 @@ impl<'a> FirstRun<'a> {
         if first.applied != second.applied {
             let digests = [&first.applied, &second.applied].map(|point| point.digest.to_string());
             let [first, second] = digests;
-            return Err(self.differ(last, ("the digest of the state was", first, second), conditions));
+            return Err(self.differ(last, ("the state digest was", first, second), conditions));
         }
         Ok(())
     }
@@ -279,7 +279,7 @@ impl<'a> FirstRun<'a> {
         match fault {
             ReplicaFault::Diverged { index, .. } => {
                 let entry = self.log.iter().find(|entry| entry.index == index).unwrap_or(&self.log[place]);
-                let said = ("applying the log again came to", "one thing".into(), "another".into());
+                let said = ("replaying the log gave", "one result".into(), "another".into());
                 self.differ(entry.command, said, conditions)
             }
             other => DeterminismFailure::Host(other),

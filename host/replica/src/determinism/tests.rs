@@ -254,7 +254,7 @@ fn a_migration_that_does_not_do_the_same_everywhere_is_found() {
         assert_eq!(found.conditions, Conditions::Disturbed);
         let message = found.to_string();
         assert!(
-            message.contains("a migration behind it took on the state at first, and refused"),
+            message.contains("the subsequent migration succeeded in the first run, but failed"),
             "{message}"
         );
     }
@@ -327,7 +327,7 @@ fn what_comes_from_outside_is_found() {
         assert_eq!((found.number, found.conditions), (1, Conditions::Disturbed));
         let message = found.to_string();
         assert!(
-            message.starts_with("at command 1 (\"\") the outcome was the reply \"0\" at first, and"),
+            message.starts_with("at command 1 (\"\") the outcome was the reply \"0\" in the first run, but"),
             "{message}"
         );
     }

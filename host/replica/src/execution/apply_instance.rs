@@ -134,7 +134,7 @@ impl ApplyInstance {
         let place = |position: Position| (position.index, position.ordinal);
         if place(position) <= place(self.last) {
             return Err(HostFault::because(format!(
-                "{position:?} was to be applied by an instance that stands at {:?}",
+                "cannot apply {position:?} on an instance that is at {:?}",
                 self.last
             )));
         }

@@ -140,7 +140,7 @@ impl Execution for RepeatedEntry<'_> {
             return Ok(());
         }
         let called = task.perform(self.start, self.instance, position, Overlay::empty(), timers);
-        let (call, _) = called.map_err(ReplicaFault::while_doing("applying a command again"))?;
+        let (call, _) = called.map_err(ReplicaFault::while_doing("replaying a command"))?;
         if matches!(call.outcome, Outcome::Trapped(_)) {
             self.has_trapped = true;
             return Ok(());
@@ -180,6 +180,6 @@ pub(crate) fn rebuild(
 }
 
 pub(crate) fn missing(index: u64) -> ReplicaFault {
-    let fault = HostFault::because(format!("the log does not hold entry {index}, which was applied"));
+    let fault = HostFault::because(format!("applied entry {index} is missing from the log"));
     ReplicaFault::Host { doing: "reading the log", fault }
 }

@@ -116,7 +116,7 @@ impl<'a> Task<'a> {
         let (mut call, store) = match self {
             Self::Command(command) | Self::Once(_, command) => instance.apply(position, command, store)?,
             Self::Session(_) => {
-                return Err(HostFault::because("a machine has nothing to do with sessions"));
+                return Err(HostFault::because("a session operation cannot be passed to a plugin"));
             }
             Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, *id, store)?,
             // Set by the plugin that the group ran before.
@@ -124,7 +124,7 @@ impl<'a> Task<'a> {
         };
         if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
             // What the watchdog does depends on the node, so it is never what came of a command.
-            return Err(HostFault::because(format!("the watchdog ended a command: {message}")));
+            return Err(HostFault::because(format!("the watchdog interrupted a command: {message}")));
         }
         if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {
             let trap = if start.plugin.has_timers() {

@@ -32,7 +32,7 @@ fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
     }
     for place in [at(4, 0), at(3, 7)] {
         let fault = apply(place).expect_err("it has seen that, or what is behind it");
-        assert!(fault.contains("stands at"), "{fault}");
+        assert!(fault.contains("instance that is at"), "{fault}");
     }
     assert_eq!(apply(at(4, 1)), Ok(Outcome::Reply("4".into())));
 }

@@ -75,7 +75,7 @@ impl History for MemoryHistory {
             found.push(entry.clone());
         }
         if found.first().is_none_or(|entry| entry.index != first) {
-            return Err(HostFault::because(format!("the log does not hold entry {first}")));
+            return Err(HostFault::because(format!("entry {first} is missing from the log")));
         }
         Ok(found)
     }

@@ -88,7 +88,7 @@ pub trait Instance: Send {
     /// plugin without timers.
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let _ = (position, store);
-        Err(HostFault::because(format!("timer {id} fired of a plugin that has no timers")))
+        Err(HostFault::because(format!("timer {id} fired for a plugin that has no timers")))
     }
 
     /// Answers a query, as of the applied position `at`. A memory machine answers from its memory and ignores

@@ -321,8 +321,10 @@ impl Successor {
     fn become_base(self, start: &ReplicaStart, point: &AppliedPoint) -> Result<TakenOver, ReplicaFault> {
         let Self { instance, index, mut writer, tail, .. } = self;
         if index + 1 != point.index {
-            let fault =
-                HostFault::because(format!("a successor at entry {index} takes over at {}", point.index));
+            let fault = HostFault::because(format!(
+                "a successor instance at entry {index} cannot take over at entry {}",
+                point.index
+            ));
             return Err(ReplicaFault::Host { doing: "finishing a snapshot", fault });
         }
         let mut header = start.header(point.clone());

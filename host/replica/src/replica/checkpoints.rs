@@ -23,7 +23,8 @@ impl Replica {
             None => Ok(Ok(())),
         };
         if let (Ok(Err(fault)), Machine::Memory(machine)) = (&result, &mut self.machine) {
-            tracing::info!(group = %self.start.group.name, %fault, "a checkpoint is dropped: a snapshot takes its place");
+            tracing::info!(group = %self.start.group.name, %fault, "dropping a checkpoint that is superseded by \
+                a snapshot");
             machine.pending = None;
         }
         let result = result.map(|_| ());

@@ -39,7 +39,7 @@ pub struct ReplicaStart {
 
 impl ReplicaStart {
     pub(crate) fn begins_behind(&self) -> Result<u64, ReplicaFault> {
-        self.history.begins_behind().map_err(ReplicaFault::while_doing("looking where the log begins"))
+        self.history.begins_behind().map_err(ReplicaFault::while_doing("finding the start of the log"))
     }
 
     pub(crate) fn header(&self, point: AppliedPoint) -> SnapshotHeader {

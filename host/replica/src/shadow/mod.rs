@@ -85,9 +85,7 @@ pub struct ShadowRun {
 #[derive(Debug, thiserror::Error)]
 pub enum ShadowFailure {
     /// The log to be replayed changes the plugin itself.
-    #[error(
-        "entry {index} of its log, behind its newest snapshot, changed the version of its plugin or its settings"
-    )]
+    #[error("log entry {index}, after the newest snapshot, changed the group's plugin version or settings")]
     Activated { index: u64 },
     /// A copy met a failure of the host.
     #[error("{0}")]
@@ -118,10 +116,10 @@ impl ShadowRun {
             for entry in page.map_err(ReplicaFault::while_doing("reading the log"))? {
                 bytes = bytes.saturating_add(u64::try_from(entry.body.encode().len()).unwrap_or(u64::MAX));
                 report.stopped = match () {
-                    () if report.entries >= limits.entries_max => Some("the most entries were replayed"),
-                    () if bytes > limits.bytes_max => Some("the most bytes of entries were replayed"),
-                    () if fuel >= limits.fuel_max => Some("the most fuel was burnt"),
-                    () if !goes_on() => Some("the time was over"),
+                    () if report.entries >= limits.entries_max => Some("the entry limit was reached"),
+                    () if bytes > limits.bytes_max => Some("the byte limit was reached"),
+                    () if fuel >= limits.fuel_max => Some("the fuel limit was reached"),
+                    () if !goes_on() => Some("the time limit was reached"),
                     () => None,
                 };
                 if report.stopped.is_some() {
@@ -162,7 +160,7 @@ impl ShadowRun {
         };
         let copy = InMemoryReplica::open_on(start, disk)?;
         if self.base.as_ref().is_some_and(|base| copy.index() != base.header.point.index) {
-            let fault = HostFault::because("its newest snapshot does not load");
+            let fault = HostFault::because("the newest snapshot failed to load");
             return Err(ReplicaFault::Host { doing: "copying a group", fault });
         }
         Ok(copy)

@@ -109,7 +109,7 @@ impl StreamMark {
     /// The pairs of the block that comes next, which has so many bytes with its header.
     fn take(&mut self, block: Bytes, checksum: u32) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         if crc32c::crc32c(&block) != checksum {
-            return Err(damaged("the checksum of a block does not fit"));
+            return Err(damaged("block checksum mismatch"));
         }
         self.checksum = crc32c::crc32c_append(self.checksum, &checksum.to_le_bytes());
         self.offset =
@@ -124,7 +124,7 @@ impl StreamMark {
             let value = part(&mut block)?;
             let last = pairs.last().map(|(last, _)| last).or(self.last_key.as_ref());
             if last.is_some_and(|last| *last >= key) {
-                return Err(damaged("its keys do not ascend"));
+                return Err(damaged("keys are not in ascending order"));
             }
             pairs.push((key, value));
         }
@@ -136,7 +136,7 @@ impl StreamMark {
 
     fn check_end(&self, pairs: u64, checksum: u32) -> Result<(), HostFault> {
         if pairs != self.pairs || checksum != end_checksum(self.pairs, self.checksum) {
-            return Err(damaged("blocks are missing or doubled"));
+            return Err(damaged("blocks are missing or duplicated"));
         }
         Ok(())
     }
@@ -144,12 +144,12 @@ impl StreamMark {
 
 pub(super) fn check_magic(magic: [u8; MAGIC_BYTES]) -> Result<(), HostFault> {
     if magic[..7] != MAGIC[..7] {
-        return Err(damaged("it does not begin as one"));
+        return Err(damaged("invalid header"));
     }
     if magic != MAGIC {
         return Err(HostFault::because(format!(
-            "a snapshot of a store has format {}, and this version of Quorate reads format {}: run the \
-            version that wrote it",
+            "the store snapshot has format {}, but this version of Quorate reads format {}: run the version that \
+            wrote it",
             magic[7], MAGIC[7]
         )));
     }
@@ -213,7 +213,7 @@ impl StreamDecoder {
             return if self.unread().is_empty() {
                 Ok(None)
             } else {
-                Err(damaged("something stands behind its end"))
+                Err(damaged("unexpected trailing data"))
             };
         }
         if self.mark.offset == 0 {
@@ -235,7 +235,7 @@ impl StreamDecoder {
             return self.next_block();
         }
         if bytes > BLOCK_BYTES_MAX {
-            return Err(damaged("a block claims to be larger than any may be"));
+            return Err(damaged("a block exceeds the maximum size"));
         }
         let Ok(checksum) = header.try_get_u32_le() else { return Ok(None) };
         let bytes = usize::try_from(bytes).map_err(|error| HostFault::new("reading a block", error))?;
@@ -279,7 +279,7 @@ impl<'a> BlockReader<'a> {
             return self.check_end().map(|()| None);
         }
         if length > BLOCK_BYTES_MAX {
-            return Err(damaged("a block claims to be larger than any may be"));
+            return Err(damaged("a block exceeds the maximum size"));
         }
         let checksum = u32::from_le_bytes(self.array()?);
         let mut block =
@@ -296,7 +296,7 @@ impl<'a> BlockReader<'a> {
         let mut rest = [0; 1];
         match self.source.read(&mut rest)? {
             0 => Ok(()),
-            _ => Err(damaged("something stands behind its end")),
+            _ => Err(damaged("unexpected trailing data")),
         }
     }
 
@@ -308,7 +308,7 @@ impl<'a> BlockReader<'a> {
 
     fn read(&mut self, bytes: &mut [u8]) -> Result<(), HostFault> {
         self.source.read_exact(bytes).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => damaged("it ends too early"),
+            ErrorKind::UnexpectedEof => damaged("unexpected end of data"),
             _ => error.into(),
         })
     }
@@ -325,5 +325,5 @@ fn part(block: &mut Bytes) -> Result<Bytes, HostFault> {
 }
 
 fn damaged(how: &str) -> HostFault {
-    HostFault::because(format!("the snapshot of a store is damaged: {how}"))
+    HostFault::because(format!("the store snapshot is damaged: {how}"))
 }

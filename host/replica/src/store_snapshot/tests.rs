@@ -125,7 +125,7 @@ fn a_stream_cut_anywhere_is_noticed() {
         assert!(read(&content[..end]).is_err(), "{end} bytes of {}", content.len());
     }
     let longer = [&content[..], b"x"].concat();
-    assert!(read(&longer).expect_err("one byte too many").to_string().contains("behind its end"));
+    assert!(read(&longer).expect_err("one byte too many").to_string().contains("trailing data"));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn another_format_is_told_from_damage() {
     content[7] = 2;
     let error = read(&content).expect_err("from the future");
     assert!(error.to_string().contains("format 2"), "{error}");
-    assert!(read(b"not at all a snapshot").expect_err("nonsense").to_string().contains("begin"));
+    assert!(read(b"not at all a snapshot").expect_err("nonsense").to_string().contains("invalid header"));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_length_that_lies_is_not_believed() {
     let mut content = written(&[pairs(1, 1)]);
     content[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = read(&content).expect_err("4 GiB are not there");
-    assert!(error.to_string().contains("larger"), "{error}");
+    assert!(error.to_string().contains("exceeds the maximum size"), "{error}");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn pieces_that_are_damaged_are_noticed() {
         assert!(decoded(&content[..place], 11).is_err(), "{place} bytes");
     }
     let longer = [&content[..], b"x"].concat();
-    assert!(decoded(&longer, 1_000).expect_err("one byte too many").to_string().contains("behind its end"));
+    assert!(decoded(&longer, 1_000).expect_err("one byte too many").to_string().contains("trailing data"));
 }
 
 #[test]

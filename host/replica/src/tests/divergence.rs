@@ -50,7 +50,7 @@ fn a_replica_that_noted_something_else_stops_and_says_since_when() {
         let fault = verdict(&mut host, other(attested), 2).expect_err("it has diverged");
         assert!(matches!(fault, ReplicaFault::Outvoted { agreed: 2, index } if index == attested.index));
         let said = fault.to_string();
-        assert!(said.contains("at entry 2 all still agreed"), "{said}");
+        assert!(said.contains("all replicas still agreed at entry 2"), "{said}");
         let entry = host.disk.history.push(1, EntryBody::Empty);
         assert!(matches!(host.replica.apply(&entry), Err(ReplicaFault::Stopped { .. })));
     }

@@ -95,11 +95,11 @@ impl Found {
         let text = String::from_utf8(text).map_err(|_| damaged("it is not text"))?;
         let mut lines = text.lines();
         if lines.next() != Some(TITLE) {
-            return Err(damaged("its first line is another"));
+            return Err(damaged("unexpected first line"));
         }
         // The format stands first, so that another version's can be told whatever else it holds.
         let format = field(lines.next(), "format").and_then(|value| value.parse().ok());
-        let format = format.ok_or_else(|| damaged("it does not name its format"))?;
+        let format = format.ok_or_else(|| damaged("the format is missing or invalid"))?;
         if !(FORMAT_WITHOUT_CLUSTER..=FOLDER_FORMAT).contains(&format) {
             return Err(StorageError::OtherFormat {
                 path: folder.to_owned(),
@@ -107,23 +107,22 @@ impl Found {
                 supported: FOLDER_FORMAT,
             });
         }
-        let cluster =
-            field(lines.next(), "cluster").ok_or_else(|| damaged("it does not name its cluster"))?;
+        let cluster = field(lines.next(), "cluster").ok_or_else(|| damaged("the cluster name is missing"))?;
         let node = field(lines.next(), "node").and_then(|value| value.parse().ok());
-        let node = NodeId(node.ok_or_else(|| damaged("it does not name its node"))?);
+        let node = NodeId(node.ok_or_else(|| damaged("the node ID is missing or invalid"))?);
         let id = field(lines.next(), "folder").and_then(|value| u64::from_str_radix(value, 16).ok());
-        let id = FolderId(id.ok_or_else(|| damaged("it does not say which folder it is"))?);
+        let id = FolderId(id.ok_or_else(|| damaged("the directory ID is missing or invalid"))?);
         let complete = field(lines.next(), "complete").and_then(|value| value.parse().ok());
-        let complete = complete.ok_or_else(|| damaged("it does not say whether the folder is complete"))?;
+        let complete = complete.ok_or_else(|| damaged("the `complete` field is missing or invalid"))?;
         let member_of = match format {
             FORMAT_WITHOUT_CLUSTER => None,
             _ => {
                 let member_of = read_cluster(lines.next(), lines.next());
-                Some(member_of.ok_or_else(|| damaged("it does not say which cluster it belongs to"))?)
+                Some(member_of.ok_or_else(|| damaged("the cluster ID or the list of founders is invalid"))?)
             }
         };
         if lines.next().is_some() || !text.ends_with('\n') {
-            return Err(damaged("it does not end where it should"));
+            return Err(damaged("unexpected content at the end of the file"));
         }
         if cluster != expected.cluster {
             return Err(StorageError::OtherCluster {

@@ -28,7 +28,7 @@ impl DataFolder {
         let read = text.trim_end().split_once(' ').and_then(|(changes, step)| {
             Some(Security { changes: changes.parse().ok()?, step: step.parse().ok()? })
         });
-        let why = "it does not say what is done with clients that show no token".to_owned();
+        let why = "the policy for clients without a token is missing or invalid".to_owned();
         read.map(Some).ok_or(StorageError::DamagedIdentity { path, why })
     }
 

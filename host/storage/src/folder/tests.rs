@@ -128,10 +128,13 @@ fn the_folder_of_another_node_is_refused() {
         "{error}"
     );
     assert!(
-        error.to_string().contains("belongs to node 1 of cluster \"test\", and this is node 2"),
+        error.to_string().contains("belongs to node 1 of cluster \"test\", but this is node 2"),
         "{error}"
     );
-    assert!(error.to_string().contains("only a node that has never run begins with an empty one"), "{error}");
+    assert!(
+        error.to_string().contains("use an empty directory only for a node that has never run"),
+        "{error}"
+    );
 }
 
 #[test]

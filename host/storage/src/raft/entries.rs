@@ -38,7 +38,7 @@ impl RaftStore {
             return Err(StorageError::LogOrder {
                 group,
                 what: format!(
-                    "entries {first} to {last} were asked for, and it ends with index {}",
+                    "entries {first} to {last} were requested, but the log ends at index {}",
                     held.last.index
                 ),
             });

@@ -43,7 +43,7 @@ impl History for GroupHistory {
         let committed = self.committed.load(Ordering::Acquire);
         if last > committed {
             return Err(HostFault::because(format!(
-                "entry {last} of group {group} was asked for, and only {committed} is known to be committed"
+                "entry {last} of group {group} was requested, but the known commit index is {committed}"
             )));
         }
         let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);

@@ -102,7 +102,7 @@ impl RaftStore {
         for entry in self.scan(group, truncated.index.saturating_add(1), held.last.index) {
             let entry = entry?;
             if entry.term < last.term {
-                let what = format!("its term {} is less than the term {} before it", entry.term, last.term);
+                let what = format!("its term {} is lower than the preceding term {}", entry.term, last.term);
                 return Err(corruption(group, Some(entry.index), what));
             }
             log.push(&entry).map_err(|error| corruption(group, Some(entry.index), error.to_string()))?;

@@ -73,13 +73,13 @@ impl RaftStore {
             })?;
         let Some(record) = record.map(Bytes::from) else {
             return match self.has_plugin(digest) {
-                true => Err(damaged("they are missing".into())),
+                true => Err(damaged("the data is missing".into())),
                 false => Ok(None),
             };
         };
         let bytes = record.slice_ref(unseal(key, &record).map_err(damaged)?);
         if PluginDigest::of(&bytes) != digest {
-            return Err(damaged("they have another digest".into()));
+            return Err(damaged("digest mismatch".into()));
         }
         Ok(Some(bytes))
     }
@@ -136,7 +136,7 @@ pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDig
                 plugins.insert(digest, bytes);
             }
             // The plugin is as if it were not there: it is fetched again when it is needed.
-            Err(what) => tracing::warn!(%digest, what, "the record of a plugin is damaged"),
+            Err(what) => tracing::warn!(%digest, what, "plugin record is damaged"),
         }
     }
     Ok(plugins)

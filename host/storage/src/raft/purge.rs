@@ -143,8 +143,8 @@ impl Shared {
 
     fn run(&self) {
         let ended = catch_unwind(AssertUnwindSafe(|| self.purge_when_due())).unwrap_or_else(|_| {
-            let (path, message) = (self.database.path.clone(), "the thread that does so panicked".to_owned());
-            Err(StorageError::Database { path, action: "take entries from segments", message })
+            let (path, message) = (self.database.path.clone(), "the purge thread panicked".to_owned());
+            Err(StorageError::Database { path, action: "import entries from segments", message })
         });
         self.stop(ended.err());
     }

@@ -62,7 +62,7 @@ impl SegmentedLog {
         // A process may have ended between making the next segment and ending the newest, but not behind a write to it.
         for next in others.iter().filter(|other| other.number > newest.number) {
             if replay(next, |_, _| {})? != (Replayed::Open { offset: 0 }) {
-                return Err(newest.damaged(format!("byte {offset}: its end is missing")));
+                return Err(newest.damaged(format!("byte {offset}: the segment is truncated")));
             }
         }
         if let Some(last) = ended.back() {

@@ -88,7 +88,7 @@ impl<'a> Staging<'a> {
             return Err(StorageError::LogOrder {
                 group,
                 what: format!(
-                    "a snapshot at index {} cannot replace a log that begins behind index {}",
+                    "a snapshot at index {} cannot replace a log that starts after index {}",
                     truncated.index, held.facts.truncated.index
                 ),
             });
@@ -104,7 +104,7 @@ impl<'a> Staging<'a> {
         let (Some(first), Some(new_last)) = (entries.first(), entries.last()) else { return Ok(()) };
         if first.index <= facts.truncated.index || first.index - 1 > last.index {
             return disorder(format!(
-                "entries from index {} on do not follow a log that begins behind index {} and ends with index {}",
+                "entries from index {} are not contiguous with a log that starts after index {} and ends at index {}",
                 first.index, facts.truncated.index, last.index
             ));
         }
@@ -115,7 +115,7 @@ impl<'a> Staging<'a> {
         }
         // The end of a range of keys is excluded, and this must be one.
         if new_last.index == u64::MAX {
-            return disorder(format!("there is no index {} in a log", u64::MAX));
+            return disorder(format!("invalid log index {}", u64::MAX));
         }
         self.updates.append(group, entries);
         self.slots.insert(group, Some(Slot::Held(Held { facts, last: new_last.point() })));
@@ -136,7 +136,7 @@ impl<'a> Staging<'a> {
             return Err(StorageError::LogOrder {
                 group,
                 what: format!(
-                    "it cannot be cut through index {}, because it ends with index {}",
+                    "cannot compact through index {}, because the log ends at index {}",
                     truncated.index, last.index
                 ),
             });

@@ -141,7 +141,7 @@ impl RaftStore {
             segments.purge_after(&updates);
             if let Err(error) = release(&self.database, &updates) {
                 // The batch is written all the same.
-                tracing::warn!(%error, "the room of a log is not freed before the next purge");
+                tracing::warn!(%error, "failed to free log space; it will be freed by the next purge");
             }
         }
         Ok(refused)

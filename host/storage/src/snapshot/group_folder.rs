@@ -42,7 +42,7 @@ impl GroupFolder {
         if path.is_dir() {
             for name in names(&path)? {
                 let Some(dir) = SnapshotDir::of(&name) else {
-                    tracing::warn!(%group, name, "something that is no snapshot stands among the snapshots; it is left alone");
+                    tracing::warn!(%group, name, "ignoring an unexpected entry in the snapshot directory");
                     continue;
                 };
                 let folder = path.join(&name);
@@ -67,7 +67,7 @@ impl GroupFolder {
                                 superseded.extend(snapshots.add(index, finished));
                             }
                             Err(what) => {
-                                tracing::warn!(%group, index, what, "a snapshot is damaged and is not used");
+                                tracing::warn!(%group, index, what, "ignoring a damaged snapshot");
                                 snapshots.damaged.push(folder);
                             }
                         }
@@ -157,7 +157,7 @@ impl GroupFolder {
             for obsolete in snapshots.take_obsolete(index, self.kept.load(Ordering::Relaxed)) {
                 // An old snapshot is only in the way, and the next one that is installed tries again.
                 if let Err(error) = self.remove(&mut snapshots, &obsolete.dir.path(&self.path)) {
-                    tracing::warn!(group = %self.group, %error, "an old snapshot cannot be removed");
+                    tracing::warn!(group = %self.group, %error, "failed to remove an old snapshot");
                 }
             }
         }
@@ -204,7 +204,7 @@ impl GroupFolder {
         sync_folder(from)?;
         let dir = SnapshotDir::Finished { index, generation: snapshots.next_number() };
         let to = dir.path(&self.path);
-        fs::rename(from, &to).map_err(StorageError::io("place the snapshot", &to))?;
+        fs::rename(from, &to).map_err(StorageError::io("install the snapshot", &to))?;
         if let Err(error) = sync_folder(&self.path) {
             // The next process must not take for a snapshot what a power failure may undo.
             let _ = fs::rename(&to, from);
@@ -243,7 +243,7 @@ impl GroupFolder {
         let mut snapshots = self.lock();
         self.prepare(&mut snapshots)?;
         if snapshots.receiving {
-            let why = "another one is being received; try again when that one is done".into();
+            let why = "another snapshot is being received; retry when it is done".into();
             return Err(StorageError::SnapshotRefused { group: self.group, why });
         }
         snapshots.receiving = true;
@@ -294,11 +294,11 @@ pub(super) fn read_manifest(folder: &Path, group: GroupId) -> Result<Manifest, S
 fn check_finished(folder: &Path, group: GroupId, index: u64) -> Result<Manifest, String> {
     let manifest = read_manifest(folder, group)?;
     if manifest.index() != index {
-        return Err(format!("its manifest is of index {}", manifest.index()));
+        return Err(format!("its manifest is for index {}", manifest.index()));
     }
     match &manifest.form {
         Form::Data => check_size(&folder.join(DATA), manifest.info.bytes)?,
-        Form::Stream => return Err("its manifest is of one that is being sent".into()),
+        Form::Stream => return Err("its manifest is for a streamed snapshot".into()),
         Form::Tables(tables) => check_tables(folder, &tables.bytes)?,
     }
     Ok(manifest)
@@ -314,7 +314,7 @@ fn check_size(path: &Path, bytes: u64) -> Result<(), String> {
     if size == bytes {
         Ok(())
     } else {
-        Err(format!("its data has {size} bytes, and its manifest says {bytes}"))
+        Err(format!("its data has {size} bytes, but its manifest declares {bytes}"))
     }
 }
 

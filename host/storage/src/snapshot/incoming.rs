@@ -59,11 +59,13 @@ impl IncomingSnapshot {
         let refused = |why: String| StorageError::SnapshotRefused { group, why };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
         if manifest.form != Form::Data {
-            return Err(refused("it is not one that is kept in a file".into()));
+            return Err(refused("expected a file-based snapshot".into()));
         }
         if manifest.info.bytes != total_bytes {
-            let why =
-                format!("{total_bytes} bytes are announced, and its manifest says {}", manifest.info.bytes);
+            let why = format!(
+                "{total_bytes} bytes were announced, but its manifest declares {}",
+                manifest.info.bytes
+            );
             return Err(refused(why));
         }
         if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.bytes == manifest.bytes) {
@@ -110,7 +112,7 @@ impl IncomingSnapshot {
             let Some(chunk) = self.manifest.chunk_at(transfer.received) else {
                 return Err(wrong(
                     &self.manifest,
-                    format!("more than its {} bytes came", self.manifest.info.bytes),
+                    format!("received more than the expected {} bytes", self.manifest.info.bytes),
                 ));
             };
             let (part, rest) = bytes.split_at(bytes.len().min(chunk.bytes - transfer.chunk.len()));
@@ -142,13 +144,13 @@ impl IncomingSnapshot {
             return self.store.deliver_again(self.manifest.index(), &self.manifest.info.header).ok_or_else(
                 || StorageError::SnapshotRefused {
                     group: self.manifest.group,
-                    why: "it was here and has been removed meanwhile; send it again".into(),
+                    why: "the local copy was removed during the transfer; send it again".into(),
                 },
             );
         };
         let (received, total) = (transfer.received, self.manifest.info.bytes);
         if received != total {
-            return Err(wrong(&self.manifest, format!("only {received} of its {total} bytes came")));
+            return Err(wrong(&self.manifest, format!("received only {received} of {total} bytes")));
         }
         transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.folder.join(DATA)))?;
         // Dropped from here on, it has nothing to note.
@@ -246,7 +248,7 @@ impl Drop for IncomingSnapshot {
             if !transfer.file.has_failed()
                 && let Err(error) = transfer.note()
             {
-                tracing::warn!(%error, "what came of a snapshot is not kept");
+                tracing::warn!(%error, "failed to keep a partially received snapshot");
             }
             self.store.lock().receiving = false;
         }

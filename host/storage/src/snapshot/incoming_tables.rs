@@ -74,7 +74,7 @@ impl IncomingTables {
         let refused = |why: String| StorageError::SnapshotRefused { group, why };
         let manifest = Manifest::read(group, manifest.clone()).map_err(refused)?;
         if manifest.form != Form::Stream {
-            return Err(refused("it is not one that is made while it is sent".into()));
+            return Err(refused("expected a streamed snapshot".into()));
         }
         let header = manifest.info.header.clone();
         if store.find(manifest.index()).is_ok_and(|finished| finished.manifest.info.header == header) {
@@ -143,12 +143,12 @@ impl IncomingTables {
             return self.store.deliver_again(index, &self.header).ok_or_else(|| {
                 StorageError::SnapshotRefused {
                     group: self.store.group,
-                    why: "it was here and has been removed meanwhile; send it again".into(),
+                    why: "the local copy was removed during the transfer; send it again".into(),
                 }
             });
         };
         if !transfer.decoder.has_ended() {
-            return Err(self.damaged("it has not come to its end".into()));
+            return Err(self.damaged("the stream is incomplete".into()));
         }
         let written = transfer.writer.close()?;
         let mut tables = transfer.tables.clone();

@@ -122,37 +122,40 @@ impl Manifest {
     /// Reads a manifest of this group, or says what is wrong with it.
     pub(super) fn read(group: GroupId, bytes: Bytes) -> Result<Self, String> {
         if bytes.len() > MANIFEST_BYTES_MAX {
-            return Err(format!("its manifest has {} bytes, and may have {MANIFEST_BYTES_MAX}", bytes.len()));
+            return Err(format!(
+                "its manifest is {} bytes, which exceeds the limit of {MANIFEST_BYTES_MAX}",
+                bytes.len()
+            ));
         }
         let message =
             SnapshotManifest::decode(unseal(KEY, &bytes).map_err(|what| format!("its manifest: {what}"))?)
                 .map_err(|error| format!("its manifest cannot be read: {error}"))?;
         if message.group != group.0 {
-            return Err(format!("its manifest is of group {}", message.group));
+            return Err(format!("its manifest is for group {}", message.group));
         }
         let kind = match message.kind() {
             snapshot_manifest::Kind::Memory => MachineKind::Memory,
             snapshot_manifest::Kind::Store => MachineKind::Store,
             snapshot_manifest::Kind::Unspecified => {
-                return Err("it is of a kind of machine that this version does not know".into());
+                return Err("its machine kind is not supported by this version".into());
             }
         };
         let plugin = PluginDigest::try_from(message.plugin.as_ref()).map_err(|error| error.to_string())?;
         let point = AppliedPoint::decode(&message.applied_point).map_err(|fault| fault.to_string())?;
         if (point.index, point.term) != (message.index, message.term) {
-            return Err("its manifest names two places in the log".into());
+            return Err("its manifest has conflicting log positions".into());
         }
         let tail = if message.saved_point.is_empty() {
             None
         } else {
             let saved = AppliedPoint::decode(&message.saved_point).map_err(|fault| fault.to_string())?;
             if saved.index >= point.index || message.saved_bytes > message.data_bytes {
-                return Err("its manifest has more saved than there is".into());
+                return Err("its manifest declares more saved bytes than the data contains".into());
             }
             Some(Box::new(SnapshotTail { saved, saved_bytes: message.saved_bytes }))
         };
         if message.chunk_bytes == 0 || message.chunk_bytes > CHUNK_BYTES_MAX {
-            return Err(format!("its chunks have {} bytes", message.chunk_bytes));
+            return Err(format!("invalid chunk size of {} bytes", message.chunk_bytes));
         }
         let form = match snapshot_manifest::Form::try_from(message.form) {
             Ok(snapshot_manifest::Form::Unspecified) => Form::Data,
@@ -160,14 +163,14 @@ impl Manifest {
             Ok(snapshot_manifest::Form::Tables) => {
                 Form::Tables(TableFiles { incarnation: message.incarnation, bytes: message.table_bytes })
             }
-            Err(_) => return Err("its data is kept in a form that this version does not know".into()),
+            Err(_) => return Err("its data format is not supported by this version".into()),
         };
         if form != Form::Data && kind != MachineKind::Store {
-            return Err("it is of a memory machine, and is kept like that of a store machine".into());
+            return Err("it belongs to a memory machine, but has the format of a store machine".into());
         }
         let sessions_max = if form == Form::Data { message.data_bytes } else { SESSIONS_BYTES_MAX };
         if message.sessions_bytes > sessions_max {
-            return Err("its manifest has more of sessions than there can be".into());
+            return Err("its manifest declares too much session data".into());
         }
         let chunked_bytes = if form == Form::Data { message.data_bytes } else { 0 };
         let chunks = chunked_bytes.div_ceil(u64::from(message.chunk_bytes));
@@ -225,6 +228,6 @@ impl Chunk {
         if crc32c::crc32c(bytes) == self.crc32c {
             return Ok(());
         }
-        Err(format!("the {} bytes from byte {} on do not match their checksum", bytes.len(), self.start))
+        Err(format!("the {} bytes at offset {} do not match their checksum", bytes.len(), self.start))
     }
 }

@@ -90,7 +90,7 @@ impl SnapshotReader {
     fn read_chunk(&mut self, chunk: Chunk) -> Result<(), StorageError> {
         self.chunk.resize(chunk.bytes, 0);
         self.file.read_exact(&mut self.chunk).map_err(|source| match source.kind() {
-            io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data ends too early"),
+            io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data is truncated"),
             _ => StorageError::io("read", &self.path)(source),
         })?;
         chunk.check(&self.chunk).map_err(|what| damaged(&self.manifest, what))?;
@@ -109,7 +109,7 @@ impl SnapshotReader {
         let Some(chunk) = self.manifest.chunk_at(self.offset) else {
             let read = self.file.read(&mut [0]).map_err(StorageError::io("read", &self.path))?;
             if read != 0 {
-                return Err(damaged(&self.manifest, "its data goes on behind its end"));
+                return Err(damaged(&self.manifest, "unexpected trailing data"));
             }
             self.end = End::Whole;
             return Ok(());

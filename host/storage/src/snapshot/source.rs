@@ -72,7 +72,7 @@ impl SnapshotFile {
         let read =
             self.file.seek(SeekFrom::Start(chunk.start)).and_then(|_| self.file.read_exact(&mut bytes));
         read.map_err(|source| match source.kind() {
-            io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data ends too early"),
+            io::ErrorKind::UnexpectedEof => damaged(&self.manifest, "its data is truncated"),
             _ => StorageError::io("read", &self.path)(source),
         })?;
         chunk.check(&bytes).map_err(|what| damaged(&self.manifest, what))?;

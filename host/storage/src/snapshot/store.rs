@@ -153,7 +153,7 @@ impl Snapshots for SnapshotStore {
                 let mut header = finished.manifest.info.header.clone();
                 let total = usize::try_from(finished.manifest.sessions_bytes).unwrap_or(usize::MAX);
                 let from = finished.dir.path(&self.folder.path);
-                let sessions = read_sessions(&from, total).ok_or("its sessions are not whole".to_owned());
+                let sessions = read_sessions(&from, total).ok_or("its session data is incomplete".to_owned());
                 let decoded = sessions.and_then(|sessions| {
                     header.point.sessions.decode(sessions.freeze()).map_err(|fault| fault.to_string())
                 });

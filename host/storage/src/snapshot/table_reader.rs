@@ -66,7 +66,7 @@ impl TableReader {
 
     fn begin(&self) -> Result<StoreStream, StorageError> {
         let super::manifest::Form::Tables(tables) = &self.manifest.form else {
-            return Err(damaged(&self.manifest, "it is not in tables"));
+            return Err(damaged(&self.manifest, "it is not stored as tables"));
         };
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         let lock = self.store.folder_lock();
@@ -98,7 +98,8 @@ impl Drop for TableReader {
     fn drop(&mut self) {
         self.stream = None;
         if let Err(error) = remove_folder(&self.folder) {
-            tracing::warn!(%error, "what a snapshot was read with cannot be removed; it will be when the node starts again");
+            tracing::warn!(%error, "failed to remove temporary snapshot files; they will be removed at the next \
+                start");
         }
     }
 }

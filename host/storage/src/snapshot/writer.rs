@@ -37,7 +37,7 @@ impl Writer {
             SnapshotDir::Taking { number: snapshots.next_number() }.path(&store.path)
         };
         // It has to survive a power failure only once it is whole, and has another name.
-        fs::create_dir(&folder).map_err(StorageError::io("create the folder", &folder))?;
+        fs::create_dir(&folder).map_err(StorageError::io("create the directory", &folder))?;
         let data = folder.join(DATA);
         let file = File::create(&data).map_err(StorageError::io("create", &data))?;
         Ok(Self {
@@ -118,7 +118,7 @@ impl SnapshotWriter for Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         if let Err(error) = remove_folder(&self.folder) {
-            tracing::warn!(%error, "an unfinished snapshot cannot be removed; it will be when the node starts again");
+            tracing::warn!(%error, "failed to remove an incomplete snapshot; it will be removed at the next start");
         }
     }
 }

@@ -105,7 +105,7 @@ impl OpenDatabase {
 
     fn note_damage(&self) {
         if let Err(error) = write_file_atomically(&self.path.join(DAMAGED), &[]) {
-            tracing::error!(path = %self.path.display(), %error, "it cannot be noted that this database is damaged");
+            tracing::error!(path = %self.path.display(), %error, "failed to mark the database as damaged");
         }
     }
 }
@@ -145,7 +145,8 @@ impl StateDatabase {
                 tracing::error!(
                     path = %path.display(),
                     aside = %aside.display(),
-                    "the states are damaged and are made anew from snapshots and logs; what was there is set aside, and may be removed"
+                    "state database is damaged; rebuilding it from snapshots and logs; the old files were moved \
+                    aside and can be deleted"
                 );
                 open(true)?
             }

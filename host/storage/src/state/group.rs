@@ -147,7 +147,8 @@ impl GroupState {
         let tables = match Tables::linked(folder, prepared.tables.iter().map(PathBuf::as_path)) {
             Ok(tables) => tables,
             Err(error) => {
-                tracing::warn!(%group, %error, "a state cannot be taken in as it came, and is read instead");
+                tracing::warn!(%group, %error, "failed to ingest the snapshot's tables directly; reading them \
+                    instead");
                 return Ok(false);
             }
         };

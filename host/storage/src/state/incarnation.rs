@@ -39,7 +39,7 @@ impl Incarnation {
     /// The number of the next one.
     pub(super) fn next(self, group: GroupId) -> Result<u64, StorageError> {
         let number = self.number.checked_add(1).filter(|number| *number < u64::MAX);
-        number.ok_or_else(|| corruption(group, None, "its state has no incarnation left"))
+        number.ok_or_else(|| corruption(group, None, "its state has run out of incarnation numbers"))
     }
 
     /// Begins the next one, empty, and removes all before it.

@@ -73,7 +73,7 @@ impl<M: Send + 'static> TableWriter<M> {
     pub(crate) fn close(&mut self) -> Result<Vec<Table>, StorageError> {
         self.pages = None;
         let failed = || {
-            let source = std::io::Error::other("the thread that writes it has failed");
+            let source = std::io::Error::other("the writer thread failed");
             StorageError::io("write", &self.folder)(source)
         };
         self.writing.take().and_then(|writing| writing.join().ok()).ok_or_else(failed)?
@@ -109,7 +109,7 @@ fn write_all<M>(
         let options = if is_trial || is_worth_it { options } else { &plain };
         let path = folder.join(format!("{}.sst", before + tables.len()));
         let (mark, pairs_bytes) = write_table(options, &path, data, first, pages, &mut syncing)?;
-        let bytes = fs::metadata(&path).map_err(StorageError::io("look at", &path))?.len();
+        let bytes = fs::metadata(&path).map_err(StorageError::io("read the metadata of", &path))?.len();
         if is_trial {
             is_worth_it = bytes.saturating_mul(100) <= pairs_bytes.saturating_mul(COMPRESSED_PERCENT_MAX);
         }

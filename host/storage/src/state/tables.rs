@@ -80,7 +80,8 @@ impl Drop for Tables {
     fn drop(&mut self) {
         self.writer = None;
         if let Err(error) = remove_folder(&self.folder) {
-            tracing::warn!(%error, "what is left of a load cannot be removed; it will be when the node starts again");
+            tracing::warn!(%error, "failed to remove the temporary files of a load; they will be removed at the \
+                next start");
         }
     }
 }

@@ -139,9 +139,9 @@ impl LaneTask {
     fn log(&mut self, error: CallError) {
         let Self { node, lane, number, .. } = self;
         if *lane != Lane::Control || self.told.contains(&error) {
-            tracing::debug!(%node, %lane, number, %error, "lane is not connected; trying again");
+            tracing::debug!(%node, %lane, number, %error, "lane connection failed; retrying");
         } else {
-            tracing::warn!(%node, %error, "the node is not connected; trying again");
+            tracing::warn!(%node, %error, "peer connection failed; retrying");
             self.told.truncate(TOLD_MAX - 1);
             self.told.insert(0, error);
         }
@@ -153,7 +153,7 @@ impl LaneTask {
         let connecting = self.connect(&target, outgoing);
         let connected = match tokio::time::timeout(self.config.connect_timeout, connecting).await {
             Ok(connected) => connected,
-            Err(_) => Err(target.unreachable_because("it does not answer".to_owned())),
+            Err(_) => Err(target.unreachable_because("no response".to_owned())),
         };
         let (welcomes, reads) = match connected {
             Ok(connected) => connected,
@@ -170,8 +170,8 @@ impl LaneTask {
         let since = Instant::now();
         let (node, lane, number) = (self.node, self.lane, self.number);
         match lane {
-            Lane::Control => tracing::info!(%node, address = target.address, "the node is connected"),
-            Lane::Append => tracing::debug!(%node, number, address = target.address, "lane is connected"),
+            Lane::Control => tracing::info!(%node, address = target.address, "peer connected"),
+            Lane::Append => tracing::debug!(%node, number, address = target.address, "lane connected"),
         }
         let error = self.listen(&target, welcomes).await;
         self.told.clear();
@@ -207,7 +207,7 @@ impl LaneTask {
                 target.admitted(&greeting, self.inbound.admits(&greeting))?;
                 Ok((welcomes, greeting.reads))
             }
-            Ok(None) => Err(target.broken("it closed the lane without a welcome")),
+            Ok(None) => Err(target.broken("the peer closed the stream during the handshake")),
             Err(status) => Err(target.ended(&status)),
         }
     }
@@ -220,7 +220,7 @@ impl LaneTask {
                     let Some(inner) = self.inner.upgrade() else { return CallError::Closed };
                     places.iter().for_each(|place| inner.hear_of(NodeId(place.node), &place.address));
                 }
-                Ok(None) => return target.broken("it closed the lane"),
+                Ok(None) => return target.broken("the peer closed the stream"),
                 Err(status) => return target.ended(&status),
             }
         }

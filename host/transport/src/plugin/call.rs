@@ -71,7 +71,7 @@ impl PeersHandle {
                 Err(UploadRefusal::from_wire(&refused).into())
             }
             PushPluginReply { reply: None } => {
-                Err(CallError::Answer { node: target.node, cause: "an empty answer".to_owned() }.into())
+                Err(CallError::Answer { node: target.node, cause: "empty response".to_owned() }.into())
             }
         }
     }
@@ -96,10 +96,10 @@ impl PeersHandle {
                     collect = Some(Collect::new(digest.as_bytes(), begin.total_bytes, bytes_max)?);
                 }
                 (Some(Frame::Chunk(chunk)), Some(collect)) => collect.add(&chunk)?,
-                _ => return Err(UploadRefusal::Protocol("a frame that has no place there".to_owned()).into()),
+                _ => return Err(UploadRefusal::Protocol("unexpected frame".to_owned()).into()),
             }
         }
-        let collect = collect.ok_or_else(|| UploadRefusal::Protocol("an empty stream".to_owned()))?;
+        let collect = collect.ok_or_else(|| UploadRefusal::Protocol("empty stream".to_owned()))?;
         Ok(collect.verified().await?)
     }
 }

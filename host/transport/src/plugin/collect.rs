@@ -19,7 +19,7 @@ impl Collect {
             Ok(total_bytes) if total_bytes <= bytes_max => {
                 Ok(Self { digest, total_bytes, bytes: Vec::new() })
             }
-            _ => Err(UploadRefusal::TooLarge(format!("{total_bytes} bytes, at most {bytes_max}"))),
+            _ => Err(UploadRefusal::TooLarge(format!("{total_bytes} bytes, and the limit is {bytes_max}"))),
         }
     }
 
@@ -56,7 +56,7 @@ impl Collect {
     pub(super) async fn verified(self) -> Result<Bytes, UploadRefusal> {
         match crate::spawn_blocking_on(&tokio::runtime::Handle::current(), move || self.verify()).await {
             Ok(verified) => verified,
-            Err(error) => Err(UploadRefusal::Storage(format!("the thread that verified it failed: {error}"))),
+            Err(error) => Err(UploadRefusal::Storage(format!("the verification thread failed: {error}"))),
         }
     }
 }

@@ -35,9 +35,7 @@ pub(crate) async fn push(
     while let Some(frame) = frames.message().await? {
         let added = match frame.frame {
             Some(Frame::Chunk(chunk)) => collect.add(&chunk),
-            Some(Frame::Begin(_)) | None => {
-                Err(UploadRefusal::Protocol("a frame that has no place there".to_owned()))
-            }
+            Some(Frame::Begin(_)) | None => Err(UploadRefusal::Protocol("unexpected frame".to_owned())),
         };
         if let Err(refusal) = added {
             return Ok(Err(refusal));
@@ -63,7 +61,7 @@ pub(crate) async fn fetch(
         .load_plugin(digest)
         .await
         .map_err(Status::internal)?
-        .ok_or_else(|| Status::not_found("this node does not hold the plugin"))?;
+        .ok_or_else(|| Status::not_found("this node does not have the plugin"))?;
     let begin = PluginBegin {
         hello: None,
         digest: Bytes::copy_from_slice(digest.as_bytes()),

@@ -90,7 +90,7 @@ fn protocol(cause: impl Into<String>) -> End {
 
 /// Nothing comes behind what could not be written.
 fn ended() -> End {
-    End::Broken("it has ended".to_owned())
+    End::Broken("the transfer has ended".to_owned())
 }
 
 impl Receiving {
@@ -130,7 +130,7 @@ impl Receiving {
                 self.reply(Reply::Refused(refusal.to_wire())).await;
             }
             Err(End::Broken(cause)) => {
-                tracing::info!(%group, %replica, %from, cause, "snapshot broke off");
+                tracing::info!(%group, %replica, %from, cause, "snapshot transfer interrupted");
             }
         }
     }
@@ -150,7 +150,7 @@ impl Receiving {
         let _permit = permits.try_acquire().map_err(|_| SnapshotRefusal::Busy)?;
         let total_bytes = offer.total_bytes;
         if offer.manifest.len() > self.config.snapshot_chunk_bytes_max {
-            return Err(protocol("the manifest is larger than a chunk may be"));
+            return Err(protocol("the manifest exceeds the maximum chunk size"));
         }
         let (inbound, from) = (self.inbound.clone(), self.from);
         let receiver = blocking(move || inbound.begin_snapshot(from, offer)).await?;
@@ -173,7 +173,9 @@ impl Receiving {
     ) -> Result<(), End> {
         let mut received = held.as_ref().map_or(0, |receiver| receiver.received_bytes());
         if total_bytes.is_some_and(|total| received > total) {
-            return Err(SnapshotRefusal::Storage("more is held than the snapshot has".to_owned()).into());
+            return Err(
+                SnapshotRefusal::Storage("the resume offset exceeds the snapshot's size".to_owned()).into()
+            );
         }
         self.reply(Reply::Resume(SnapshotOffset { offset: received })).await;
         loop {
@@ -185,9 +187,9 @@ impl Receiving {
             };
             let frame = match frame {
                 Ok(Ok(Some(frame))) => frame.frame,
-                Ok(Ok(None)) => return Err(End::Broken("the sender ended it".to_owned())),
+                Ok(Ok(None)) => return Err(End::Broken("the sender closed the stream".to_owned())),
                 Ok(Err(status)) => return Err(End::Broken(crate::connection::describe(&status))),
-                Err(_) => return Err(End::Broken("nothing came for too long".to_owned())),
+                Err(_) => return Err(End::Broken("timed out waiting for data".to_owned())),
             };
             match frame {
                 Some(Frame::Chunk(chunk)) => {
@@ -200,16 +202,17 @@ impl Receiving {
                 Some(Frame::Finish(finish)) => {
                     let total = total_bytes.unwrap_or(finish.total_bytes);
                     if received != total {
-                        return Err(protocol(format!("it ended at {received} of {total} bytes")));
+                        return Err(protocol(format!("the stream ended at {received} of {total} bytes")));
                     }
-                    let message =
-                        finish.message.ok_or_else(|| protocol("it ended without raft's message"))?;
+                    let message = finish
+                        .message
+                        .ok_or_else(|| protocol("the stream ended without the Raft message"))?;
                     let receiver = held.take().ok_or_else(ended)?;
                     blocking(move || receiver.finish()).await?;
                     self.deliver(message);
                     return Ok(());
                 }
-                Some(Frame::Begin(_)) | None => return Err(protocol("a frame that has no place there")),
+                Some(Frame::Begin(_)) | None => return Err(protocol("unexpected frame")),
             }
         }
     }
@@ -228,7 +231,7 @@ fn check(
 ) -> Result<(), End> {
     let bytes = u64::try_from(chunk.data.len()).unwrap_or(u64::MAX);
     if chunk.offset != received {
-        let cause = format!("it is for offset {}, and {received} is next", chunk.offset);
+        let cause = format!("the chunk has offset {}, but {received} was expected", chunk.offset);
         return Err(SnapshotRefusal::DamagedChunk(cause).into());
     }
     if crc32c::crc32c(&chunk.data) != chunk.crc32c {
@@ -237,7 +240,9 @@ fn check(
     }
     let left = total_bytes.map_or(u64::MAX, |total| total.saturating_sub(received));
     if bytes == 0 || chunk.data.len() > bytes_max || bytes > left {
-        return Err(protocol(format!("a chunk of {bytes} bytes at {received}, where {left} may come")));
+        return Err(protocol(format!(
+            "a chunk of {bytes} bytes at offset {received}, where at most {left} are allowed"
+        )));
     }
     Ok(())
 }
@@ -261,8 +266,6 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, End> {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done.map_err(End::Refused),
-        Err(error) => {
-            Err(SnapshotRefusal::Storage(format!("the thread that stored it failed: {error}")).into())
-        }
+        Err(error) => Err(SnapshotRefusal::Storage(format!("the storage thread failed: {error}")).into()),
     }
 }

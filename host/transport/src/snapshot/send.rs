@@ -67,7 +67,7 @@ impl PeersHandle {
         };
         // The connection, too, lives where it is made. Ends when this is dropped.
         AbortOnDropHandle::new(self.inner.background.handle().spawn(sending)).await.unwrap_or_else(|error| {
-            Err(SnapshotSendError::Source(io::Error::other(format!("the task that sent it failed: {error}"))))
+            Err(SnapshotSendError::Source(io::Error::other(format!("the sending task failed: {error}"))))
         })
     }
 }
@@ -116,7 +116,7 @@ impl Sending {
             }
             let SnapshotTransfer { group, to, .. } = self.transfer;
             let node = self.node;
-            tracing::info!(%group, replica = %to, %node, %error, "sending the snapshot again");
+            tracing::info!(%group, replica = %to, %node, %error, "retrying snapshot transfer");
             tokio::time::sleep(backoff.wait()).await;
         }
     }
@@ -134,10 +134,10 @@ impl Sending {
             stream.in_time(replies).await?.map_err(|status| stream.target.ended(&status))?.into_inner();
 
         let Reply::Resume(resume) = stream.reply(&mut replies).await? else {
-            return Err(stream.unexpected("it did not say where to begin").into());
+            return Err(stream.unexpected("the start offset is missing").into());
         };
         if self.total_bytes.is_some_and(|total| resume.offset > total) {
-            return Err(stream.unexpected("it claims to hold more than there is").into());
+            return Err(stream.unexpected("the resume offset exceeds the snapshot's size").into());
         }
         let (mut written, mut next) = (resume.offset, resume.offset);
         self.furthest = self.furthest.max(written);
@@ -164,10 +164,10 @@ impl Sending {
                 break;
             }
             let Reply::Progress(progress) = stream.reply(&mut replies).await? else {
-                return Err(stream.unexpected("it did not say how much it has written").into());
+                return Err(stream.unexpected("the write acknowledgment is missing").into());
             };
             if progress.offset <= written || progress.offset > next {
-                return Err(stream.unexpected("it claims to have written what it was not sent").into());
+                return Err(stream.unexpected("the peer acknowledged data that was not sent").into());
             }
             written = progress.offset;
             self.furthest = self.furthest.max(written);
@@ -177,7 +177,7 @@ impl Sending {
         stream.stall_timeout = config.snapshot_finish_timeout;
         match stream.reply(&mut replies).await? {
             Reply::Stored(_) => Ok(()),
-            _ => Err(stream.unexpected("it did not say that the snapshot is stored").into()),
+            _ => Err(stream.unexpected("the peer did not confirm that the snapshot is stored").into()),
         }
     }
 
@@ -215,7 +215,9 @@ impl Sending {
         };
         if bytes > bytes_max || !fits {
             let total = self.total_bytes.unwrap_or(u64::MAX);
-            return Err(io::Error::other(format!("the snapshot gave {bytes} bytes at {offset} of {total}")));
+            return Err(io::Error::other(format!(
+                "reading the snapshot returned {bytes} bytes at offset {offset} of {total}"
+            )));
         }
         Ok(chunk)
     }
@@ -278,8 +280,8 @@ impl SnapshotStream {
                 Err(SnapshotRefusal::from_wire(&refused).into())
             }
             Ok(Some(SnapshotReply { reply: Some(reply) })) => Ok(reply),
-            Ok(Some(SnapshotReply { reply: None })) => Err(self.unexpected("an empty answer").into()),
-            Ok(None) => Err(self.target.broken("it ended the transfer without saying why").into()),
+            Ok(Some(SnapshotReply { reply: None })) => Err(self.unexpected("empty response").into()),
+            Ok(None) => Err(self.target.broken("the peer ended the transfer without a reason").into()),
             Err(status) => Err(self.target.ended(&status).into()),
         }
     }

@@ -89,25 +89,25 @@ pub trait SnapshotReceiver: Send + 'static {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotRefusal {
     /// Too many snapshots arrive there at once.
-    #[error("the node already takes as many snapshots as it may at once")]
+    #[error("the node has reached its limit of concurrent snapshot transfers")]
     Busy,
     /// The receiver has no use for the snapshot.
-    #[error("the node has no use for the snapshot: {0}")]
+    #[error("the node does not need the snapshot: {0}")]
     Unwanted(String),
     /// A chunk was damaged on the way, or is not the next one.
-    #[error("a chunk of the snapshot was damaged on the way: {0}")]
+    #[error("a snapshot chunk was damaged in transit: {0}")]
     DamagedChunk(String),
     /// The whole is not what it should be.
-    #[error("the snapshot is not what its manifest says: {0}")]
+    #[error("the snapshot does not match its manifest: {0}")]
     Damaged(String),
     /// A newer transfer for the same replica took its place.
-    #[error("a newer transfer for the same replica took this one's place")]
+    #[error("superseded by a newer transfer for the same replica")]
     Superseded,
     /// The receiver's own failure.
     #[error("the node could not store the snapshot: {0}")]
     Storage(String),
     /// The sender's stream was not of the agreed form.
-    #[error("the snapshot's stream was not of the agreed form: {0}")]
+    #[error("protocol error in the snapshot transfer: {0}")]
     Protocol(String),
 }
 

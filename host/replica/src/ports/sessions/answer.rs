@@ -27,18 +27,18 @@ pub struct OpenedSession {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SessionRefusal {
     /// There is no such session.
-    #[error("the group has no session {session}: it has ended, or never was")]
+    #[error("the group has no session {session}: it has ended or never existed")]
     Unknown { session: SessionId },
     /// The group has as many sessions as it may.
-    #[error("the group has {max} sessions, as many as it may")]
+    #[error("the group has reached its limit of {max} sessions")]
     TooMany { max: u64 },
     /// The time-out that was asked for is none that the group allows.
-    #[error("the time-out of a session of this group may be from {min} to {max} milliseconds")]
+    #[error("the session timeout for this group must be from {min} to {max} milliseconds")]
     Timeout { min: u64, max: u64 },
     /// Too many commands of the session wait for the client to say that it has their answers.
     #[error(
-        "the client has said of the session's commands before {answered_below} that it has their answers, \
-        and may be at most {max} ahead of that"
+        "too many unacknowledged commands in the session: the client has acknowledged the replies below sequence \
+        number {answered_below}, and may be at most {max} commands ahead"
     )]
     TooFarAhead {
         /// What it has said.
@@ -47,7 +47,7 @@ pub enum SessionRefusal {
         max: u64,
     },
     /// The answers that are kept have as many bytes as they may.
-    #[error("{bytes} bytes of answers are kept that clients have not said they have, and there may be {max}")]
+    #[error("unacknowledged replies use {bytes} bytes, and the limit is {max}")]
     RepliesFull {
         bytes: u64,
         /// How many there may be.
@@ -55,14 +55,14 @@ pub enum SessionRefusal {
     },
     /// The client has said that it has the answer, so it was forgotten.
     #[error(
-        "the client has said of all commands of the session before {answered_below} that it has their answers"
+        "the client has already acknowledged all replies of this session below sequence number {answered_below}"
     )]
     Answered {
         /// What it has said.
         answered_below: u64,
     },
     /// The sequence number was used for another command.
-    #[error("another command of the session had this sequence number")]
+    #[error("this sequence number was already used for a different command in the session")]
     OtherCommand,
 }
 

@@ -141,7 +141,7 @@ enum Row {
 
 fn read(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
     if ![SESSION_KEY_BYTES, REPLY_KEY_BYTES].contains(&key.len()) {
-        return Err(damaged("a key is neither of a session nor of an answer"));
+        return Err(damaged("a key belongs to neither a session nor a reply"));
     }
     let of_session = key.len() == SESSION_KEY_BYTES;
     let id = SessionId { term: key.get_u64(), number: key.get_u64() };
@@ -155,14 +155,12 @@ fn read(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
     let sequence = key.get_u64();
     let ReplyRow { index, ordinal, time_ms, fingerprint, outcome } =
         ReplyRow::decode(value).map_err(undecoded)?;
-    let outcome = match outcome.ok_or_else(|| damaged("an answer says nothing"))? {
+    let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
         OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
         OutcomeRow::Rejection(bytes) => KeptOutcome::Rejection(bytes),
         OutcomeRow::Trapped(code) => {
             let kind = u8::try_from(code).ok().and_then(TrapKind::of_code);
-            KeptOutcome::Trapped(
-                kind.ok_or_else(|| damaged("an answer is a trap of a kind that is not known"))?,
-            )
+            KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
         }
     };
     let position = Position { index, ordinal, time_ms };
@@ -195,12 +193,12 @@ impl Sessions {
         for (key, value) in rows {
             match read(key.as_ref(), value.as_ref())? {
                 Row::Session(id, session) if self.get(id).is_none() => self.table().insert(id, session),
-                Row::Session(..) => return Err(damaged("a session stands there twice")),
+                Row::Session(..) => return Err(damaged("duplicate session")),
                 Row::Reply(id, sequence, kept) => {
                     let of = self.get(id).is_some();
                     let added = of.then(|| self.table().change(id, |session| session.keep(sequence, kept)));
-                    if !added.flatten().ok_or_else(|| damaged("an answer is of no session"))? {
-                        return Err(damaged("an answer stands there twice"));
+                    if !added.flatten().ok_or_else(|| damaged("a stored reply has no session"))? {
+                        return Err(damaged("duplicate reply"));
                     }
                 }
             }
@@ -232,7 +230,7 @@ impl Sessions {
                 // A copy: an answer must not hold all of them in memory.
                 (length <= bytes.remaining()).then(|| Bytes::copy_from_slice(&bytes.split_to(length)))
             };
-            let row = part().zip(part()).ok_or_else(|| damaged("they end too early"))?;
+            let row = part().zip(part()).ok_or_else(|| damaged("unexpected end of data"))?;
             rows.push(row);
         }
         self.load(rows)

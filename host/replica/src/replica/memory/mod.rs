@@ -70,7 +70,8 @@ impl MemoryMachine {
                     return Err(ReplicaFault::Snapshot { index, failure });
                 }
                 Err(failure) => {
-                    tracing::warn!(group = %start.group.name, index, %failure, "discarding a snapshot that does not load");
+                    tracing::warn!(group = %start.group.name, index, %failure, "discarding a snapshot that \
+                        failed to load");
                     discard(start, index)?;
                 }
             }

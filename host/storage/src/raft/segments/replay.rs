@@ -58,7 +58,7 @@ pub(in crate::raft) fn replay(
         return Err(damaged(offset, "sectors of a write are missing, and another write follows it"));
     }
     if is_begun {
-        tracing::warn!(path = %path.display(), offset, "left out an unfinished write");
+        tracing::warn!(path = %path.display(), offset, "skipped an incomplete write");
     }
     Ok(Replayed::Open { offset: offset as u64 })
 }
@@ -80,7 +80,7 @@ fn write_at(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<Foun
     }
     let head = content(0..HEAD_BYTES);
     let (&[all, changes], []) = unseal(&key, &head)?.as_chunks() else {
-        return Err("the head of a write has another length".to_owned());
+        return Err("a write header has an invalid length".to_owned());
     };
     let bytes = sectors::bytes_with(u32::from_le_bytes(all) as usize);
     if !is_written(bytes) {

@@ -57,7 +57,7 @@ impl SegmentWriter {
             file.set_len(offset)?;
             sync(&file).map(|()| file)
         };
-        let file = open().map_err(StorageError::io("go on with", &segment.path))?;
+        let file = open().map_err(StorageError::io("resume writing to", &segment.path))?;
         Ok(Self { segment, file, offset, length: offset, sectors: Sectors::default() })
     }
 

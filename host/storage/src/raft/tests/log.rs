@@ -281,7 +281,7 @@ fn history_gives_entries_that_are_known_to_be_committed() {
     let read = history.entries(2, 4, u64::MAX).unwrap();
     assert_eq!(read.iter().map(|entry| entry.index).collect::<Vec<_>>(), [2, 3, 4]);
     assert_eq!(read[0].body, body(2));
-    assert!(history.entries(2, 5, u64::MAX).unwrap_err().to_string().contains("only 4 is known"));
+    assert!(history.entries(2, 5, u64::MAX).unwrap_err().to_string().contains("the known commit index is 4"));
     history.committed(7);
     history.committed(6);
     assert_eq!(history.entries(5, 7, 0).unwrap().len(), 1);
