@@ -247,7 +247,7 @@ uint64_t quorate_from_ordered(const uint8_t bytes[8]) {
     return number;
 }
 
-/* ---- answers ---- */
+/* ---- replies and rejections ---- */
 
 void *quorate_lower_text_(quorate_answer answer) {
     if (answer.rejected) answer.bytes = readable(answer.bytes);
@@ -380,7 +380,7 @@ bool quorate_next(quorate_scan *scan, quorate_pair *pair) {
 
 /* ---- snapshots ---- */
 
-/* The host takes and gives this much at a time. */
+/* The maximum number of bytes transferred per host call. */
 #define CHUNK_BYTES_MAX (1u << 20)
 
 void quorate_write(quorate_bytes bytes) {

@@ -1,18 +1,19 @@
 /* Write a replicated state machine in C.
  *
- * A machine is a few functions: they are given committed commands in the order of the log, on every replica, and must do
- * the same on each. There are two kinds:
+ * Every replica applies the same committed commands in log order, so a state machine must be deterministic. There are
+ * two kinds:
  *
- *  - a store machine keeps its state in an ordered space of keys and values that the host holds for it. The kind to
- *    start with. It keeps nothing in its own variables: each entry of the log gets a fresh instance.
- *  - a memory machine keeps its state in its own variables, and can save and load it.
+ *  - A store machine keeps its state in an ordered key-value store that the host manages. Start with this kind. Do not
+ *    keep state in variables, because each log entry runs on a fresh instance.
+ *  - A memory machine keeps its state in its own variables, and implements save and load.
  *
- * Memory: what the host gives, and what quorate_allocate, quorate_format and their like give, lives until the call ends
- * and is freed then. What is to live longer (the state of a memory machine) comes from malloc.
+ * Buffers from the host and from SDK functions, such as quorate_allocate and quorate_format, are freed when the
+ * current call ends. Use malloc for data that must outlive the call, such as a memory machine's state.
  *
- * A machine reads nothing but its state, its parameters and what is in here. A rejection is an answer that says no; a
- * memory machine looks first and changes its state last. abort, a failed assert and a wild pointer end the command as
- * TRAPPED, with the state as if it had never run. What is printed becomes lines of the node's log. */
+ * A machine may depend only on its state, its parameters and the functions in this header. A rejection is an
+ * application-level error. It must leave the state unchanged, so a memory machine must validate before it modifies.
+ * abort, a failed assert or an access outside linear memory fails the command with TRAPPED and leaves the state
+ * unchanged. Printed output goes to the node's log. */
 #ifndef QUORATE_H
 #define QUORATE_H
 
@@ -23,39 +24,40 @@
 
 /* ---- bytes ---- */
 
-/* Some bytes; text is UTF-8 without a zero at its end. */
+/* A byte slice. Text is UTF-8 and is not null-terminated. */
 typedef struct {
     const uint8_t *data;
     size_t length;
 } quorate_bytes;
 
-/* Memory that lives until the call ends. Never NULL: a machine that is out of memory traps. */
+/* Allocates memory that is freed when the current call ends. Never returns NULL: running out of memory traps. */
 void *quorate_allocate(size_t length);
-/* Bytes of text. */
+/* Returns the bytes of a null-terminated string. */
 quorate_bytes quorate_text(const char *text);
-/* Text as printf would write it. */
+/* Formats text like printf. */
 __attribute__((format(printf, 1, 2))) quorate_bytes quorate_format(const char *format, ...);
-/* The bytes of one and then of the other. */
+/* Concatenates two byte slices. */
 quorate_bytes quorate_join(quorate_bytes first, quorate_bytes second);
-/* The bytes with a zero at their end, for functions of the C library. */
+/* Returns a null-terminated copy, for use with the C library. */
 char *quorate_string(quorate_bytes bytes);
 bool quorate_equal(quorate_bytes first, quorate_bytes second);
-/* Less than, equal to or greater than zero, as memcmp; this is the order of keys. */
+/* Compares in key order. Returns a negative, zero or positive value, like memcmp. */
 int quorate_compare(quorate_bytes first, quorate_bytes second);
 bool quorate_starts_with(quorate_bytes bytes, quorate_bytes prefix);
-/* Whether the bytes are UTF-8. */
+/* Returns whether the bytes are valid UTF-8. */
 bool quorate_is_text(quorate_bytes bytes);
-/* The bytes from `start` on; none when there are no more. */
+/* Returns the bytes from offset `start`, or an empty slice if it is past the end. */
 quorate_bytes quorate_from(quorate_bytes bytes, size_t start);
-/* Cuts the first word off, which spaces, tabs and line ends end, and gives it; empty when there is none. */
+/* Removes the first word from `rest` and returns it, or an empty slice if there is none. Spaces, tabs and line breaks
+ * separate words. */
 quorate_bytes quorate_word(quorate_bytes *rest);
-/* Reads a whole number of decimal digits only; false when it is none, or too large. */
+/* Parses an unsigned integer of decimal digits only. Returns false if it is invalid or too large. */
 bool quorate_number(quorate_bytes text, uint64_t *number);
-/* A number as 8 bytes whose order is that of the numbers, for keys; and the number again. */
+/* Encode and decode a number as 8 big-endian bytes, so that keys sort in numeric order. */
 quorate_bytes quorate_ordered(uint64_t number);
 uint64_t quorate_from_ordered(const uint8_t bytes[8]);
 
-/* ---- answers ---- */
+/* ---- replies and rejections ---- */
 
 /* The outcome of a command, query, timer, save or load. */
 typedef struct {
@@ -68,13 +70,13 @@ quorate_answer quorate_reject(quorate_bytes bytes);
 __attribute__((format(printf, 1, 2))) quorate_answer quorate_replyf(const char *format, ...);
 __attribute__((format(printf, 1, 2))) quorate_answer quorate_rejectf(const char *format, ...);
 
-/* ---- what the host offers ---- */
+/* ---- host functions ---- */
 
-/* Where in the log a command is, and when: the same on every replica. */
+/* A command's log position and log time, which are the same on every replica. */
 typedef struct {
-    uint64_t index;   /* of the entry of the log */
-    uint32_t ordinal; /* in the entry, from 0 */
-    uint64_t time_ms; /* since the Unix epoch; never less than before */
+    uint64_t index;   /* index of the log entry */
+    uint32_t ordinal; /* zero-based position in the entry */
+    uint64_t time_ms; /* milliseconds since the Unix epoch; never decreases */
 } quorate_position;
 
 /* The group the machine runs in. */
@@ -86,22 +88,22 @@ typedef struct {
 typedef enum { QUORATE_TRACE, QUORATE_DEBUG, QUORATE_INFO, QUORATE_WARN, QUORATE_ERROR } quorate_level;
 
 quorate_group quorate_this_group(void);
-/* Writes a line to the node's log, with U+FFFD for what is not UTF-8. */
+/* Writes a message to the node's log. Invalid UTF-8 is replaced with U+FFFD. */
 __attribute__((format(printf, 2, 3))) void quorate_log(quorate_level level, const char *format, ...);
-/* Tells those who watch the group; in apply and fired only. The topic is UTF-8. Dropped when the command is rejected or
- * traps. */
+/* Emits an event to the group's watchers. Allowed only in apply and fired. The topic must be UTF-8. The event is
+ * discarded if the command is rejected or traps. */
 void quorate_emit(const char *topic, quorate_bytes payload);
-/* The next number of a stream that is the same on every replica, and no secret. */
+/* Returns the next pseudorandom number. It is the same on every replica, so do not use it for secrets. */
 uint64_t quorate_random(void);
-/* Proposes a command; in a lifecycle callback on the leader only, and it traps elsewhere. */
+/* Proposes a command. Traps unless called from a lifecycle callback on the leader. */
 void quorate_propose(quorate_bytes command);
-/* Asks to be called (QUORATE_TIMERS) when the group's time has come to `at_ms`; in apply and fired only. A timer of the
- * same number is replaced. */
+/* Sets a timer (see QUORATE_TIMERS) for log time `at_ms`, in milliseconds since the Unix epoch. Replaces any timer
+ * with the same ID. Allowed only in apply and fired. */
 void quorate_set_timer(uint64_t id, uint64_t at_ms);
-/* Forgets a timer; one that is not set is no error. */
+/* Cancels a timer. Does nothing if the timer is not set. */
 void quorate_cancel_timer(uint64_t id);
 
-/* ---- the store, of store machines ---- */
+/* ---- the store (store machines only) ---- */
 
 /* A key and its value. */
 typedef struct {
@@ -109,55 +111,56 @@ typedef struct {
     quorate_bytes value;
 } quorate_pair;
 
-/* The value of a key; false when it has none. `value` may be NULL. */
+/* Reads the value of a key. Returns false if the key does not exist. `value` may be NULL. */
 bool quorate_get(quorate_bytes key, quorate_bytes *value);
 void quorate_put(quorate_bytes key, quorate_bytes value);
 void quorate_delete(quorate_bytes key);
-/* Removes the keys from `start` and before `end`; to the last one when `end` is NULL. */
+/* Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if NULL). */
 void quorate_delete_range(quorate_bytes start, const quorate_bytes *end);
 
-/* Pairs in order. Begin with quorate_range or quorate_prefix, and call quorate_next until it is false. */
+/* An iterator over pairs in key order. Create it with quorate_range or quorate_prefix, and call quorate_next until it
+ * returns false. */
 typedef struct {
     quorate_bytes start;
     quorate_bytes end;
     bool has_end;
     bool reverse;
-    uint32_t page; /* how many pairs are asked for at a time */
+    uint32_t page; /* pairs fetched per host call */
     bool done;
     quorate_pair *pairs;
     size_t count, next;
 } quorate_scan;
 
-/* From `start` and before `end`; to the last one when `end` is NULL. */
+/* Scans from `start` (inclusive) to `end` (exclusive, or unbounded if NULL). */
 quorate_scan quorate_range(quorate_bytes start, const quorate_bytes *end);
-/* The keys that begin with `prefix`. */
+/* Scans the keys that start with `prefix`. */
 quorate_scan quorate_prefix(quorate_bytes prefix);
-/* The same from the last to the first. */
+/* Returns the same scan in descending key order. */
 quorate_scan quorate_reversed(quorate_scan scan);
 bool quorate_next(quorate_scan *scan, quorate_pair *pair);
 
-/* ---- snapshots, of memory machines ---- */
+/* ---- snapshots (memory machines only) ---- */
 
-/* In save only: writes more bytes. It must come to the same on every replica. */
+/* Appends bytes to the snapshot. Allowed only in save. Every replica must write the same bytes. */
 void quorate_write(quorate_bytes bytes);
-/* In load and migrate only: all the bytes that save wrote. */
+/* Reads the whole snapshot. Allowed only in load and migrate. */
 quorate_bytes quorate_read_all(void);
-/* In load and migrate only: the next bytes, `limit` of them at most; none at the end. */
+/* Reads up to `limit` bytes of the snapshot. Returns an empty slice at the end. Allowed only in load and migrate. */
 quorate_bytes quorate_read(uint32_t limit);
 
-/* ---- what a machine exports ---- */
+/* ---- exports ---- */
 
 typedef quorate_answer quorate_apply_function(quorate_position position, quorate_bytes command);
 typedef quorate_answer quorate_query_function(quorate_bytes request);
-/* Rejects to say that it failed, and why. */
+/* Saves or loads the state. To report a failure, return a rejection with the reason. */
 typedef quorate_answer quorate_snapshot_function(void);
 typedef quorate_answer quorate_fired_function(quorate_position position, uint64_t id);
 
-/* Brings a state of another version to that of this plugin; rejects to say that it cannot, and why. */
+/* Converts the state to this plugin's state version. To report a failure, return a rejection with the reason. */
 typedef quorate_answer quorate_migrate_function(uint32_t from_version);
 
-/* What a machine is told about its replica; leave out what does not matter. These run apart from the commands: nothing
- * that they change is kept, and what they want changed they propose. */
+/* Optional callbacks for changes in the replica's status. They run on a separate instance and cannot change replicated
+ * state directly. To change it, call quorate_propose. */
 typedef struct {
     void (*leader_start)(uint64_t term);
     void (*leader_stop)(uint64_t term);
@@ -169,13 +172,13 @@ typedef struct {
     void (*shutdown)(void);
 } quorate_lifecycle;
 
-/* Makes this a store machine. */
+/* Exports a store machine. */
 #define QUORATE_STORE_MACHINE(apply, query)                                                        \
     QUORATE_MACHINE_(apply, query)                                                                 \
     QUORATE_EXPORT_("quorate-keeps-its-state-in-the-store")                                        \
     void quorate_export_store_(void) { quorate_delete((quorate_bytes){NULL, 0}); }
 
-/* Makes this a memory machine. */
+/* Exports a memory machine. */
 #define QUORATE_MEMORY_MACHINE(apply, query, save, load)                                           \
     QUORATE_MACHINE_(apply, query)                                                                 \
     QUORATE_EXPORT_("quorate:machine/snapshot@0.1.0#save")                                         \
@@ -193,7 +196,7 @@ typedef struct {
     QUORATE_EXPORT_("cabi_post_quorate:machine/snapshot@0.1.0#load")                               \
     void quorate_export_load_post_(void *result) { quorate_end_(result); }
 
-/* Has `fired` called when a timer is due. */
+/* Exports `fired`, which is called when a timer is due. */
 #define QUORATE_TIMERS(fired)                                                                      \
     QUORATE_EXPORT_("quorate:machine/timers@0.1.0#fired")                                          \
     void *quorate_export_fired_(uint64_t index, uint32_t ordinal, uint64_t time_ms, uint64_t id) { \
@@ -203,10 +206,10 @@ typedef struct {
     QUORATE_EXPORT_("cabi_post_quorate:machine/timers@0.1.0#fired")                                \
     void quorate_export_fired_post_(void *result) { quorate_end_(result); }
 
-/* Has states of other versions of the plugin taken over: `version` is that of its own, a number from 1 (a plugin without
- * this has 0). `migrate` runs once, on every replica, where the group goes over to this plugin. A store machine finds the old
- * state in its store, and changes it there; a memory machine reads what the old version saved, in the place of load. When it
- * rejects, or traps, the group goes on with the old version and the state it had. */
+/* Exports a state migration. `version` is this plugin's state version, starting at 1 (without this macro it is 0).
+ * `migrate` runs once on every replica when a group switches from another state version. A store machine converts its
+ * store in place. For a memory machine, `migrate` replaces load and reads the old snapshot. If it rejects or traps,
+ * the group keeps its previous plugin version and state. */
 #define QUORATE_UPGRADE(version, migrate)                                                          \
     QUORATE_EXPORT_("quorate:machine/upgrade@0.1.0#state-version")                                 \
     uint32_t quorate_export_state_version_(void) { return (version); }                             \
@@ -218,7 +221,7 @@ typedef struct {
     QUORATE_EXPORT_("cabi_post_quorate:machine/upgrade@0.1.0#migrate")                             \
     void quorate_export_migrate_post_(void *result) { quorate_end_(result); }
 
-/* Has the machine told about its replica: QUORATE_LIFECYCLE(.leader_start = on_leader_start); */
+/* Exports lifecycle callbacks, for example: QUORATE_LIFECYCLE(.leader_start = on_leader_start); */
 #define QUORATE_LIFECYCLE(...)                                                                     \
     static const quorate_lifecycle quorate_callbacks_ = {__VA_ARGS__};                             \
     QUORATE_EXPORT_("quorate:machine/lifecycle@0.1.0#leader-start")                                \
@@ -260,7 +263,7 @@ typedef struct {
         quorate_end_(NULL);                                                                        \
     }
 
-/* ---- of the macros ---- */
+/* ---- implementation details of the macros ---- */
 
 #define QUORATE_EXPORT_(name) __attribute__((export_name(name)))
 #define QUORATE_MACHINE_(apply, query)                                                             \
@@ -282,7 +285,7 @@ typedef struct {
     void quorate_export_query_post_(void *result) { quorate_end_(result); }
 
 void *quorate_lower_(quorate_answer answer);
-/* The same where a rejection is text. */
+/* Like quorate_lower_, for calls whose error is a string. */
 void *quorate_lower_text_(quorate_answer answer);
 void quorate_end_(void *result);
 

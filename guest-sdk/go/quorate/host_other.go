@@ -3,7 +3,7 @@
 package quorate
 
 // A host is there only in a component; what a machine has besides can be tested anywhere.
-const nowhere = "a host is there only in a component: run it with `quorate plugin test`"
+const nowhere = "the host is available only in a component; run the plugin with `quorate plugin test`"
 
 func group() Group            { panic(nowhere) }
 func random() uint64          { panic(nowhere) }

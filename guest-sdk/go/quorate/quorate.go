@@ -1,15 +1,15 @@
-// Package quorate is for replicated state machines in Go.
+// Package quorate is the SDK for writing replicated state machines in Go.
 //
-// A machine is a type with a few methods: they are given committed commands in the order of the log, on every replica, and
-// must do the same on each. Export one from an init function of package main: a store machine (package store), the kind to
-// start with, or a memory machine (package memory). The packages timers and lifecycle export what more it may have.
+// Every replica applies the same committed commands in log order, so a state machine must be deterministic. Export
+// either a store machine (package store) or a memory machine (package memory) from an init function of package main.
+// If in doubt, start with a store machine. The packages timers, lifecycle and upgrade export optional interfaces.
 //
-// What a method returns is the reply. An error made by [Reject] is an answer that says no. Any other error, and a panic, ends
-// the command as TRAPPED, with the state as if it had never run, and its words are in the node's log.
+// Apply and Query return the reply, or an error from [Reject] to reject the request. Any other error, or a panic,
+// fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log.
 //
-// A machine reads nothing but its state, its parameters and what its context offers. time.Now is the log's time; what is
-// printed becomes lines of the node's log. There are no files and no network. Start no goroutine that outlives a call, and do
-// not let the order of a map matter.
+// A machine may depend only on its state, its parameters and its context. time.Now returns the log time, and printed
+// output goes to the node's log. There is no file or network access. Do not start goroutines that outlive a call, or
+// depend on map iteration order.
 package quorate
 
 import (
@@ -21,9 +21,9 @@ import (
 	"quorate/internal/abi"
 )
 
-// A Rejection is an answer that says no.
+// A Rejection is an application-level error that is returned to the client.
 type Rejection struct {
-	// Answer is what the client gets.
+	// Answer is the payload that the client receives.
 	Answer []byte
 }
 
@@ -31,30 +31,30 @@ func (rejection *Rejection) Error() string {
 	return string(rejection.Answer)
 }
 
-// Reject says no in these words.
+// Reject returns a [Rejection] with a formatted message.
 func Reject(format string, values ...any) error {
 	return &Rejection{fmt.Appendf(nil, format, values...)}
 }
 
-// RejectBytes says no with these bytes.
+// RejectBytes returns a [Rejection] with a binary payload.
 func RejectBytes(answer []byte) error {
 	return &Rejection{answer}
 }
 
-// Ordered gives 8 bytes whose order is that of the numbers, for keys.
+// Ordered encodes a number as 8 big-endian bytes, so that keys sort in numeric order.
 func Ordered(number uint64) []byte {
 	return binary.BigEndian.AppendUint64(nil, number)
 }
 
-// FromOrdered gives the number that Ordered made these 8 bytes of.
+// FromOrdered decodes 8 bytes produced by [Ordered].
 func FromOrdered(bytes []byte) uint64 {
 	return binary.BigEndian.Uint64(bytes)
 }
 
-// A Level is how much a line of the log matters.
+// A Level is the severity of a log message.
 type Level uint32
 
-// The levels.
+// Log levels.
 const (
 	Trace Level = iota
 	Debug
@@ -63,63 +63,65 @@ const (
 	Error
 )
 
-// A Group is what the machine runs in.
+// A Group identifies the group that the machine runs in.
 type Group struct {
 	ID uint64
 	// Name is TENANT/NAME.
 	Name string
 }
 
-// A Host offers what any method of a machine may use.
+// A Host provides the host functions that are available in every call.
 type Host struct{}
 
-// Group is the group that the machine runs in.
+// Group returns the group that the machine runs in.
 func (Host) Group() Group {
 	return group()
 }
 
-// Random is the next number of a stream that is the same on every replica, and no secret.
+// Random returns the next pseudorandom number. It is the same on every replica, so do not use it for secrets.
 func (Host) Random() uint64 {
 	return random()
 }
 
-// Log writes a line to the node's log, with U+FFFD for what is not UTF-8.
+// Log writes a message to the node's log. Invalid UTF-8 is replaced with U+FFFD.
 func (Host) Log(level Level, format string, values ...any) {
 	log(level, readable(fmt.Appendf(nil, format, values...)))
 }
 
-// A Context is what a command, or a timer that fires, comes with.
+// A Context provides the log position and host functions to a command or timer.
 type Context struct {
 	Host
-	// Index is that of the entry of the log.
+	// Index is the index of the log entry.
 	Index uint64
-	// Ordinal is the command's place in the entry, from 0.
+	// Ordinal is the command's zero-based position in the entry.
 	Ordinal uint32
-	// TimeMs is milliseconds since the Unix epoch: the same on every replica, and never less than before.
+	// TimeMs is the log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases.
 	TimeMs uint64
 }
 
-// Emit tells those who watch the group; the topic is UTF-8. It is dropped when the command is rejected or traps.
+// Emit emits an event to the group's watchers. The topic must be UTF-8. The event is discarded if the command is
+// rejected or traps.
 func (*Context) Emit(topic string, payload []byte) {
 	emit([]byte(topic), payload)
 }
 
-// SetTimer asks to be called (package timers) when the group's time has come. A timer of the same number is replaced.
+// SetTimer sets a timer (see package timers) for log time atMs, in milliseconds since the Unix epoch. It replaces any
+// timer with the same ID.
 func (*Context) SetTimer(id, atMs uint64) {
 	setTimer(id, atMs)
 }
 
-// CancelTimer forgets a timer; one that is not set is no error.
+// CancelTimer cancels a timer. It does nothing if the timer is not set.
 func (*Context) CancelTimer(id uint64) {
 	cancelTimer(id)
 }
 
-// A Callback is what a lifecycle callback comes with.
+// A Callback provides host functions to a lifecycle callback.
 type Callback struct {
 	Host
 }
 
-// Propose proposes a command; on the leader only, and it traps elsewhere.
+// Propose proposes a command. It traps unless this replica is the leader.
 func (*Callback) Propose(command []byte) {
 	propose(command)
 }
@@ -132,7 +134,7 @@ func readable(text []byte) []byte {
 	return []byte(string([]rune(string(text))))
 }
 
-// Outcome lowers how a method ended whose rejection is text. It is for the packages beside this one.
+// Outcome converts a result with a string error to the component ABI. It is for the SDK's own packages.
 func Outcome(err error) abi.Lowered {
 	var rejection *Rejection
 	if errors.As(err, &rejection) {
@@ -141,7 +143,7 @@ func Outcome(err error) abi.Lowered {
 	return Answer(nil, err)
 }
 
-// Answer lowers what a method returned. It is for the packages beside this one.
+// Answer converts a reply or an error to the component ABI. It is for the SDK's own packages.
 func Answer(reply []byte, err error) abi.Lowered {
 	var rejection *Rejection
 	switch {

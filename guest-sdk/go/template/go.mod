@@ -1,4 +1,4 @@
-// Beneath `example/` no plugin has the name of a package of Go itself, such as `time`.
+// The `example/` prefix avoids conflicts with standard packages, such as `time`.
 module example/NAME
 
 go 1.24

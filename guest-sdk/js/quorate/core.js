@@ -1,9 +1,10 @@
-// What both kinds of machine share; store.js and memory.js hand it on.
+// The API shared by both kinds of machine. Import it through store.js or memory.js.
 
 import * as host from "quorate:machine/host@0.1.0";
 import { getRandomBytes } from "wasi:random/random@0.2.0";
 
-/** An answer that says no: throw it, and the state stays as it was. Its words, or bytes, go to the client. */
+/** An application-level error. Throw it to reject a request: the client receives its text or bytes. A store machine's
+ * writes are discarded. A memory machine must throw before it modifies its state. */
 export class Rejection extends Error {
   constructor(words) {
     const answer = bytes(words);
@@ -12,12 +13,13 @@ export class Rejection extends Error {
   }
 }
 
-/** Text as UTF-8; bytes are handed on as they are, and nothing is no bytes. */
+/** Encodes a string as UTF-8, a number or BigInt as decimal text, and null or undefined as empty bytes. Returns a
+ * Uint8Array unchanged. Throws a TypeError for other values. */
 export function bytes(value) {
   if (value === undefined || value === null) return new Uint8Array(0);
   if (value instanceof Uint8Array) return value;
   if (typeof value === "number" || typeof value === "bigint") value = String(value);
-  if (typeof value !== "string") throw new TypeError(`neither text nor a Uint8Array: ${kind(value)}`);
+  if (typeof value !== "string") throw new TypeError(`expected a string or a Uint8Array, got ${kind(value)}`);
   const plain = /^[\0-\x7f]*$/.test(value) ? value : unescape(encodeURIComponent(value.toWellFormed()));
   const encoded = new Uint8Array(plain.length);
   for (let i = 0; i < plain.length; i++) encoded[i] = plain.charCodeAt(i);
@@ -29,7 +31,7 @@ function kind(value) {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
-/** Bytes as text, or null when they are not UTF-8; text as it is. */
+/** Decodes UTF-8 bytes, or returns null if they are invalid. Returns a string unchanged. */
 export function text(encoded) {
   if (typeof encoded === "string") return encoded;
   const CHUNK = 8192;
@@ -45,7 +47,7 @@ export function text(encoded) {
   }
 }
 
-/** The bytes, or texts, of all one after the other. */
+/** Concatenates byte arrays and strings into one Uint8Array. */
 export function join(...parts) {
   const all = parts.map(bytes);
   const joined = new Uint8Array(all.reduce((length, part) => length + part.length, 0));
@@ -57,23 +59,23 @@ export function join(...parts) {
   return joined;
 }
 
-/** Less than, equal to or greater than zero: the order of keys. */
+/** Compares in key order. Returns a negative, zero or positive number. */
 export function compare(one, other) {
   const common = Math.min(one.length, other.length);
   for (let i = 0; i < common; i++) if (one[i] !== other[i]) return one[i] - other[i];
   return one.length - other.length;
 }
 
-/** A whole number from 0 to 2^64 - 1 as 8 bytes whose order is that of the numbers, for keys. */
+/** Encodes an integer from 0 to 2^64 - 1 as 8 big-endian bytes, so that keys sort in numeric order. */
 export function ordered(number) {
   const whole = BigInt(number);
-  if (BigInt.asUintN(64, whole) !== whole) throw new RangeError(`not a whole number from 0 to 2^64 - 1: ${number}`);
+  if (BigInt.asUintN(64, whole) !== whole) throw new RangeError(`expected an integer from 0 to 2^64 - 1, got ${number}`);
   const encoded = new Uint8Array(8);
   new DataView(encoded.buffer).setBigUint64(0, whole);
   return encoded;
 }
 
-/** The number that `ordered` made these 8 bytes of, as a BigInt. */
+/** Decodes 8 bytes produced by `ordered` into a BigInt. */
 export function fromOrdered(encoded) {
   return new DataView(encoded.buffer, encoded.byteOffset, 8).getBigUint64(0);
 }
@@ -98,15 +100,15 @@ function log(level, ...values) {
   host.log(level, values.map(shown).join(" ").toWellFormed());
 }
 
-/** What any function of a machine may use. */
+/** Host functions that are available in every call. */
 export class Host {
-  /** The group: `{ id, name }`; the name is TENANT/NAME. */
+  /** Returns the group as `{ id, name }`. The name has the form TENANT/NAME. */
   group() {
     const { id, name } = host.group();
     return { id: exact(id), name };
   }
 
-  /** The next number of 64 bits, a BigInt, of a stream that is the same on every replica and no secret. */
+  /** Returns the next pseudorandom 64-bit BigInt. It is the same on every replica, so do not use it for secrets. */
   random() {
     const drawn = getRandomBytes(8);
     return new DataView(drawn.buffer, drawn.byteOffset, 8).getBigUint64(0, true);
@@ -130,39 +132,39 @@ export class Host {
   }
 }
 
-/** What a command, or a timer that fires, comes with. */
+/** The log position and host functions that are available to a command or timer. */
 export class Context extends Host {
   constructor(index, ordinal, timeMs) {
     super();
-    /** The index of the entry of the log. */
+    /** The index of the log entry. */
     this.index = exact(index);
-    /** The command's place in it, from 0. */
+    /** The command's zero-based position in the entry. */
     this.ordinal = ordinal >>> 0;
-    /** Milliseconds since the Unix epoch: the same on every replica, and never less than before. */
+    /** The log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases. */
     this.timeMs = exact(timeMs);
   }
 
-  /** Tells those who watch the group. Dropped when the command is rejected or traps. */
+  /** Emits an event to the group's watchers. It is discarded if the command is rejected or traps. */
   emit(topic, payload) {
     host.emit(topic, bytes(payload));
   }
 
-  /** Asks to be called (`fired`) when the group's time has come to `atMs`. A timer of the same number is replaced. */
+  /** Schedules a call to `fired` at log time `atMs`. Replaces any timer with the same ID. */
   setTimer(id, atMs) {
     const at = Number(atMs);
-    if (!(at >= 0 && at <= 2 ** 64)) throw new RangeError(`the time of a timer is milliseconds since 1970, not ${atMs}`);
+    if (!(at >= 0 && at <= 2 ** 64)) throw new RangeError(`invalid timer time ${atMs}: expected Unix milliseconds`);
     host.setTimer(small(id), at);
   }
 
-  /** Forgets a timer; one that is not set is no error. */
+  /** Cancels a timer. Does nothing if the timer is not set. */
   cancelTimer(id) {
     host.cancelTimer(small(id));
   }
 }
 
-/** What a lifecycle callback comes with. */
+/** Host functions that are available in a lifecycle callback. */
 export class Callback extends Host {
-  /** Proposes a command; on the leader only, and it traps elsewhere. */
+  /** Proposes a command. Traps unless this replica is the leader. */
   propose(command) {
     host.propose(bytes(command));
   }
@@ -175,7 +177,7 @@ function exact(number) {
 
 function small(id) {
   const number = Number(id);
-  if (!Number.isSafeInteger(number) || number < 0) throw new RangeError(`the number of a timer is from 0 to 2^53 - 1, not ${id}`);
+  if (!Number.isSafeInteger(number) || number < 0) throw new RangeError(`invalid timer ID ${id}: expected 0 to 2^53 - 1`);
   return number;
 }
 
@@ -210,7 +212,7 @@ export function defined(machine, definition, needed) {
   if (missing) throw new Error(`quorate: the machine in machine.js has no function \`${missing}\`; define it`);
   const waiting = CALLED.find((name) => definition[name] instanceof AsyncFunction);
   if (waiting) {
-    throw new Error(`quorate: \`${waiting}\` is async, and what is behind an \`await\` would never run; leave both out`);
+    throw new Error(`quorate: \`${waiting}\` is async, so code after an \`await\` would never run; make it synchronous`);
   }
   const generator = CALLED.find((name) => kind(definition[name]).endsWith("GeneratorFunction"));
   if (generator) throw new Error(`quorate: \`${generator}\` is a generator, so its body would never run; remove the \`*\``);

@@ -1,4 +1,4 @@
-// Write a memory machine: it keeps its state in an object of its own, and can save and load it.
+// A memory machine keeps its state in its own object, and implements `save` and `load`.
 //
 //     import { memoryMachine, text } from "./quorate/memory.js";
 //
@@ -19,25 +19,28 @@
 //       },
 //     });
 //
-// Commands and requests that come are Uint8Array; what goes may be text as well. What `apply` and `query` return is the reply;
-// throw a Rejection to say no, and look first and change last: a rejection must leave the state as it was. Anything else that
-// is thrown ends the command as TRAPPED, with the state as if it had never run, and its words are in the node's log. `save`
-// returns the whole state, the same bytes on every replica, and `load` is given them on a fresh instance.
+// Commands and queries arrive as Uint8Array. Outputs can also be strings. `apply` and `query` return the reply, or
+// throw a Rejection to reject the request. A rejection must leave the state unchanged, so validate before you modify.
+// Any other exception fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log.
+//
+// `save` returns the whole state, and must return the same bytes on every replica. `load` receives those bytes on a
+// fresh instance.
 //
 // Timers: define `fired(context, id)`. Callbacks: define `leaderStart(callback, term)`, `leaderStop(callback, term)`,
 // `startFollowing(callback, leader, term)`, `stopFollowing(...)`, `configurationCommitted(callback, index, voters, learners)`,
-// `error(callback, message)`, `shutdown(callback)`. Then export `timers` and `lifecycle` as well, and name them in quorate.toml:
+// `error(callback, message)`, `shutdown(callback)`. Then export `timers` and `lifecycle` as well, and list them in quorate.toml:
 // exports = ["lifecycle", "timers"].
 //
-// Upgrades: define `stateVersion`, a number from 1, and `migrate(saved, from)`, which is given what version `from` of the plugin
-// saved, in the place of `load`; throw a Rejection, and the group stays with that version. Export `upgrade`, and name it.
+// Upgrades: define `stateVersion`, starting at 1, and `migrate(saved, from)`, which is called instead of `load` with a
+// snapshot of state version `from`. If it throws a Rejection, the group keeps its previous plugin version. Export
+// `upgrade`, and list it in quorate.toml.
 
 import * as stream from "quorate:machine/snapshot-stream@0.1.0";
 import { answer, bytes, Context, defined, Host, join, lifecycle, timers, upgrade } from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 
-/** The host takes and gives this much at a time. */
+/** The maximum number of bytes transferred per host call. */
 const CHUNK_BYTES_MAX = 1 << 20;
 
 function readAll() {
@@ -46,7 +49,7 @@ function readAll() {
   return join(...chunks);
 }
 
-/** Makes a memory machine; see above. */
+/** Creates the exports of a memory machine. See the example at the top of this file. */
 export function memoryMachine(definition) {
   // Of saving and loading an error is a text.
   const words = (rejection) => rejection.message;

@@ -1,5 +1,5 @@
-// Write a store machine: it keeps its state in an ordered space of keys and values that the host holds for it. The kind to
-// start with. Keep nothing in variables between commands: each entry of the log gets a fresh instance.
+// A store machine keeps its state in an ordered key-value store that the host manages. Start with this kind. Do not
+// keep state in variables between commands, because each log entry runs on a fresh instance.
 //
 //     import { Rejection, storeMachine, text } from "./quorate/store.js";
 //
@@ -13,35 +13,36 @@
 //       },
 //     });
 //
-// Commands, requests, keys and values that come are Uint8Array; those that go may be text as well. What `apply` and `query`
-// return is the reply; throw a Rejection to say no. Anything else that is thrown ends the command as TRAPPED, with the state
-// as if it had never run, and its words are in the node's log.
+// Commands, queries, keys and values arrive as Uint8Array. Outputs can also be strings. `apply` and `query` return the
+// reply, or throw a Rejection to reject the request. Any other exception fails the command with TRAPPED, leaves the
+// state unchanged, and is written to the node's log.
 //
 // Timers: define `fired(context, store, id)`. Callbacks: define `leaderStart(callback, store, term)`, `leaderStop(callback,
 // store, term)`, `startFollowing(callback, store, leader, term)`, `stopFollowing(...)`, `configurationCommitted(callback,
 // store, index, voters, learners)`, `error(callback, store, message)`, `shutdown(callback, store)`. Then export `timers` and
-// `lifecycle` as well, and name them in quorate.toml: exports = ["lifecycle", "timers"].
+// `lifecycle` as well, and list them in quorate.toml: exports = ["lifecycle", "timers"].
 //
-// Upgrades: define `stateVersion`, a number from 1, and `migrate(store, from)`, which brings a state of version `from` of the
-// plugin to this one; throw a Rejection, and the group stays with that version. Export `upgrade`, and name it.
+// Upgrades: define `stateVersion`, starting at 1, and `migrate(store, from)`, which converts the store from state
+// version `from`. If it throws a Rejection, the group keeps its previous plugin version. Export `upgrade`, and list it
+// in quorate.toml.
 
 import * as space from "quorate:machine/store@0.1.0";
 import { answer, bytes, Context, defined, Host, join, lifecycle, timers, upgrade } from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 
-/** Pairs of a scan that are asked of the host at a time. */
+/** The default number of pairs that a scan fetches per host call. */
 const PAGE_PAIRS = 100;
 
 /** The bytes of a key. One that is missing, such as by a wrong name, is not the key without bytes. */
 function keyed(key) {
-  if (key === undefined || key === null) throw new TypeError(`${key} is no key`);
+  if (key === undefined || key === null) throw new TypeError(`a key cannot be ${key}`);
   return bytes(key);
 }
 
-/** The state, to be read. */
+/** Read-only access to the store. */
 class StoreView {
-  /** The value of a key, or undefined. */
+  /** Returns the value of a key, or undefined if the key does not exist. */
   get(key) {
     return space.get(keyed(key)) ?? undefined;
   }
@@ -50,8 +51,8 @@ class StoreView {
     return this.get(key) !== undefined;
   }
 
-  /** The pairs `{ key, value }` from `start` and before `end` (none: to the last), in order; from the last to the first
-   * with `{ reverse: true }`. */
+  /** Yields `{ key, value }` in key order, from `start` (inclusive) to `end` (exclusive, or unbounded if omitted).
+   * Pass `{ reverse: true }` for descending order. */
   *range(start, end, { reverse = false, page = PAGE_PAIRS } = {}) {
     let from = bytes(start);
     let to = end === undefined || end === null ? null : bytes(end);
@@ -67,7 +68,7 @@ class StoreView {
     }
   }
 
-  /** The pairs whose keys begin with `prefix`, in order. */
+  /** Yields the pairs whose keys start with `prefix`, in key order. */
   prefix(prefix, options) {
     const start = bytes(prefix);
     let length = start.length;
@@ -79,7 +80,7 @@ class StoreView {
   }
 }
 
-/** The state, to be read and changed. A command sees its own changes; they are dropped when it is rejected or traps. */
+/** Read-write access to the store. A command reads its own writes, which are discarded if it is rejected or traps. */
 class Store extends StoreView {
   put(key, value) {
     space.put(keyed(key), bytes(value));
@@ -89,13 +90,13 @@ class Store extends StoreView {
     space["delete"](keyed(key));
   }
 
-  /** Removes the keys from `start` and before `end`; none: to the last. */
+  /** Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if omitted). */
   deleteRange(start, end) {
     space.deleteRange(bytes(start), end === undefined || end === null ? null : bytes(end));
   }
 }
 
-/** Makes a store machine; see above. */
+/** Creates the exports of a store machine. See the example at the top of this file. */
 export function storeMachine(definition) {
   return {
     machine: defined({

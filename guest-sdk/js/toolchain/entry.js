@@ -36,9 +36,9 @@ const definition = plugin.machine[Symbol.for("quorate.definition")];
 for (const [name, functions] of Object.entries(PARTS)) {
   const has = definition && functions.filter((called) => definition[called] !== undefined);
   if (LISTED.includes(name)) {
-    if (!exported(name)) refuse(`quorate.toml lists "${name}", and machine.js does not export it; write ${written(LISTED)}`);
+    if (!exported(name)) refuse(`quorate.toml lists "${name}", but machine.js does not export it; write ${written(LISTED)}`);
     if (has && !has.length) {
-      refuse(`quorate.toml lists "${name}", and machine.js defines no \`${functions[0]}\`; define it, or leave "${name}" out`);
+      refuse(`quorate.toml lists "${name}", but machine.js defines no \`${functions[0]}\`; define it, or remove "${name}"`);
     }
     continue;
   }
@@ -46,7 +46,7 @@ for (const [name, functions] of Object.entries(PARTS)) {
   if (unlisted) {
     const listed = [...LISTED.filter((other) => PARTS[other]), name].map((part) => `"${part}"`).join(", ");
     refuse(
-      `machine.js has \`${unlisted}\`, which is never called while quorate.toml does not list "${name}"; ` +
+      `machine.js has \`${unlisted}\`, which is never called because quorate.toml does not list "${name}"; ` +
         `write exports = [${listed}] there, and ${written([...LISTED, name])} in machine.js`,
     );
   }

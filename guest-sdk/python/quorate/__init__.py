@@ -1,15 +1,16 @@
 """Write a replicated state machine in Python.
 
-A machine is a class with a few methods: they are given committed commands in the order of the log, on every replica, and
-must do the same on each. Put one into `machine.py`: a `StoreMachine` (see `quorate.store`), the kind to start with, or a
-`MemoryMachine` (see `quorate.memory`).
+Every replica applies the same committed commands in log order, so a state machine must be deterministic. In
+`machine.py`, define one subclass of `StoreMachine` (see `quorate.store`) or `MemoryMachine` (see `quorate.memory`). If
+in doubt, start with a store machine.
 
-Commands, requests, keys and values that come are `bytes`; what goes may be `str` as well, which is sent as UTF-8. What
-`apply` and `query` return is the reply. A `Rejection` that is raised is an answer that says no; any other exception ends the
-command as TRAPPED, with the state as if it had never run, and its traceback is in the node's log.
+Commands, queries, keys and values arrive as `bytes`. Outputs can also be `str`, which is encoded as UTF-8. `apply` and
+`query` return the reply, or raise `Rejection` to reject the request. Any other exception fails the command with
+TRAPPED and leaves the state unchanged. Its traceback is written to the node's log.
 
-A machine reads nothing but its state, its parameters and what its context offers. `time.time()` is the log's time; take random
-numbers from `context.random()`; `print(..., flush=True)` writes to the node's log. There are no files, no network and no threads.
+A machine may depend only on its state, its parameters and its context. `time.time()` returns the log time,
+`context.random()` returns random numbers, and `print(..., flush=True)` writes to the node's log. Files, the network
+and threads are unavailable.
 """
 
 from ._host import host as _host
@@ -18,7 +19,8 @@ __all__ = ["Callback", "Context", "Group", "Host", "Rejection", "as_bytes", "fro
 
 
 class Rejection(Exception):
-    """An answer that says no, in words or bytes: raise it, and the state stays as it was."""
+    """An application-level error. Raise it to reject a request: the client receives its text or bytes. A store
+    machine's writes are discarded. A memory machine must raise it before it modifies its state."""
 
     def __init__(self, answer=b""):
         super().__init__(answer)
@@ -52,17 +54,17 @@ def _check_result(result: object) -> None:
 
 
 def ordered(number):
-    """A whole number as 8 bytes whose order is that of the numbers, for keys."""
+    """Encodes an unsigned integer as 8 big-endian bytes, so that keys sort in numeric order."""
     return number.to_bytes(8, "big")
 
 
 def from_ordered(encoded):
-    """The number that `ordered` made these 8 bytes of."""
+    """Decodes 8 bytes produced by `ordered`."""
     return int.from_bytes(encoded[:8], "big")
 
 
 class Group:
-    """The group the machine runs in: its number, and its name as TENANT/NAME."""
+    """The ID and name (TENANT/NAME) of the group that the machine runs in."""
 
     __slots__ = ("id", "name")
 
@@ -72,7 +74,7 @@ class Group:
 
 
 class Host:
-    """What any method of a machine may use."""
+    """Host functions that are available in every call."""
 
     __slots__ = ()
 
@@ -81,11 +83,12 @@ class Host:
         return Group(group.id, group.name)
 
     def random(self):
-        """The next number of 64 bits of a stream that is the same on every replica, and no secret."""
+        """Returns the next pseudorandom 64-bit integer. It is the same on every replica, so do not use it for
+        secrets."""
         return _host().random()
 
     def trace(self, line):
-        """Writes a line to the node's log; so do the next."""
+        """Writes a message to the node's log. `debug`, `info`, `warn` and `error` log at the other levels."""
         self._log("TRACE", line)
 
     def debug(self, line):
@@ -106,36 +109,36 @@ class Host:
 
 
 class Context(Host):
-    """What a command, or a timer that fires, comes with."""
+    """The log position and host functions that are available to a command or timer."""
 
     __slots__ = ("index", "ordinal", "time_ms")
 
     def __init__(self, index, ordinal, time_ms):
-        #: The index of the entry of the log.
+        #: The index of the log entry.
         self.index = index
-        #: The command's place in it, from 0.
+        #: The command's zero-based position in the entry.
         self.ordinal = ordinal
-        #: Milliseconds since the Unix epoch: the same on every replica, and never less than before.
+        #: The log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases.
         self.time_ms = time_ms
 
     def emit(self, topic, payload=b""):
-        """Tells those who watch the group. Dropped when the command is rejected or traps."""
+        """Emits an event to the group's watchers. It is discarded if the command is rejected or traps."""
         _host().emit(topic, as_bytes(payload))
 
     def set_timer(self, id, at_ms):
-        """Asks to be called (`fired`) when the group's time has come to `at_ms`. A timer of the same number is replaced."""
+        """Schedules a call to `fired` at log time `at_ms`. Replaces any timer with the same ID."""
         _host().set_timer(id, at_ms)
 
     def cancel_timer(self, id):
-        """Forgets a timer; one that is not set is no error."""
+        """Cancels a timer. Does nothing if the timer is not set."""
         _host().cancel_timer(id)
 
 
 class Callback(Host):
-    """What a lifecycle callback comes with."""
+    """Host functions that are available in a lifecycle callback."""
 
     __slots__ = ()
 
     def propose(self, command):
-        """Proposes a command; on the leader only, and it traps elsewhere."""
+        """Proposes a command. Traps unless this replica is the leader."""
         _host().propose(as_bytes(command))

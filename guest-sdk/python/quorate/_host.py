@@ -17,7 +17,7 @@ _host, _store, _stream = (_interface(name) for name in ("host", "store", "snapsh
 
 def _there(interface):
     if interface is None:
-        raise RuntimeError("a host is there only in a component: run it with `quorate plugin test`")
+        raise RuntimeError("the host is available only in a component; run the plugin with `quorate plugin test`")
     return interface
 
 

@@ -1,4 +1,4 @@
-"""What a component is made of: the one machine of `machine.py`, as the interfaces of the contract. Nothing for plugins."""
+"""Internal: adapts the machine in `machine.py` to the WIT interfaces. Plugins should not import this module."""
 
 import machine as _source
 from componentize_py_types import Err
@@ -13,7 +13,7 @@ def _machine():
         if isinstance(value, type) and value.__module__ == _source.__name__ and hasattr(value, "_applying")
     ]
     if len(found) != 1:
-        raise TypeError(f"machine.py defines {len(found)} classes that are a StoreMachine or a MemoryMachine, and not one")
+        raise TypeError(f"machine.py defines {len(found)} subclasses of StoreMachine or MemoryMachine; expected one")
     return found[0]()
 
 

@@ -1,4 +1,4 @@
-"""Memory machines: they keep their state in their own attributes, and can save and load it.
+"""A memory machine keeps its state in its own attributes, and implements `save` and `load`.
 
     from quorate.memory import MemoryMachine
 
@@ -19,7 +19,7 @@
         def load(self, saved):
             self.sum = int(saved)
 
-Look first and change last: a rejection must leave the state as it was.
+A rejection must leave the state unchanged, so validate a command before modifying the state.
 """
 
 from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
@@ -37,12 +37,12 @@ __all__ = [
     "ordered",
 ]
 
-#: The host takes and gives this much at a time.
+#: The maximum number of bytes transferred per host call.
 CHUNK_BYTES_MAX = 1 << 20
 
 
 class MemoryMachine:
-    """A machine to derive from. What it does not define does nothing."""
+    """The base class to extend. By default, it rejects commands, queries and migrations, and ignores callbacks."""
 
     def apply(self, context: Context, command: bytes):
         raise Rejection("this machine takes no commands")
@@ -51,45 +51,47 @@ class MemoryMachine:
         raise Rejection("this machine answers no queries")
 
     def save(self):
-        """The whole state, the same bytes on every replica."""
+        """Returns the whole state. It must return the same bytes on every replica."""
         return b""
 
     def load(self, saved: bytes):
-        """Takes what `save` returned, on a fresh instance."""
+        """Restores the state that `save` returned. Called on a fresh instance."""
 
     def fired(self, context: Context, id: int):
-        """A timer is due. Needs exports = ["timers"] in quorate.toml."""
+        """Called when a timer is due. Requires exports = ["timers"] in quorate.toml."""
 
-    #: The version of the state that `save` writes, from 1. Needs exports = ["upgrade"].
+    #: The version of the format that `save` writes, starting at 1. Requires exports = ["upgrade"].
     state_version = 0
 
     def migrate(self, saved: bytes, from_version: int):
-        """Takes what version `from_version` of the plugin saved, in the place of `load`, where a group goes over from that
-        version. After a `Rejection`, or another exception, the group stays with it. Needs exports = ["upgrade"]."""
+        """Called instead of `load` during an upgrade, with a snapshot of state version `from_version`. After a
+        `Rejection` or any other exception, the group keeps its previous plugin version. Requires
+        exports = ["upgrade"]."""
         raise Rejection(f"this machine knows no state of version {from_version}")
 
-    # The rest needs exports = ["lifecycle"]. It runs apart from the commands: nothing that it changes is kept.
+    # The callbacks below require exports = ["lifecycle"]. They run on a separate instance and cannot change replicated
+    # state directly.
 
     def leader_start(self, callback: Callback, term: int):
-        """This replica leads."""
+        """Called when this replica becomes the leader."""
 
     def leader_stop(self, callback: Callback, term: int):
-        """This replica leads no more."""
+        """Called when this replica stops being the leader."""
 
     def start_following(self, callback: Callback, leader: int, term: int):
-        """This replica follows the replica `leader`."""
+        """Called when this replica starts following the replica `leader`."""
 
     def stop_following(self, callback: Callback, leader: int, term: int):
-        """This replica follows it no more."""
+        """Called when this replica stops following the replica `leader`."""
 
     def configuration_committed(self, callback: Callback, index: int, voters: list, learners: list):
-        """The members of the group changed."""
+        """Called when a membership change is committed."""
 
     def error(self, callback: Callback, message: str):
-        """The replica met an error and applies no more."""
+        """Called when the replica stops applying entries because of an error."""
 
     def shutdown(self, callback: Callback):
-        """The replica is being closed."""
+        """Called when the replica shuts down gracefully."""
 
     def _applying(self):
         return ()

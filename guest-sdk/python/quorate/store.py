@@ -1,4 +1,4 @@
-"""Store machines: they keep their state in an ordered space of keys and values that the host holds for them.
+"""A store machine keeps its state in an ordered key-value store that the host manages.
 
     from quorate.store import Rejection, StoreMachine
 
@@ -10,7 +10,7 @@
         def query(self, host, store, request):
             return store.get("newest")
 
-Keep nothing in variables between commands: each entry of the log gets a fresh instance.
+Do not keep state in variables between commands, because each log entry runs on a fresh instance.
 """
 
 from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
@@ -30,32 +30,32 @@ __all__ = [
     "ordered",
 ]
 
-#: Pairs of a scan that are asked of the host at a time.
+#: The default number of pairs that a scan fetches per host call.
 PAGE_PAIRS = 100
 
 
 def _key(key):
     """The bytes of a key. One that is missing is not the key without bytes."""
     if key is None:
-        raise TypeError("None is no key")
+        raise TypeError("a key cannot be None")
     return as_bytes(key)
 
 
 class StoreView:
-    """The state, to be read."""
+    """Read-only access to the store."""
 
     __slots__ = ()
 
     def get(self, key):
-        """The value of a key, or None."""
+        """Returns the value of a key, or None if the key does not exist."""
         return _store().get(_key(key))
 
     def __contains__(self, key):
         return self.get(key) is not None
 
     def range(self, start=b"", end=None, *, reverse=False, page=PAGE_PAIRS):
-        """The pairs (key, value) from `start` and before `end` (None: to the last), in order; from the last to the first if
-        `reverse`."""
+        """Yields (key, value) in key order, from `start` (inclusive) to `end` (exclusive, or unbounded if None). Pass
+        `reverse=True` for descending order."""
         start = as_bytes(start)
         end = None if end is None else as_bytes(end)
         while True:
@@ -72,7 +72,7 @@ class StoreView:
                 start = pairs[-1].key + b"\0"
 
     def prefix(self, prefix, *, reverse=False, page=PAGE_PAIRS):
-        """The pairs whose keys begin with `prefix`, in order."""
+        """Yields the pairs whose keys start with `prefix`, in key order."""
         start = as_bytes(prefix)
         head = start.rstrip(b"\xff")
         end = head[:-1] + bytes([head[-1] + 1]) if head else None
@@ -80,7 +80,8 @@ class StoreView:
 
 
 class Store(StoreView):
-    """The state, to be read and changed. A command sees its own changes; they are dropped when it is rejected or traps."""
+    """Read-write access to the store. A command reads its own writes, which are discarded if it is rejected or
+    traps."""
 
     __slots__ = ()
 
@@ -91,12 +92,12 @@ class Store(StoreView):
         _store().delete(_key(key))
 
     def delete_range(self, start, end=None):
-        """Removes the keys from `start` and before `end`; None: to the last."""
+        """Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if None)."""
         _store().delete_range(as_bytes(start), None if end is None else as_bytes(end))
 
 
 class StoreMachine:
-    """A machine to derive from. What it does not define does nothing."""
+    """The base class to extend. By default, it rejects commands, queries and migrations, and ignores callbacks."""
 
     def apply(self, context: Context, store: Store, command: bytes):
         raise Rejection("this machine takes no commands")
@@ -105,38 +106,39 @@ class StoreMachine:
         raise Rejection("this machine answers no queries")
 
     def fired(self, context: Context, store: Store, id: int):
-        """A timer is due. Needs exports = ["timers"] in quorate.toml."""
+        """Called when a timer is due. Requires exports = ["timers"] in quorate.toml."""
 
-    #: The version of the state that it keeps, from 1. Needs exports = ["upgrade"].
+    #: The version of the state format, starting at 1. Requires exports = ["upgrade"].
     state_version = 0
 
     def migrate(self, store: Store, from_version: int):
-        """Brings what the store holds from version `from_version` of the plugin to this one, where a group goes over from that
-        version. After a `Rejection`, or another exception, the group stays with it. Needs exports = ["upgrade"]."""
+        """Converts the store from state version `from_version` during an upgrade. After a `Rejection` or any other
+        exception, the group keeps its previous plugin version. Requires exports = ["upgrade"]."""
         raise Rejection(f"this machine knows no state of version {from_version}")
 
-    # The rest needs exports = ["lifecycle"]. It runs apart from the commands: nothing that it changes is kept.
+    # The callbacks below require exports = ["lifecycle"]. They run on a separate instance and cannot change replicated
+    # state directly.
 
     def leader_start(self, callback: Callback, store: StoreView, term: int):
-        """This replica leads."""
+        """Called when this replica becomes the leader."""
 
     def leader_stop(self, callback: Callback, store: StoreView, term: int):
-        """This replica leads no more."""
+        """Called when this replica stops being the leader."""
 
     def start_following(self, callback: Callback, store: StoreView, leader: int, term: int):
-        """This replica follows the replica `leader`."""
+        """Called when this replica starts following the replica `leader`."""
 
     def stop_following(self, callback: Callback, store: StoreView, leader: int, term: int):
-        """This replica follows it no more."""
+        """Called when this replica stops following the replica `leader`."""
 
     def configuration_committed(self, callback: Callback, store: StoreView, index: int, voters: list, learners: list):
-        """The members of the group changed."""
+        """Called when a membership change is committed."""
 
     def error(self, callback: Callback, store: StoreView, message: str):
-        """The replica met an error and applies no more."""
+        """Called when the replica stops applying entries because of an error."""
 
     def shutdown(self, callback: Callback, store: StoreView):
-        """The replica is being closed."""
+        """Called when the replica shuts down gracefully."""
 
     def _migrate(self, from_version):
         _check_result(self.migrate(Store(), from_version))

@@ -41,11 +41,11 @@ def _is_machine(value):
 def _check(machines):
     base = {"store": "StoreMachine", "memory": "MemoryMachine"}[KIND]
     if len(machines) != 1:
-        _refuse(f"machine.py defines {len(machines)} machines, and not one; write one `class NAME({base}):` there")
+        _refuse(f"machine.py defines {len(machines)} machines; define exactly one `class NAME({base}):`")
     (machine,) = machines
     own = [value for value in machine.__mro__ if not value.__module__.startswith("quorate.") and value is not object]
     if all(value.__name__ != base for value in machine.__mro__):
-        _refuse(f'quorate.toml says kind = "{KIND}", and {machine.__name__} in machine.py is no {base}; change one of them')
+        _refuse(f'quorate.toml sets kind = "{KIND}", but {machine.__name__} in machine.py is not a {base}; change one of them')
     required = ("apply", "query", "save", "load") if KIND == "memory" else ("apply", "query")
     for method in (*required, *(method for name in LISTED for method in _PARTS[name])):
         code = getattr(getattr(machine, method, None), "__code__", None)
@@ -56,15 +56,15 @@ def _check(machines):
         if name in LISTED:
             if not has:
                 _refuse(
-                    f'quorate.toml lists "{name}", and {machine.__name__} in machine.py defines no `{methods[0]}`; define it, '
-                    f'or leave "{name}" out'
+                    f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{methods[0]}`; define it, '
+                    f'or remove "{name}"'
                 )
             continue
         for method in has:
             if method not in _COMMON:
                 listed = ", ".join(f'"{part}"' for part in [*LISTED, name])
                 _refuse(
-                    f"machine.py has `{method}`, which is never called while quorate.toml does not list \"{name}\"; write "
+                    f"machine.py has `{method}`, which is never called because quorate.toml does not list \"{name}\"; write "
                     f"exports = [{listed}] there"
                 )
 
@@ -96,7 +96,7 @@ def _explained(method):
         try:
             return method(*values)
         except ImportError as error:
-            error.msg = f"{error.msg}; a component has no files when it runs: import it at the top of machine.py"
+            error.msg = f"{error.msg}; modules cannot be loaded at run time, so import it at the top of machine.py"
             raise
         finally:
             if _never_awaited:

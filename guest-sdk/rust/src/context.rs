@@ -3,42 +3,42 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-/// Where a command stands in its group's log: the same on every replica, and never the same twice.
+/// A command's position in its group's log. It is unique within the log, and the same on every replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The index of the log entry that holds the command; the commands of one entry share it.
+    /// The index of the command's log entry. Commands in the same entry share it.
     pub index: u64,
-    /// The command's place in that entry, from 0.
+    /// The command's zero-based position in the entry.
     pub ordinal: u32,
-    /// Milliseconds since the Unix epoch as the leader stamped them; never less than at an earlier command.
+    /// The log time: the leader's timestamp in milliseconds since the Unix epoch. It never decreases.
     pub time_ms: u64,
 }
 
 /// The group a machine runs in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// The number of the group, unique in the cluster and never used again.
+    /// The group's ID, which is unique in the cluster and never reused.
     pub id: u64,
     /// The name of the group, as `tenant/name`.
     pub name: String,
 }
 
-/// How much a log line matters.
+/// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// Steps of interest only to those who follow every step.
+    /// Step-by-step detail.
     Trace,
-    /// What helps to find a fault.
+    /// Information for debugging.
     Debug,
-    /// What an operator may want to know.
+    /// Information about normal operation.
     Info,
-    /// What an operator should look at some time.
+    /// A problem that an operator should look at eventually.
     Warn,
-    /// What an operator should look at.
+    /// A problem that needs an operator's attention.
     Error,
 }
 
-/// What the host offers whatever is being done.
+/// Host functions that are available in every call.
 #[derive(Debug)]
 pub struct Host(());
 
@@ -47,48 +47,48 @@ impl Host {
         Self(())
     }
 
-    /// The group the machine runs in; the same on every replica.
+    /// Returns the group that the machine runs in. It is the same on every replica.
     #[must_use]
     pub fn group(&self) -> Group {
         backend::group()
     }
 
-    /// The next of a stream of numbers derived from the group and the command's position: the same on every
-    /// replica, and therefore no secret. In a query or a callback it is derived from the last command
-    /// applied.
+    /// Returns the next pseudorandom number, derived from the group and the command's log position. It is the
+    /// same on every replica, so do not use it for secrets. Queries and lifecycle callbacks use the position
+    /// of the last applied command.
     #[must_use]
     pub fn random(&self) -> u64 {
         backend::random()
     }
 
-    /// Writes a line to the node's log. Lines over the limits of the group are dropped.
+    /// Writes a message to the node's log. Messages that exceed the group's limits are dropped.
     pub fn log(&self, level: Level, message: impl fmt::Display) {
         backend::log(level, &message.to_string());
     }
 
-    /// Writes a line that helps to find a fault.
+    /// Logs a message at [`Level::Debug`].
     pub fn debug(&self, message: impl fmt::Display) {
         self.log(Level::Debug, message);
     }
 
-    /// Writes a line that an operator may want to know.
+    /// Logs a message at [`Level::Info`].
     pub fn info(&self, message: impl fmt::Display) {
         self.log(Level::Info, message);
     }
 
-    /// Writes a line that an operator should look at some time.
+    /// Logs a message at [`Level::Warn`].
     pub fn warn(&self, message: impl fmt::Display) {
         self.log(Level::Warn, message);
     }
 
-    /// Writes a line that an operator should look at.
+    /// Logs a message at [`Level::Error`].
     pub fn error(&self, message: impl fmt::Display) {
         self.log(Level::Error, message);
     }
 }
 
-/// What the host offers while a command is applied or a timer fires: all of [`Host`], the position in the
-/// log, events and timers.
+/// The context of a command or timer. It provides the log position, events and timers, in addition to the
+/// methods of [`Host`].
 #[derive(Debug)]
 pub struct Context {
     host: Host,
@@ -100,35 +100,35 @@ impl Context {
         Self { host: Host::new(), position }
     }
 
-    /// Where the command stands in the log.
+    /// Returns the command's log position.
     #[must_use]
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// The time of the command: milliseconds since the Unix epoch as the leader stamped them. The only clock
-    /// there is.
+    /// Returns the log time: the leader's timestamp on the command, in milliseconds since the Unix epoch.
+    /// This is the only clock available to a plugin.
     #[must_use]
     pub fn time_ms(&self) -> u64 {
         self.position.time_ms
     }
 
-    /// Emits an event for those who watch the group. Dropped when the command is rejected or panics.
+    /// Emits an event to the group's watchers. It is discarded if the command is rejected or panics.
     pub fn emit(&self, topic: &str, payload: impl AsRef<[u8]>) {
         backend::emit(topic, payload.as_ref());
     }
 
-    /// Asks to be called when the group's time has come to `at_ms`: see [`StoreTimers`](crate::StoreTimers)
-    /// and [`MemoryTimers`](crate::MemoryTimers). A timer of the same number is replaced. Dropped when the
-    /// command is rejected or panics.
+    /// Sets a timer for log time `at_ms`, replacing any timer with the same ID. Has no effect if the command
+    /// is rejected or panics. Handle the timer with [`StoreTimers`](crate::StoreTimers) or
+    /// [`MemoryTimers`](crate::MemoryTimers).
     ///
-    /// A group allows few timers (256 unless set otherwise) and traps past that: a machine that waits for
-    /// much sets one for what comes first. A timer is due after 10 ms (unless set otherwise) at the soonest.
+    /// Traps if the group's timer limit (256 by default) is exceeded. To track many deadlines, set one timer
+    /// for the earliest. A timer fires no sooner than the group's minimum delay (10 ms by default).
     pub fn set_timer(&self, id: u64, at_ms: u64) {
         backend::set_timer(id, at_ms);
     }
 
-    /// Forgets a timer; one that is not set is no error.
+    /// Cancels a timer. Does nothing if the timer is not set.
     pub fn cancel_timer(&self, id: u64) {
         backend::cancel_timer(id);
     }
@@ -142,8 +142,8 @@ impl Deref for Context {
     }
 }
 
-/// What the host offers in a lifecycle callback of `Machine`: all of [`Host`], proposals, and the store of a
-/// store machine to read.
+/// The context of a lifecycle callback. In addition to the methods of [`Host`], it can propose commands and
+/// read a store machine's store.
 #[derive(Debug)]
 pub struct Callback<Machine> {
     host: Host,
@@ -155,17 +155,17 @@ impl<Machine> Callback<Machine> {
         Self { host: Host::new(), machine: PhantomData }
     }
 
-    /// Proposes a command to the group. Only the leader may: from
-    /// [`leader_start`](crate::Lifecycle::leader_start) until `leader_stop`; elsewhere it traps.
+    /// Proposes a command to the group. Traps unless this replica is the leader, that is, from
+    /// [`leader_start`](crate::Lifecycle::leader_start) until `leader_stop`.
     ///
-    /// The command is appended some time later or, when this replica has lost the lead by then, dropped.
+    /// The command is appended asynchronously, and is dropped if this replica loses leadership first.
     pub fn propose(&self, command: impl AsRef<[u8]>) {
         backend::propose(command.as_ref());
     }
 }
 
 impl<Machine: crate::StoreMachine> Callback<Machine> {
-    /// The store as of the last command applied, to read.
+    /// Returns a read-only view of the store as of the last applied command.
     #[must_use]
     pub fn store(&self) -> crate::StoreView {
         crate::StoreView::new()

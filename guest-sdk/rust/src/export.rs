@@ -10,10 +10,10 @@ pub use answers::{Answer, Answers, Lowered, apply, query};
 #[cfg(target_arch = "wasm32")]
 pub use glue::{Memory, MemorySlot, Stored};
 
-/// Makes a plugin of a [`StoreMachine`](crate::StoreMachine): write it once, at the end of `lib.rs`.
+/// Exports a [`StoreMachine`](crate::StoreMachine) as a plugin. Invoke it once, at the end of `lib.rs`.
 ///
-/// Behind the machine stand the parts it has beside: `export_store_machine!(Machine, lifecycle, timers)` also
-/// exports its [`Lifecycle`](crate::Lifecycle) and its [`StoreTimers`](crate::StoreTimers); `upgrade` its
+/// List optional interfaces after the type: `export_store_machine!(Machine, lifecycle, timers, upgrade)` also
+/// exports [`Lifecycle`](crate::Lifecycle), [`StoreTimers`](crate::StoreTimers) and
 /// [`StoreUpgrade`](crate::StoreUpgrade).
 #[macro_export]
 macro_rules! export_store_machine {
@@ -32,11 +32,11 @@ macro_rules! export_store_machine {
     };
 }
 
-/// Makes a plugin of a [`MemoryMachine`](crate::MemoryMachine): write it once, at the end of `lib.rs`.
+/// Exports a [`MemoryMachine`](crate::MemoryMachine) as a plugin. Invoke it once, at the end of `lib.rs`.
 ///
-/// Behind the machine stand the parts it has beside: `export_memory_machine!(Machine, lifecycle, timers)`
-/// also exports its [`Lifecycle`](crate::Lifecycle) and its [`MemoryTimers`](crate::MemoryTimers); `upgrade`
-/// its [`MemoryUpgrade`](crate::MemoryUpgrade).
+/// List optional interfaces after the type: `export_memory_machine!(Machine, lifecycle, timers, upgrade)`
+/// also exports [`Lifecycle`](crate::Lifecycle), [`MemoryTimers`](crate::MemoryTimers) and
+/// [`MemoryUpgrade`](crate::MemoryUpgrade).
 #[macro_export]
 macro_rules! export_memory_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
@@ -139,7 +139,7 @@ macro_rules! __listed {
                 !<Asked<$machine>>::IMPLEMENTS || $crate::export::is_among(stringify!($part), &[$(stringify!($listed)),*]),
                 concat!(
                     "the machine implements ", stringify!($trait), ", which is never called unless it is exported: write `",
-                    stringify!($part), "` behind the machine in the export macro"
+                    stringify!($part), "` after the machine type in the export macro"
                 )
             );
         };

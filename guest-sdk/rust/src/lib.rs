@@ -1,26 +1,26 @@
 //! Write a replicated state machine in Rust.
 //!
-//! A machine is a type with a few functions: it is given committed commands in the order of the log, on every
-//! replica, and must do the same on each. Quorate does the rest. There are two kinds:
+//! Quorate applies the same committed commands on every replica, in log order, so a state machine must be
+//! deterministic. There are two kinds:
 //!
-//! - A [`StoreMachine`] keeps its state in an ordered [`Store`] of keys and values that the host holds for
-//!   it. The kind to start with: state may be larger than memory, and nothing has to be saved or loaded.
-//! - A [`MemoryMachine`] keeps its state in its own fields, and can save and load it.
+//! - A [`StoreMachine`] keeps its state in an ordered key-value [`Store`] that the host manages. Start with
+//!   this kind: its state can be larger than memory, and it needs no snapshot code.
+//! - A [`MemoryMachine`] keeps its state in its own fields, and implements `save` and `load`.
 //!
 //! ```
 //! use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 //!
-//! /// Counts how often it was greeted by whom.
+//! /// Counts how often each name has been greeted.
 //! #[derive(Default)]
 //! struct Greeter;
 //!
 //! impl StoreMachine for Greeter {
 //!     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-//!         let name = std::str::from_utf8(command).map_err(|_| "a name is UTF-8")?;
+//!         let name = std::str::from_utf8(command).map_err(|_| "the name must be UTF-8")?;
 //!         let times = store.get(command).map_or(0, |times| times[0]) + 1;
 //!         store.put(command, &[times]);
 //!         context.emit("greeted", command);
-//!         Ok(format!("hello {name}, for the {times}. time").into())
+//!         Ok(format!("hello {name}, visit {times}").into())
 //!     }
 //!
 //!     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
@@ -30,17 +30,17 @@
 //!
 //! quorate_guest::export_store_machine!(Greeter);
 //!
-//! // A machine is tested without a cluster:
+//! // Test the machine without a cluster:
 //! let mut greeter = quorate_guest::testing::StoreHarness::<Greeter>::new();
-//! assert_eq!(greeter.apply("ada").reply_text(), "hello ada, for the 1. time");
+//! assert_eq!(greeter.apply("ada").reply_text(), "hello ada, visit 1");
 //! assert_eq!(greeter.query("ada").reply_text(), "1");
-//! assert_eq!(greeter.apply([0xff]).rejection_text(), "a name is UTF-8");
+//! assert_eq!(greeter.apply([0xff]).rejection_text(), "the name must be UTF-8");
 //! ```
 //!
 //! # Timers
-//! A machine can ask to be called at a time of the log, so that a lease ends although nobody sends a command:
-//! it sets a timer while a command is applied, implements [`StoreTimers`] or [`MemoryTimers`], and says so
-//! when it is exported.
+//! A timer calls the machine at a given log time, for example to expire a lease when no commands arrive. Set
+//! the timer while applying a command, implement [`StoreTimers`] or [`MemoryTimers`], and add `timers` to the
+//! export macro.
 //!
 //! ```
 //! # use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
@@ -74,9 +74,9 @@
 //! ```
 //!
 //! # Upgrades
-//! A group can change to another version of its plugin while clients submit. As long as the state stays the
-//! same, nothing is needed for that. A version that keeps its state differently implements [`StoreUpgrade`]
-//! or [`MemoryUpgrade`], which carry the old state across, and says so when it is exported.
+//! A group can switch to another plugin version while it serves clients. If the state format is unchanged,
+//! this needs no extra code. Otherwise, implement [`StoreUpgrade`] or [`MemoryUpgrade`] to migrate the state,
+//! and add `upgrade` to the export macro.
 //!
 //! ```
 //! # use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreUpgrade, StoreView};
@@ -96,9 +96,9 @@
 //!
 //!     fn migrate(&self, store: &mut Store, from: u32) -> Result<(), String> {
 //!         if from != 0 {
-//!             return Err(format!("lamps of version {from} are not known"));
+//!             return Err(format!("unsupported state version {from}"));
 //!         }
-//!         // There was one lamp, and now there are many.
+//!         // Version 0 stored a single lamp. Version 1 stores many.
 //!         if let Some(lamp) = store.get("lamp") {
 //!             store.put("lamps/1", lamp);
 //!             store.delete("lamp");
@@ -126,17 +126,17 @@
 //! assert_eq!(lamp.query("").reply_text(), "on");
 //! ```
 //!
-//! # What a machine must not do
-//! Read anything but its state, its parameters and what its [`Context`] offers, so that every replica ends up
-//! with the same state and the same answers. There is no clock, no file and no network to read; the order of
-//! a [`HashMap`](std::collections::HashMap) is the one trap left: use a
-//! [`BTreeMap`](std::collections::BTreeMap).
+//! # Determinism
+//! A machine may depend only on its state, its parameters and its [`Context`], so that all replicas reach the
+//! same state and replies. The sandbox has no system clock, files or network. Do not depend on the iteration
+//! order of a [`HashMap`](std::collections::HashMap): use a [`BTreeMap`](std::collections::BTreeMap).
 //!
 //! # Rejections, panics and traps
-//! A [`Rejection`] is an answer that says no: what the command wrote to its store is dropped, and so are its
-//! events. A memory machine looks first and changes its state last. A panic is written to the node's log and
-//! ends the command as TRAPPED: the state is as if it had never run. [`mod@print`] has a `println!` that is
-//! heard, and a `dbg!`.
+//! A [`Rejection`] is an application-level error. The host discards the command's store writes and events. A
+//! memory machine must leave its own state unchanged, so validate before you modify.
+//!
+//! A panic fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log. For
+//! debugging, [`mod@print`] provides `println!` and `dbg!` macros that also write to that log.
 
 #![deny(missing_docs)] // Strangers build on this crate.
 

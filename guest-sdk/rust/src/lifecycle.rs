@@ -1,33 +1,34 @@
 use crate::Callback;
 
-/// What a machine may be told about its replica. Implement what is of interest, and say so when exporting:
+/// Callbacks for changes in the replica's status. Implement the methods that you need, and export them with
 /// `export_store_machine!(Machine, lifecycle)`.
 ///
-/// Callbacks run on an instance apart from the one that applies commands, so nothing they do changes
-/// replicated state; what they want changed they [propose](Callback::propose). For a memory machine the host
-/// keeps a second instance for them, so leave the lifecycle out when it is not needed.
+/// Callbacks run on a separate instance, so they cannot change replicated state directly. To change it,
+/// [propose](Callback::propose) a command. For a memory machine, the host keeps a second instance for
+/// callbacks, so export them only if you need them.
 pub trait Lifecycle: Sized {
-    /// This replica leads the group in `term`, and has applied everything committed before that term.
+    /// Called when this replica is the leader in `term` and has applied all entries committed before that
+    /// term.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         let _ = (callback, term);
     }
 
-    /// This replica no longer leads; `term` is the one in which it led.
+    /// Called when this replica stops being the leader. `term` is the term in which it led.
     fn leader_stop(&self, callback: &Callback<Self>, term: u64) {
         let _ = (callback, term);
     }
 
-    /// This replica follows the replica `leader` in `term`.
+    /// Called when this replica starts following the replica `leader` in `term`.
     fn start_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
         let _ = (callback, leader, term);
     }
 
-    /// This replica no longer follows the replica `leader`, which it followed in `term`.
+    /// Called when this replica stops following the replica `leader`, which it followed in `term`.
     fn stop_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
         let _ = (callback, leader, term);
     }
 
-    /// The members of the group changed, by the entry at `index`.
+    /// Called when the membership change at log index `index` is committed.
     fn configuration_committed(
         &self,
         callback: &Callback<Self>,
@@ -38,12 +39,12 @@ pub trait Lifecycle: Sized {
         let _ = (callback, index, voters, learners);
     }
 
-    /// The replica met an error and applies no more.
+    /// Called when the replica stops applying entries because of an error.
     fn error(&self, callback: &Callback<Self>, message: &str) {
         let _ = (callback, message);
     }
 
-    /// The replica is being closed in good order.
+    /// Called when the replica shuts down gracefully.
     fn shutdown(&self, callback: &Callback<Self>) {
         let _ = callback;
     }

@@ -1,27 +1,27 @@
 use std::fmt;
 
-/// The answer to a command or a query: bytes that mean whatever the machine and its clients agree on.
+/// The successful result of a command or query. The machine and its clients define the format of its bytes.
 ///
-/// Made from text or bytes with `into()`.
+/// Create one from text or bytes with `into()`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Reply(Vec<u8>);
 
-/// An answer that says no, and why. The state is unchanged.
+/// An application-level error that is returned to the client. A rejected command must not change the state.
 ///
-/// Made from text or bytes with `into()`, so `?` turns a `Result<_, String>` into one.
+/// Create one from text or bytes with `into()`. The `?` operator converts a `String` error.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Rejection(Vec<u8>);
 
 macro_rules! answer {
     ($answer:ident) => {
         impl $answer {
-            /// The answer's bytes.
+            /// Returns the payload.
             #[must_use]
             pub fn as_bytes(&self) -> &[u8] {
                 &self.0
             }
 
-            /// The answer's bytes, given away.
+            /// Consumes the value and returns its payload.
             #[must_use]
             pub fn into_bytes(self) -> Vec<u8> {
                 self.0
@@ -64,7 +64,7 @@ answer!(Reply);
 answer!(Rejection);
 
 impl Reply {
-    /// A reply without bytes: done, and nothing to say.
+    /// Returns a reply with an empty payload.
     #[must_use]
     pub fn empty() -> Self {
         Self::default()

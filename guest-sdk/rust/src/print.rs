@@ -1,5 +1,5 @@
-//! `println!`, `eprintln!` and `dbg!` that are heard: those of the standard library have nowhere to write to
-//! in a component, and say nothing.
+//! `println!`, `eprintln!` and `dbg!` macros that write to the node's log. The standard library's macros
+//! produce no output in a component.
 //!
 //! ```
 //! use quorate_guest::print::{dbg, eprintln, println};
@@ -8,8 +8,8 @@
 //! eprintln!("which is late");
 //! ```
 //!
-//! The lines are the plugin's in the node's log, as those of [`Host::info`](crate::Host::info) are. In a unit
-//! test they go where the standard library's do.
+//! The output is logged as the plugin's messages, like those of [`Host::info`](crate::Host::info). In a unit
+//! test, it goes to standard output or standard error.
 
 use crate::Level;
 

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, Read, Write};
 /// How many bytes go to the host, or come from it, in one call.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Where a memory machine writes its state; any number of bytes, in pieces of any size.
+/// The writer to which a memory machine saves its state. It accepts writes of any size.
 #[derive(Debug, Default)]
 pub struct SnapshotWriter {
     buffer: Vec<u8>,
@@ -33,13 +33,13 @@ impl Write for SnapshotWriter {
         Ok(taken)
     }
 
-    /// Does nothing: chunks are of one size whatever the machine flushes, and the last is sent at the end.
+    /// Does nothing. Data is sent in fixed-size chunks, and the last chunk is sent when `save` returns.
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// Where a memory machine reads its state.
+/// The reader from which a memory machine loads its state.
 #[derive(Debug, Default)]
 pub struct SnapshotReader {
     buffer: Vec<u8>,

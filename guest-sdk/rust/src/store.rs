@@ -11,11 +11,11 @@ const PAGE_PAIRS: u32 = 64;
 pub struct Pair {
     /// The key.
     pub key: Vec<u8>,
-    /// Its value.
+    /// The value.
     pub value: Vec<u8>,
 }
 
-/// The machine's own ordered space of keys and values, to read.
+/// Read-only access to the machine's ordered key-value store.
 #[derive(Debug)]
 pub struct StoreView(());
 
@@ -24,35 +24,35 @@ impl StoreView {
         Self(())
     }
 
-    /// The value of a key.
+    /// Returns the value of a key, if the key exists.
     #[must_use]
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
         backend::store_get(key.as_ref())
     }
 
-    /// Whether there is a value.
+    /// Returns whether the key exists.
     #[must_use]
     pub fn contains(&self, key: impl AsRef<[u8]>) -> bool {
         self.get(key).is_some()
     }
 
-    /// The pairs whose key begins with `prefix`, in the order of the keys' bytes.
+    /// Iterates over the pairs whose keys start with `prefix`, in bytewise key order.
     #[must_use]
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Range<'_> {
         let prefix = prefix.as_ref();
         Range::new(prefix.to_vec(), end_of_prefix(prefix))
     }
 
-    /// The pairs from `start` (included) to `end` (excluded; `None`: to the last key), in the order of the
-    /// keys' bytes.
+    /// Iterates over the pairs from `start` (inclusive) to `end` (exclusive, or unbounded if `None`), in
+    /// bytewise key order.
     #[must_use]
     pub fn range(&self, start: impl AsRef<[u8]>, end: Option<&[u8]>) -> Range<'_> {
         Range::new(start.as_ref().to_vec(), end.map(<[u8]>::to_vec))
     }
 }
 
-/// The machine's own ordered space of keys and values, to read and to change. A read sees what the command
-/// itself has written.
+/// Read-write access to the machine's ordered key-value store. A command reads its own writes, which are
+/// discarded if it is rejected or panics.
 #[derive(Debug)]
 pub struct Store(StoreView);
 
@@ -66,17 +66,17 @@ impl Store {
         backend::store_put(key.as_ref(), value.as_ref());
     }
 
-    /// Removes a key; removing one that is not there is no error.
+    /// Deletes a key. Does nothing if the key does not exist.
     pub fn delete(&mut self, key: impl AsRef<[u8]>) {
         backend::store_delete(key.as_ref());
     }
 
-    /// Removes every key from `start` (included) to `end` (excluded; `None`: to the last key).
+    /// Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if `None`).
     pub fn delete_range(&mut self, start: impl AsRef<[u8]>, end: Option<&[u8]>) {
         backend::store_delete_range(start.as_ref(), end);
     }
 
-    /// Removes every key that begins with `prefix`.
+    /// Deletes the keys that start with `prefix`.
     pub fn delete_prefix(&mut self, prefix: impl AsRef<[u8]>) {
         let prefix = prefix.as_ref();
         backend::store_delete_range(prefix, end_of_prefix(prefix).as_deref());
@@ -91,10 +91,10 @@ impl Deref for Store {
     }
 }
 
-/// Pairs of a store in order, asked of the host some at a time.
+/// An iterator over pairs in key order, which fetches them from the host in pages.
 ///
-/// Take few with [`Iterator::take`]; when their number is known, tell it with [`page`](Self::page), which
-/// saves calls.
+/// Limit the results with [`Iterator::take`]. If you know how many pairs you need, pass that number to
+/// [`page`](Self::page) to save host calls.
 #[derive(Clone)]
 pub struct Range<'store> {
     start: Vec<u8>,
@@ -120,14 +120,14 @@ impl Range<'_> {
         }
     }
 
-    /// From the last key to the first.
+    /// Iterates in descending key order.
     #[must_use]
     pub fn reversed(mut self) -> Self {
         self.reverse = true;
         self
     }
 
-    /// Asks the host for this many pairs at a time, at least one.
+    /// Sets the number of pairs fetched per host call. The default is 64, and the minimum is 1.
     #[must_use]
     pub fn page(mut self, pairs: u32) -> Self {
         self.page_pairs = pairs.max(1);

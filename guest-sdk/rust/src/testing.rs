@@ -1,9 +1,8 @@
-//! Runs a machine in a unit test, as a group of one replica would.
+//! Unit test harnesses that simulate a group with one replica.
 //!
-//! [`StoreHarness`] and [`MemoryHarness`] apply commands and answer queries, drop what a rejected or
-//! panicking command did, and keep what the machine emitted, logged and proposed. A memory machine's harness
-//! also checks what a cluster relies on: that a rejection leaves the state as it was, and that saving and
-//! loading loses nothing.
+//! [`StoreHarness`] and [`MemoryHarness`] run commands and queries, roll back commands that are rejected or
+//! panic, and record events, log messages and proposals. [`MemoryHarness`] also checks that a rejection
+//! leaves the state unchanged, and that the state survives saving and loading.
 //!
 //! ```
 //! use quorate_guest::testing::StoreHarness;

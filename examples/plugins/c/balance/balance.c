@@ -1,4 +1,4 @@
-/* A number that many can add to: ../../README.md says what it does. */
+/* A shared counter, as a memory machine. See ../../README.md for its commands and queries. */
 #include "quorate/quorate.h"
 
 #include <stdio.h>
@@ -7,9 +7,9 @@
 #include <time.h>
 #include <unistd.h>
 
-/* How many changes of leader are kept; older ones are forgotten. */
+/* The number of recent leader changes to keep. */
 #define LEADERS_MAX 100
-/* The number of the one timer. */
+/* The ID of the only timer. */
 #define RESET 0
 
 typedef struct {
@@ -37,7 +37,7 @@ static quorate_answer change(bool fits, uint64_t changed, const char *verb, uint
     return quorate_reply(text);
 }
 
-/* A term has one leader, so a repeat is not kept. */
+/* Records a leader change. A term has only one leader, so duplicates are ignored. */
 static quorate_answer note_leader(uint64_t term, uint64_t index) {
     for (size_t i = 0; i < leader_count; i++)
         if (leaders[i].term == term) return quorate_replyf("ok");
@@ -162,14 +162,14 @@ static quorate_answer load(void) {
     }
 }
 
-/* Version 0 of the state was the value alone. */
+/* State version 0 contained only the value. */
 static quorate_answer migrate(uint32_t from_version) {
     if (from_version != 0) return quorate_rejectf("no balance of version %u is known", from_version);
     if (!quorate_number(quorate_read_all(), &value)) return quorate_rejectf("not a balance of version 0");
     return quorate_replyf("");
 }
 
-/* What this replica is told is put in the log, so that every replica can show it. */
+/* Only this replica gets the callback, so it proposes a command to record the change on all replicas. */
 static void leader_start(uint64_t term) {
     quorate_log(QUORATE_INFO, "leads in term %llu", term);
     quorate_propose(quorate_format("note-leader %llu", term));

@@ -1,30 +1,30 @@
-/* Keys and values in order: ../../README.md says what it does. */
+/* An ordered key-value store, as a store machine. See ../../README.md for its commands and queries. */
 #include "quorate/quorate.h"
 
 #include <stdlib.h>
 
 #define KEY_BYTES_MAX 1024
-/* The number of the one timer. */
+/* The ID of the only timer. */
 #define EXPIRY 0
 /* One firing must stay within the limits of a command. The next firing continues. */
 #define KEYS_PER_FIRING_MAX 100
-/* In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key. */
+/* Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index. */
 #define ENTRY "k"
 #define EXPIRING "e"
-/* Version 0 of the state had its values at `v` and the key. */
+/* State version 0 stored values under `v` + key. */
 #define ENTRY_0 "v"
 
 static bool is(quorate_bytes word, const char *text) { return quorate_equal(word, quorate_text(text)); }
 
 static quorate_bytes entry(quorate_bytes key) { return quorate_join(quorate_text(ENTRY), key); }
 
-/* What a command or query is made of: its verb, words, and all that is behind the first of them. */
+/* A parsed request: the verb, its arguments, and everything after the first argument. */
 typedef struct {
     quorate_bytes verb, words[3], behind_first;
     size_t count;
 } request;
 
-/* Cuts at each space: keys and values may be any other bytes. */
+/* Splits at the next space. Keys and values can contain any other byte. */
 static quorate_bytes cut(quorate_bytes *rest) {
     size_t length = 0;
     while (length < rest->length && rest->data[length] != ' ') length++;
@@ -52,15 +52,15 @@ static quorate_answer put(quorate_bytes key, quorate_bytes value) {
     return quorate_replyf("ok");
 }
 
-/* `KEY WORDS` as bytes, which a key need not be text for. */
+/* Rejects with the key followed by a message. The key does not have to be text. */
 static quorate_answer reject_with(quorate_bytes key, const char *words) {
     return quorate_reject(quorate_join(key, quorate_text(words)));
 }
 
-/* Where a range ends: `-` is behind the last key. */
+/* Returns the end key of a range. `-` means unbounded. */
 static quorate_bytes end_of(quorate_bytes word) { return is(word, "-") ? quorate_text("l") : entry(word); }
 
-/* Sets the timer to what expires first. */
+/* Sets the timer for the earliest expiry. */
 static void set_timer(void) {
     quorate_scan scan = quorate_prefix(quorate_text(EXPIRING));
     quorate_pair pair;

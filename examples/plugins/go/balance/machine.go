@@ -1,4 +1,4 @@
-// A number that many can add to: ../../README.md says what it does.
+// A shared counter, as a memory machine. See ../../README.md for its commands and queries.
 package main
 
 import (
@@ -21,10 +21,10 @@ import (
 	"quorate/upgrade"
 )
 
-// leadersMax changes of leader are kept; older ones are forgotten.
+// leadersMax is the number of recent leader changes to keep.
 const leadersMax = 100
 
-// reset is the number of the one timer.
+// reset is the ID of the only timer.
 const reset = 0
 
 var levels = []string{"trace", "debug", "info", "warn", "error"}
@@ -159,7 +159,7 @@ func (machine *balance) change(context *quorate.Context, fits bool, changed uint
 	return text, nil
 }
 
-// A term has one leader, so a repeat is not kept.
+// Records a leader change. A term has only one leader, so duplicates are ignored.
 func (machine *balance) note(noted leader) {
 	if slices.ContainsFunc(machine.leaders, func(known leader) bool { return known.term == noted.term }) {
 		return
@@ -203,7 +203,7 @@ func (machine *balance) fired(context *quorate.Context, id uint64) error {
 	return nil
 }
 
-// Version 0 of the state was the value alone.
+// State version 0 contained only the value.
 func (machine *balance) migrate(from uint32) error {
 	if from != 0 {
 		return quorate.Reject("no balance of version %d is known", from)
@@ -216,7 +216,7 @@ func (machine *balance) migrate(from uint32) error {
 	return nil
 }
 
-// What this replica is told is put in the log, so that every replica can show it.
+// Only this replica gets the callback, so it proposes a command to record the change on all replicas.
 func leaderStart(callback *quorate.Callback, term uint64) {
 	callback.Log(quorate.Info, "leads in term %d", term)
 	callback.Propose(fmt.Appendf(nil, "note-leader %d", term))

@@ -1,4 +1,4 @@
-// Keys and values in order: ../../README.md says what it does.
+// An ordered key-value store, as a store machine. See ../../README.md for its commands and queries.
 package main
 
 import (
@@ -15,19 +15,19 @@ import (
 
 const keyBytesMax = 1024
 
-// expiry is the number of the one timer.
+// expiry is the ID of the only timer.
 const expiry = 0
 
 // One firing must stay within the limits of a command. The next firing continues.
 const keysPerFiringMax = 100
 
-// In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
+// Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index.
 var (
 	entries  = []byte("k")
 	expiring = []byte("e")
 )
 
-// Version 0 of the state had its values at `v` and the key.
+// State version 0 stored values under `v` + key.
 var entries0 = []byte("v")
 
 // dictionary is the machine. It has no fields: a store machine keeps its state in the store.
@@ -41,7 +41,7 @@ func entry(key []byte) []byte {
 	return join(entries, key)
 }
 
-// endOf is where a range ends: `-` is behind the last key.
+// endOf returns the end key of a range. `-` means unbounded.
 func endOf(word []byte) []byte {
 	if string(word) == "-" {
 		return []byte("l")
@@ -49,7 +49,7 @@ func endOf(word []byte) []byte {
 	return entry(word)
 }
 
-// reject says no in words and bytes, which need not be text.
+// reject builds a rejection from strings and arbitrary bytes.
 func reject(parts ...any) ([]byte, error) {
 	var answer []byte
 	for _, part := range parts {
@@ -58,7 +58,7 @@ func reject(parts ...any) ([]byte, error) {
 	return nil, quorate.RejectBytes(answer)
 }
 
-// setTimer sets the timer to what expires first.
+// setTimer sets the timer for the earliest expiry.
 func setTimer(context *quorate.Context, store store.Store) {
 	for pair := range store.Prefix(expiring) {
 		context.SetTimer(expiry, quorate.FromOrdered(pair.Key[1:]))

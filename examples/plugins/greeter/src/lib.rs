@@ -1,4 +1,4 @@
-//! Greets, and counts how often: a plugin to copy.
+//! An example plugin that counts how often it has greeted each name.
 
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 
@@ -7,8 +7,7 @@ use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreV
 struct Greeter;
 
 impl StoreMachine for Greeter {
-    /// A command is a name; the reply greets it. Every replica does this for every command, in the same
-    /// order.
+    /// Greets the name in the command. Every replica applies every command, in the same order.
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let name = str::from_utf8(command).map_err(|_| "a name is UTF-8 text")?.trim();
         if name.is_empty() {
@@ -20,7 +19,7 @@ impl StoreMachine for Greeter {
         Ok(format!("Hello, {name}! Greeted {times} times.").into())
     }
 
-    /// A query is a name as well, and only tells how often it was greeted.
+    /// Returns how often the name in the request has been greeted.
     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
         let name = str::from_utf8(request).map_err(|_| "a name is UTF-8 text")?.trim();
         Ok(times_greeted(store, name).to_string().into())

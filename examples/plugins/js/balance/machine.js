@@ -1,11 +1,11 @@
-// A number that many can add to: ../../README.md says what it does.
+// A shared counter, as a memory machine. See ../../README.md for its commands and queries.
 
 import { memoryMachine, Rejection, text } from "./quorate/memory.js";
 
 const LARGEST = 2n ** 64n - 1n;
-/** How many changes of leader are kept; older ones are forgotten. */
+/** The number of recent leader changes to keep. */
 const LEADERS_MAX = 100;
-/** The number of the one timer. */
+/** The ID of the only timer. */
 const RESET = 0;
 const LEVELS = ["trace", "debug", "info", "warn", "error"];
 
@@ -26,7 +26,7 @@ function number(word) {
 }
 
 export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
-  // The state. Of each change of leader, the term and the index of the entry that says so.
+  // The state: the value, and the term and log index of each leader change.
   value: 0n,
   leaders: [],
 
@@ -65,7 +65,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
         return "ok";
       case verb === "now" && !word:
         return Date.now();
-      // The language has no randomness of the system.
+      // JavaScript has no built-in source of system entropy.
       case verb === "entropy" && !word:
       case verb === "draw" && !word:
         return context.random();
@@ -103,7 +103,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
     return this.value;
   },
 
-  // A term has one leader, so a repeat is not kept.
+  // Records a leader change. A term has only one leader, so duplicates are ignored.
   note(term, index) {
     if (this.leaders.some(([known]) => known === term)) return;
     this.leaders.push([term, index]);
@@ -133,7 +133,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
 
   stateVersion: 1,
 
-  // Version 0 of the state was the value alone.
+  // State version 0 contained only the value.
   migrate(saved, from) {
     if (from !== 0) throw new Rejection(`no balance of version ${from} is known`);
     const value = whole(text(saved) ?? "");
@@ -141,7 +141,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
     this.value = value;
   },
 
-  // What this replica is told is put in the log, so that every replica can show it.
+  // Only this replica gets the callback, so it proposes a command to record the change on all replicas.
   leaderStart(callback, term) {
     callback.info(`leads in term ${term}`);
     callback.propose(`note-leader ${term}`);

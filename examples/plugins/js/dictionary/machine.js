@@ -1,25 +1,25 @@
-// Keys and values in order: ../../README.md says what it does.
+// An ordered key-value store, as a store machine. See ../../README.md for its commands and queries.
 
 import { fromOrdered, join, ordered, Rejection, storeMachine, text } from "./quorate/store.js";
 
 const KEY_BYTES_MAX = 1024;
 const LARGEST = 2n ** 64n - 1n;
 const SPACE = 0x20;
-/** The number of the one timer. */
+/** The ID of the only timer. */
 const EXPIRY = 0;
 /** One firing must stay within the limits of a command. The next firing continues. */
 const KEYS_PER_FIRING_MAX = 100;
-/** In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key. */
+/** Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index. */
 const ENTRY = "k";
 const EXPIRING = "e";
-/** Version 0 of the state had its values at `v` and the key. */
+/** State version 0 stored values under `v` + key. */
 const ENTRY_0 = "v";
 
 const entry = (key) => join(ENTRY, key);
-/** Where a range ends: `-` is behind the last key. */
+/** Returns the end key of a range. `-` means unbounded. */
 const endOf = (word) => (text(word) === "-" ? "l" : entry(word));
 
-/** What is before the first space, and what is behind it. */
+/** Splits at the first space. */
 function cut(line) {
   const space = line.indexOf(SPACE);
   return space < 0 ? [line, new Uint8Array(0)] : [line.subarray(0, space), line.subarray(space + 1)];
@@ -40,7 +40,7 @@ function number(word) {
   return /^[0-9]+$/.test(digits) && BigInt(digits) <= LARGEST ? BigInt(digits) : null;
 }
 
-/** Sets the timer to what expires first. */
+/** Sets the timer for the earliest expiry. */
 function setTimer(context, store) {
   for (const { key } of store.prefix(EXPIRING, { page: 1 })) {
     context.setTimer(EXPIRY, fromOrdered(key.subarray(1)));

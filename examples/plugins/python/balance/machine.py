@@ -1,4 +1,4 @@
-"""A number that many can add to: ../../README.md says what it does."""
+"""A shared counter, as a memory machine. See ../../README.md for its commands and queries."""
 
 import os
 import sys
@@ -7,9 +7,9 @@ import time
 from quorate.memory import MemoryMachine, Rejection
 
 LARGEST = 2**64 - 1
-#: How many changes of leader are kept; older ones are forgotten.
+#: The number of recent leader changes to keep.
 LEADERS_MAX = 100
-#: The number of the one timer.
+#: The ID of the only timer.
 RESET = 0
 LEVELS = ("trace", "debug", "info", "warn", "error")
 
@@ -22,7 +22,7 @@ def text(asked):
 
 
 def whole(word):
-    """A number of decimal digits only, or None."""
+    """Parses an unsigned 64-bit decimal integer. Returns None if it is invalid."""
     if word.isascii() and word.isdigit() and int(word) <= LARGEST:
         return int(word)
     return None
@@ -38,7 +38,7 @@ def number(word):
 class Balance(MemoryMachine):
     def __init__(self):
         self.value = 0
-        # The term of each change of leader, and the index of the entry that says so.
+        # The term and log index of each leader change.
         self.leaders = []
 
     def apply(self, context, command):
@@ -55,7 +55,7 @@ class Balance(MemoryMachine):
         if line.startswith("warn "):
             print(line.removeprefix("warn "), file=sys.stderr, flush=True)
             return "ok"
-        # Not str.split without a separator, which takes other spaces as well.
+        # Split the bytes, because str.split also splits at non-ASCII whitespace.
         words = [word.decode() for word in command.split()]
         match words:
             case ["add", word]:
@@ -105,7 +105,7 @@ class Balance(MemoryMachine):
         return self.value
 
     def note(self, term, index):
-        """A term has one leader, so a repeat is not kept."""
+        """Records a leader change. A term has only one leader, so duplicates are ignored."""
         if all(known != term for known, _ in self.leaders):
             self.leaders = [*self.leaders, (term, index)][-LEADERS_MAX:]
 
@@ -133,7 +133,7 @@ class Balance(MemoryMachine):
     state_version = 1
 
     def migrate(self, saved, from_version):
-        """Version 0 of the state was the value alone."""
+        """State version 0 contained only the value."""
         if from_version != 0:
             raise Rejection(f"no balance of version {from_version} is known")
         value = whole(text(saved))
@@ -142,6 +142,6 @@ class Balance(MemoryMachine):
         self.value = value
 
     def leader_start(self, callback, term):
-        """What this replica is told is put in the log, so that every replica can show it."""
+        """Only this replica gets the callback, so it proposes a command to record the change on all replicas."""
         callback.info(f"leads in term {term}")
         callback.propose(f"note-leader {term}")

@@ -1,4 +1,4 @@
-"""Keys and values in order: ../../README.md says what it does."""
+"""An ordered key-value store, as a store machine. See ../../README.md for its commands and queries."""
 
 from itertools import islice
 
@@ -6,29 +6,29 @@ from quorate.store import Rejection, StoreMachine, from_ordered, ordered
 
 KEY_BYTES_MAX = 1024
 LARGEST = 2**64 - 1
-#: The number of the one timer.
+#: The ID of the only timer.
 EXPIRY = 0
 #: One firing must stay within the limits of a command. The next firing continues.
 KEYS_PER_FIRING_MAX = 100
-#: In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
+#: Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index.
 ENTRY = b"k"
 EXPIRING = b"e"
-#: Version 0 of the state had its values at `v` and the key.
+#: State version 0 stored values under `v` + key.
 ENTRY_0 = b"v"
 
 
 def end_of(word):
-    """Where a range ends: `-` is behind the last key."""
+    """Returns the end key of a range. `-` means unbounded."""
     return b"l" if word == b"-" else ENTRY + word
 
 
 def number(word):
-    """A number of decimal digits only, or None."""
+    """Parses an unsigned 64-bit decimal integer. Returns None if it is invalid."""
     return int(word) if word.isdigit() and int(word) <= LARGEST else None
 
 
 def set_timer(context, store):
-    """Sets the timer to what expires first."""
+    """Sets the timer for the earliest expiry."""
     for key, _ in store.prefix(EXPIRING, page=1):
         context.set_timer(EXPIRY, from_ordered(key[1:]))
         break

@@ -1,7 +1,7 @@
-/* Counts words: a store machine to begin with. */
+/* A starter store machine that counts words. */
 #include "quorate/quorate.h"
 
-/* How often a word came. */
+/* Returns the stored count of a word. */
 static uint64_t count(quorate_bytes word) {
     quorate_bytes stored;
     return quorate_get(word, &stored) && stored.length == 8 ? quorate_from_ordered(stored.data) : 0;
@@ -13,8 +13,7 @@ static bool is_word(quorate_bytes *text) {
     return text->length > 0 && quorate_word(&rest).length == 0 && quorate_is_text(*text);
 }
 
-/* A command is a word; the reply is how often it came so far. Every replica does this for every command, in the same
- * order. */
+/* Counts a word and replies with its new count. Every replica applies every command, in the same order. */
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
     (void)position;
     if (!is_word(&command)) return quorate_rejectf("one word, please");
@@ -24,7 +23,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
     return quorate_replyf("%llu", times);
 }
 
-/* A query is a word too, and changes nothing. */
+/* Replies with the count of a word. Queries are read-only. */
 static quorate_answer query(quorate_bytes request) {
     if (!is_word(&request)) return quorate_rejectf("one word, please");
     return quorate_replyf("%llu", count(request));

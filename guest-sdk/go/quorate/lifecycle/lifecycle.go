@@ -1,10 +1,11 @@
-// Package lifecycle is for machines that are told about their replica. Importing it exports the interface.
+// Package lifecycle notifies a machine of changes in its replica's status. Importing it exports the lifecycle
+// interface.
 package lifecycle
 
 import "quorate"
 
-// Callbacks are called when something happens to the replica; leave out what does not matter. They run apart from the
-// commands: nothing that they change is kept, and what they want changed they propose. A store machine may read its state in
+// Callbacks holds the lifecycle callbacks, each of which is optional. They run on a separate instance and cannot
+// change replicated state directly. To change it, propose a command. A store machine can read its state through
 // store.View{}.
 type Callbacks struct {
 	LeaderStart            func(callback *quorate.Callback, term uint64)
@@ -18,7 +19,7 @@ type Callbacks struct {
 
 var exported Callbacks
 
-// Export has these called. Call it from an init function of package main.
+// Export registers the callbacks. Call it from an init function of package main.
 func Export(callbacks Callbacks) {
 	exported = callbacks
 }

@@ -1,5 +1,5 @@
-// Package memory is for memory machines: they keep their state in their own fields, and can save and load it. Look first and
-// change last: a rejection must leave the state as it was.
+// Package memory provides memory machines, which keep their state in their own fields and implement Save and Load. A
+// rejection must leave the state unchanged, so validate a command before modifying the state.
 package memory
 
 import "quorate"
@@ -8,17 +8,17 @@ import "quorate"
 type Machine interface {
 	// Apply applies one committed command.
 	Apply(context *quorate.Context, command []byte) ([]byte, error)
-	// Query answers a query, and changes nothing.
+	// Query answers a read-only query.
 	Query(host quorate.Host, request []byte) ([]byte, error)
-	// Save gives the whole state, the same bytes on every replica.
+	// Save serializes the whole state. It must return the same bytes on every replica.
 	Save() ([]byte, error)
-	// Load takes what Save gave, on a fresh instance.
+	// Load restores the state that Save returned. It is called on a fresh instance.
 	Load(saved []byte) error
 }
 
 var exported Machine
 
-// Export makes this the machine of the plugin. Call it from an init function of package main.
+// Export registers the plugin's state machine. Call it from an init function of package main.
 func Export(machine Machine) {
 	exported = machine
 }
@@ -40,7 +40,7 @@ func load() error {
 	return exported.Load(Saved())
 }
 
-// Saved is what another version of the plugin saved; in a migration only.
+// Saved returns the snapshot of the previous plugin version. Call it only during a migration.
 func Saved() []byte {
 	var saved []byte
 	for {

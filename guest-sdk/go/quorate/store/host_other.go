@@ -3,7 +3,7 @@
 package store
 
 // A store is there only in a component; what a machine has besides can be tested anywhere.
-const nowhere = "a store is there only in a component: run it with `quorate plugin test`"
+const nowhere = "the store is available only in a component; run the plugin with `quorate plugin test`"
 
 func get([]byte) ([]byte, bool)                { panic(nowhere) }
 func put([]byte, []byte)                       { panic(nowhere) }

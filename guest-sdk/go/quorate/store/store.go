@@ -1,5 +1,5 @@
-// Package store is for store machines: they keep their state in an ordered space of keys and values that the host holds for
-// them. Keep nothing in variables between commands: each entry of the log gets a fresh instance.
+// Package store provides store machines, which keep their state in an ordered key-value store that the host manages.
+// Do not keep state in variables between commands, because each log entry runs on a fresh instance.
 package store
 
 import (
@@ -13,13 +13,13 @@ import (
 type Machine interface {
 	// Apply applies one committed command.
 	Apply(context *quorate.Context, store Store, command []byte) ([]byte, error)
-	// Query answers a query, and changes nothing.
+	// Query answers a read-only query.
 	Query(host quorate.Host, store View, request []byte) ([]byte, error)
 }
 
 var exported Machine
 
-// Export makes this the machine of the plugin. Call it from an init function of package main.
+// Export registers the plugin's state machine. Call it from an init function of package main.
 func Export(machine Machine) {
 	exported = machine
 }
@@ -29,15 +29,15 @@ type Pair struct {
 	Key, Value []byte
 }
 
-// A View is the state, to be read.
+// A View provides read-only access to the store.
 type View struct{}
 
-// Get gives the value of a key, and whether there is one.
+// Get returns the value of a key, and whether the key exists.
 func (View) Get(key []byte) ([]byte, bool) {
 	return get(key)
 }
 
-// Has tells whether a key has a value.
+// Has reports whether a key exists.
 func (View) Has(key []byte) bool {
 	_, found := get(key)
 	return found
@@ -46,17 +46,17 @@ func (View) Has(key []byte) bool {
 // pagePairs are asked of the host at a time.
 const pagePairs = 100
 
-// Range gives the pairs from start and before end (nil: to the last), in order.
+// Range iterates in key order from start (inclusive) to end (exclusive, or unbounded if nil).
 func (View) Range(start, end []byte) iter.Seq[Pair] {
 	return pairs(start, end, false)
 }
 
-// Reversed gives the same pairs from the last to the first.
+// Reversed is like Range, in descending key order.
 func (View) Reversed(start, end []byte) iter.Seq[Pair] {
 	return pairs(start, end, true)
 }
 
-// Prefix gives the pairs whose keys begin with the prefix, in order.
+// Prefix iterates in key order over the pairs whose keys start with prefix.
 func (View) Prefix(prefix []byte) iter.Seq[Pair] {
 	return pairs(prefix, endOf(prefix), false)
 }
@@ -97,7 +97,8 @@ func endOf(prefix []byte) []byte {
 	return nil
 }
 
-// A Store is the state, to be read and changed. A command sees its own changes; they are dropped when it is rejected or traps.
+// A Store provides read-write access to the store. A command reads its own writes, which are discarded if it is
+// rejected or traps.
 type Store struct {
 	View
 }
@@ -107,12 +108,12 @@ func (Store) Put(key, value []byte) {
 	put(key, value)
 }
 
-// Delete removes a key; one that is not there is no error.
+// Delete deletes a key. It does nothing if the key does not exist.
 func (Store) Delete(key []byte) {
 	remove(key)
 }
 
-// DeleteRange removes the keys from start and before end (nil: to the last).
+// DeleteRange deletes the keys from start (inclusive) to end (exclusive, or unbounded if nil).
 func (Store) DeleteRange(start, end []byte) {
 	removeRange(start, end)
 }

@@ -1,9 +1,9 @@
-// Package upgrade is for machines that take over states of other versions of the plugin. Importing it exports the interface.
+// Package upgrade migrates the state of other plugin versions. Importing it exports the upgrade interface.
 package upgrade
 
-// A Function brings a state of version from to that of this plugin. A store machine finds the old state in store.Store{}, and
-// changes it there; a memory machine reads what the old version saved from memory.Saved, in the place of Load. After an error
-// the group goes on with the old version and the state it had.
+// A Function converts the state from the given state version to this plugin's. A store machine converts it in place
+// through store.Store{}. For a memory machine, the function replaces Load and reads the old snapshot from
+// memory.Saved. After an error, the group keeps its previous plugin version and state.
 type Function func(from uint32) error
 
 var (
@@ -11,9 +11,9 @@ var (
 	exportedMigrate Function
 )
 
-// Export makes this the version of the plugin's state, a number from 1 (a plugin without this has 0), and has migrate called,
-// once on every replica, where a group goes over to this plugin from one of another version. Call it from an init function of
-// package main.
+// Export declares the plugin's state version, starting at 1 (without this package it is 0), and registers migrate,
+// which runs once on every replica when a group switches from another state version. Call Export from an init function
+// of package main.
 func Export(version uint32, migrate Function) {
 	exportedVersion, exportedMigrate = version, migrate
 }

@@ -1,4 +1,4 @@
-// Adds numbers up: a memory machine to begin with.
+// A starter memory machine that keeps a running sum.
 package main
 
 import (
@@ -24,13 +24,13 @@ func number(text []byte, otherwise string) (uint64, error) {
 	return number, nil
 }
 
-// Apply adds a number; the reply is the sum so far. Every replica does this for every command, in the same order.
+// Apply adds a number and replies with the new sum. Every replica applies every command, in the same order.
 func (machine *sum) Apply(context *quorate.Context, command []byte) ([]byte, error) {
 	number, err := number(command, "a number has digits only")
 	if err != nil {
 		return nil, err
 	}
-	// A rejection must leave the state as it was: what can fail comes first.
+	// Validate first, because a rejection must leave the state unchanged.
 	if number > math.MaxUint64-machine.sum {
 		return nil, quorate.Reject("the sum would be too large")
 	}
@@ -40,17 +40,17 @@ func (machine *sum) Apply(context *quorate.Context, command []byte) ([]byte, err
 	return text, nil
 }
 
-// Query answers anything with the sum, and changes nothing.
+// Query replies to any query with the sum. Queries are read-only.
 func (machine *sum) Query(host quorate.Host, request []byte) ([]byte, error) {
 	return fmt.Append(nil, machine.sum), nil
 }
 
-// Save gives the whole state: what is not in here is lost when a replica restarts.
+// Save returns the whole state. Anything omitted is lost at the next checkpoint.
 func (machine *sum) Save() ([]byte, error) {
 	return fmt.Append(nil, machine.sum), nil
 }
 
-// Load takes what Save gave.
+// Load restores the state that Save returned.
 func (machine *sum) Load(saved []byte) (err error) {
 	machine.sum, err = number(saved, "this is no sum")
 	return err

@@ -1,4 +1,4 @@
-// Counts words: a store machine to begin with.
+// A starter store machine that counts words.
 package main
 
 import (
@@ -21,7 +21,7 @@ func word(text []byte) ([]byte, error) {
 	return found[0], nil
 }
 
-// count is how often a word came.
+// count returns the stored count of a word.
 func count(store store.View, word []byte) uint64 {
 	if stored, found := store.Get(word); found {
 		return quorate.FromOrdered(stored)
@@ -29,7 +29,7 @@ func count(store store.View, word []byte) uint64 {
 	return 0
 }
 
-// Apply counts a word; the reply is how often it came so far. Every replica does this for every command, in the same order.
+// Apply counts a word and replies with its new count. Every replica applies every command, in the same order.
 func (words) Apply(context *quorate.Context, store store.Store, command []byte) ([]byte, error) {
 	asked, err := word(command)
 	if err != nil {
@@ -41,7 +41,7 @@ func (words) Apply(context *quorate.Context, store store.Store, command []byte) 
 	return fmt.Append(nil, times), nil
 }
 
-// Query takes a word too, and changes nothing.
+// Query replies with the count of a word. Queries are read-only.
 func (words) Query(host quorate.Host, store store.View, request []byte) ([]byte, error) {
 	asked, err := word(request)
 	if err != nil {

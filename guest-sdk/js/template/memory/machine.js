@@ -1,4 +1,4 @@
-// Adds numbers up: a memory machine to begin with.
+// A starter memory machine that keeps a running sum.
 
 import { memoryMachine, Rejection, text } from "./quorate/memory.js";
 
@@ -14,27 +14,27 @@ export const { machine, snapshot } = memoryMachine({
   // The state.
   sum: 0n,
 
-  // A command is a number; the reply is the sum so far. Every replica does this for every command, in the same order.
+  // Adds a number and replies with the new sum. Every replica applies every command, in the same order.
   apply(context, command) {
     const larger = this.sum + number(command, "a number has digits only");
-    // A rejection must leave the state as it was: what can fail comes first.
+    // Validate first, because a rejection must leave the state unchanged.
     if (larger > LARGEST) throw new Rejection("the sum would be too large");
     this.sum = larger;
     context.emit("added", this.sum);
     return this.sum;
   },
 
-  // Any query is answered with the sum, and changes nothing.
+  // Replies to any query with the sum. Queries are read-only.
   query(host, request) {
     return this.sum;
   },
 
-  // The whole state: what is not in here is lost when a replica restarts.
+  // Returns the whole state. Anything omitted is lost at the next checkpoint.
   save() {
     return String(this.sum);
   },
 
-  // Takes what `save` gave.
+  // Restores the state that `save` returned.
   load(saved) {
     this.sum = number(saved, "this is no sum");
   },

@@ -1,4 +1,4 @@
-// Counts words: a store machine to begin with.
+// A starter store machine that counts words.
 
 import { fromOrdered, ordered, Rejection, storeMachine, text } from "./quorate/store.js";
 
@@ -8,15 +8,14 @@ function word(bytes) {
   return found;
 }
 
-/** How often a word came. */
+/** Returns the stored count of a word. */
 function count(store, word) {
   const stored = store.get(word);
   return stored ? fromOrdered(stored) : 0n;
 }
 
 export const { machine } = storeMachine({
-  // A command is a word; the reply is how often it came so far. Every replica does this for every command, in the same
-  // order.
+  // Counts a word and replies with its new count. Every replica applies every command, in the same order.
   apply(context, store, command) {
     const asked = word(command);
     const times = count(store, asked) + 1n;
@@ -25,7 +24,7 @@ export const { machine } = storeMachine({
     return times;
   },
 
-  // A query is a word too, and changes nothing.
+  // Replies with the count of a word. Queries are read-only.
   query(host, store, request) {
     return count(store, word(request));
   },

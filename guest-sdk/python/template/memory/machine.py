@@ -1,4 +1,4 @@
-"""Adds numbers up: a memory machine to begin with."""
+"""A starter memory machine that keeps a running sum."""
 
 from quorate.memory import MemoryMachine, Rejection
 
@@ -7,7 +7,7 @@ LARGEST = 2**64 - 1
 
 def number(text, otherwise):
     digits = text.strip()
-    # bytes.isdigit takes the ten digits only.
+    # bytes.isdigit accepts only ASCII digits.
     if not digits.isdigit():
         raise Rejection(otherwise)
     return int(digits)
@@ -19,10 +19,9 @@ class Sum(MemoryMachine):
         self.sum = 0
 
     def apply(self, context, command):
-        """A command is a number; the reply is the sum so far. Every replica does this for every command, in the same
-        order."""
+        """Adds a number and replies with the new sum. Every replica applies every command, in the same order."""
         larger = self.sum + number(command, "a number has digits only")
-        # A rejection must leave the state as it was: what can fail comes first.
+        # Validate first, because a rejection must leave the state unchanged.
         if larger > LARGEST:
             raise Rejection("the sum would be too large")
         self.sum = larger
@@ -30,13 +29,13 @@ class Sum(MemoryMachine):
         return self.sum
 
     def query(self, host, request):
-        """Any query is answered with the sum, and changes nothing."""
+        """Replies to any query with the sum. Queries are read-only."""
         return self.sum
 
     def save(self):
-        """The whole state: what is not in here is lost when a replica restarts."""
+        """Returns the whole state. Anything omitted is lost at the next checkpoint."""
         return self.sum
 
     def load(self, saved):
-        """Takes what `save` gave."""
+        """Restores the state that `save` returned."""
         self.sum = number(saved, "this is no sum")

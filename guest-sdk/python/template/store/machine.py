@@ -1,4 +1,4 @@
-"""Counts words: a store machine to begin with."""
+"""A starter store machine that counts words."""
 
 from quorate.store import Rejection, StoreMachine, from_ordered, ordered
 
@@ -14,15 +14,14 @@ def word(text):
 
 
 def count(store, word):
-    """How often a word came."""
+    """Returns the stored count of a word."""
     stored = store.get(word)
     return from_ordered(stored) if stored else 0
 
 
 class Words(StoreMachine):
     def apply(self, context, store, command):
-        """A command is a word; the reply is how often it came so far. Every replica does this for every command, in the
-        same order."""
+        """Counts a word and replies with its new count. Every replica applies every command, in the same order."""
         asked = word(command)
         times = count(store, asked) + 1
         store.put(asked, ordered(times))
@@ -30,5 +29,5 @@ class Words(StoreMachine):
         return times
 
     def query(self, host, store, request):
-        """A query is a word too, and changes nothing."""
+        """Replies with the count of a word. Queries are read-only."""
         return count(store, word(request))

@@ -8,14 +8,14 @@
 #[allow(dead_code, clippy::all)]
 pub mod quorate {
     pub mod machine {
-        /// What the host offers every plugin.
+        /// Host functions that are available to every plugin.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod host {
             #[used]
             #[doc(hidden)]
             static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
             use super::super::super::_rt;
-            /// How much a log line matters.
+            /// The severity of a log message.
             #[repr(u8)]
             #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
             pub enum Level {
@@ -55,10 +55,10 @@ pub mod quorate {
                     }
                 }
             }
-            /// The group the plugin runs in; the same on every replica.
+            /// Identifies the group that the plugin runs in. It is the same on every replica.
             #[derive(Clone)]
             pub struct GroupInfo {
-                /// The number of the group, unique in the cluster and never used again.
+                /// The group's ID, which is unique in the cluster and never reused.
                 pub id: u64,
                 /// The name of the group, as `tenant/name`.
                 pub name: _rt::String,
@@ -75,7 +75,7 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The group the plugin runs in.
+            /// Returns the group that the plugin runs in.
             #[allow(async_fn_in_trait)]
             pub fn group() -> GroupInfo {
                 unsafe {
@@ -116,8 +116,8 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Writes a line to the node's log, tagged with the group and the index. Lines over the limits of the
-            /// group are dropped.
+            /// Writes a message to the node's log, tagged with the group and the log index. Messages that exceed the
+            /// group's limits are dropped.
             #[allow(async_fn_in_trait)]
             pub fn log(level: Level, message: &str) -> () {
                 unsafe {
@@ -138,8 +138,8 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Emits an event for those who watch the group, during `apply` only. Events of a command that is rejected
-            /// or traps are dropped.
+            /// Emits an event to the group's watchers. Allowed only in `apply` and `fired`. The event is discarded if
+            /// the call is rejected or traps.
             #[allow(async_fn_in_trait)]
             pub fn emit(topic: &str, payload: &[u8]) -> () {
                 unsafe {
@@ -168,9 +168,9 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The next of a stream of numbers derived from the group and the command's position: the same on every
-            /// replica, and not a secret. In a query or a lifecycle callback it is derived from the last applied
-            /// position.
+            /// Returns the next pseudorandom number, derived from the group and the command's log position. It is the
+            /// same on every replica, so do not use it for secrets. Queries and lifecycle callbacks use the last
+            /// applied position.
             #[allow(async_fn_in_trait)]
             pub fn random() -> u64 {
                 unsafe {
@@ -189,8 +189,8 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Proposes a command to the group, from a lifecycle callback on the leader only; traps elsewhere. The
-            /// command is appended some time later or, when this replica has lost the lead by then, dropped.
+            /// Proposes a command to the group. Traps unless called from a lifecycle callback on the leader. The
+            /// command is appended asynchronously, and is dropped if this replica loses leadership first.
             #[allow(async_fn_in_trait)]
             pub fn propose(command: &[u8]) -> () {
                 unsafe {
@@ -211,11 +211,13 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Asks to be called, by `timers.fired`, when the group's time has come to `at-ms` (milliseconds since the Unix
-            /// epoch). Setting a timer of the same number anew replaces it. During `apply` and `fired` only, and only in a plugin
-            /// that exports `timers`; of a call that is rejected or traps nothing is kept. Traps past the number of timers the
-            /// group allows, which is small: a machine that waits for much sets one timer for what comes first. A time that has
-            /// come, or comes within the group's shortest delay (10 ms unless set otherwise), means after that delay.
+            /// Schedules a call to `timers.fired` at log time `at-ms`, in milliseconds since the Unix epoch. Replaces
+            /// any timer with the same ID. The timer fires no sooner than the group's minimum delay (10 ms by default),
+            /// even if `at-ms` is in the past.
+            ///
+            /// Allowed only in `apply` and `fired`, in a plugin that exports `timers`. Has no effect if the call is
+            /// rejected or traps. Traps if the group's `timers_max` is exceeded. That limit is small, so to track many
+            /// deadlines, set one timer for the earliest.
             #[allow(async_fn_in_trait)]
             pub fn set_timer(id: u64, at_ms: u64) -> () {
                 unsafe {
@@ -233,7 +235,7 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Forgets a timer; one that is not pending is no error. Where `set-timer` may be called.
+            /// Cancels a timer. Does nothing if the timer is not pending. Allowed wherever `set-timer` is.
             #[allow(async_fn_in_trait)]
             pub fn cancel_timer(id: u64) -> () {
                 unsafe {
@@ -251,8 +253,8 @@ pub mod quorate {
                 }
             }
         }
-        /// The stream a snapshot is written to or read from. Callable only during `snapshot.save` and
-        /// `snapshot.load`; a call at any other time traps.
+        /// The byte stream of a snapshot. Available only during `snapshot.save`, `snapshot.load` and a memory
+        /// machine's `upgrade.migrate`. Calls at any other time trap.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod snapshot_stream {
             #[used]
@@ -260,7 +262,7 @@ pub mod quorate {
             static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
             use super::super::super::_rt;
             #[allow(unused_unsafe, clippy::all)]
-            /// Appends a chunk, of at most 1 MiB. Traps outside of `save`, or past the limit.
+            /// Appends a chunk of at most 1 MiB. Traps outside `save`, or if the size limit is exceeded.
             #[allow(async_fn_in_trait)]
             pub fn write(chunk: &[u8]) -> () {
                 unsafe {
@@ -281,10 +283,11 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The next bytes, at most `limit` and at most 1 MiB of them; empty at the end. Traps outside of `load`.
+            /// Reads up to `limit` bytes, and at most 1 MiB. Returns an empty list at the end of the stream. Traps
+            /// outside `load` and `migrate`.
             ///
-            /// A `limit` of 0 says that the plugin leaves bytes that it was given unread. Bytes that are left, or were never asked for,
-            /// are those of a state that the plugin does not know: a group does not go over to it.
+            /// A `limit` of 0 reports that the plugin received bytes that it did not consume. Unconsumed or unread
+            /// bytes mean that the plugin does not understand the state, so an upgrade to it fails.
             #[allow(async_fn_in_trait)]
             pub fn read(limit: u32) -> _rt::Vec<u8> {
                 unsafe {
@@ -323,11 +326,11 @@ pub mod quorate {
                 }
             }
         }
-        /// An ordered space of keys and values of the group's own, kept by the host. Importing this interface makes
-        /// a plugin a store machine.
+        /// The group's ordered key-value store, managed by the host. Importing this interface makes the plugin a
+        /// store machine.
         ///
-        /// Within one command a read sees the command's own writes. They are kept when it replies, and dropped when it
-        /// rejects or traps. Writing in a query or a lifecycle callback traps, as does passing a limit of the group.
+        /// A command reads its own writes. They are kept if it replies, and discarded if it is rejected or traps.
+        /// Writing in a query or a lifecycle callback traps, as does exceeding one of the group's limits.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod store {
             #[used]
@@ -339,7 +342,7 @@ pub mod quorate {
             pub struct Pair {
                 /// The key.
                 pub key: _rt::Vec<u8>,
-                /// Its value.
+                /// The value.
                 pub value: _rt::Vec<u8>,
             }
             impl ::core::fmt::Debug for Pair {
@@ -354,7 +357,7 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The value of a key.
+            /// Returns the value of a key, if the key exists.
             #[allow(async_fn_in_trait)]
             pub fn get(key: &[u8]) -> Option<_rt::Vec<u8>> {
                 unsafe {
@@ -437,7 +440,7 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Removes a key; removing one that is not there is no error.
+            /// Deletes a key. Does nothing if the key does not exist.
             #[allow(async_fn_in_trait)]
             pub fn delete(key: &[u8]) -> () {
                 unsafe {
@@ -458,7 +461,7 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Removes every key in `start` (included) to `end` (excluded; none: to the last key).
+            /// Deletes the keys from `start` (inclusive) to `end` (exclusive, or unbounded if `none`).
             #[allow(async_fn_in_trait)]
             pub fn delete_range(start: &[u8], end: Option<&[u8]>) -> () {
                 unsafe {
@@ -500,9 +503,10 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The pairs from `start` (included) to `end` (excluded; none: to the last key) in the order of the keys'
-            /// bytes, or from the other end when `reverse`. At most `limit` pairs, and fewer when their bytes would
-            /// pass 1 MiB: at least one pair when there is any. Go on behind the last key that came.
+            /// Returns the pairs from `start` (inclusive) to `end` (exclusive, or unbounded if `none`) in bytewise key
+            /// order, descending if `reverse` is set. Returns at most `limit` pairs, and fewer if they would exceed
+            /// 1 MiB, but at least one if the range is not empty. To get the next page, continue past the last key
+            /// returned.
             #[allow(async_fn_in_trait)]
             pub fn scan(
                 start: &[u8],

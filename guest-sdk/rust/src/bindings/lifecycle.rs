@@ -9,9 +9,8 @@
 pub mod exports {
     pub mod quorate {
         pub mod machine {
-            /// What the plugin is told about its replica. Runs on an instance of its own (the observer), never on the one
-            /// that applies commands, so nothing it does can change replicated state; what it wants changed it proposes
-            /// with `host.propose`. Exporting this interface is optional.
+            /// Optional callbacks for changes in the replica's status. They run on a separate instance (the observer),
+            /// so they cannot change replicated state directly. To change it, propose a command with `host.propose`.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod lifecycle {
                 #[used]
@@ -107,29 +106,29 @@ pub mod exports {
                     }
                 }
                 pub trait Guest {
-                    /// This replica leads the group in `term`, and has applied everything committed before that term.
+                    /// Called when this replica is the leader in `term` and has applied all entries committed before that term.
                     #[allow(async_fn_in_trait)]
                     fn leader_start(term: u64) -> ();
-                    /// This replica no longer leads; `term` is the one in which it led.
+                    /// Called when this replica stops being the leader. `term` is the term in which it led.
                     #[allow(async_fn_in_trait)]
                     fn leader_stop(term: u64) -> ();
-                    /// This replica follows the replica `leader` in `term`.
+                    /// Called when this replica starts following the replica `leader` in `term`.
                     #[allow(async_fn_in_trait)]
                     fn start_following(leader: u64, term: u64) -> ();
-                    /// This replica no longer follows the replica `leader`, which it followed in `term`.
+                    /// Called when this replica stops following the replica `leader`, which it followed in `term`.
                     #[allow(async_fn_in_trait)]
                     fn stop_following(leader: u64, term: u64) -> ();
-                    /// The members of the group changed, by the entry at `index`.
+                    /// Called when the membership change at log index `index` is committed.
                     #[allow(async_fn_in_trait)]
                     fn configuration_committed(
                         index: u64,
                         voters: _rt::Vec<u64>,
                         learners: _rt::Vec<u64>,
                     ) -> ();
-                    /// The replica met an error and applies no more; `message` says which.
+                    /// Called when the replica stops applying entries because of an error, which `message` describes.
                     #[allow(async_fn_in_trait)]
                     fn error(message: _rt::String) -> ();
-                    /// The replica is being closed in good order.
+                    /// Called when the replica shuts down gracefully.
                     #[allow(async_fn_in_trait)]
                     fn shutdown() -> ();
                 }

@@ -10,7 +10,7 @@
 pub mod exports {
     pub mod quorate {
         pub mod machine {
-            /// Commands and queries: what every plugin exports.
+            /// Commands and queries. Every plugin exports this interface.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod machine {
                 #[used]

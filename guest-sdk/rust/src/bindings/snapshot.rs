@@ -9,7 +9,7 @@
 pub mod exports {
     pub mod quorate {
         pub mod machine {
-            /// Saving and loading the state of a memory machine. Exporting this interface makes a plugin one.
+            /// Saves and loads the state. Exporting this interface makes the plugin a memory machine.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod snapshot {
                 #[used]
@@ -114,7 +114,7 @@ pub mod exports {
                     /// Writes the whole state to `snapshot-stream`. Must write the same bytes on every replica.
                     #[allow(async_fn_in_trait)]
                     fn save() -> Result<(), _rt::String>;
-                    /// Reads the whole state from `snapshot-stream`, on an instance that has done nothing before.
+                    /// Reads the whole state from `snapshot-stream`. Called on a fresh instance.
                     #[allow(async_fn_in_trait)]
                     fn load() -> Result<(), _rt::String>;
                 }

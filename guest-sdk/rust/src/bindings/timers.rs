@@ -9,7 +9,7 @@
 pub mod exports {
     pub mod quorate {
         pub mod machine {
-            /// Being called at a time. Exporting this interface is optional.
+            /// Timer callbacks. Exporting this interface is optional.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod timers {
                 #[used]
@@ -74,12 +74,15 @@ pub mod exports {
                     }
                 }
                 pub trait Guest {
-                    /// A timer that `host.set-timer` set is due. It is pending no more, whatever comes of this call.
+                    /// Called when a timer set with `host.set-timer` is due. The timer is no longer pending, regardless of the
+                    /// outcome.
                     ///
-                    /// Runs on every replica, at a place in the log, and all that is said of `machine.apply` holds, of parameters,
-                    /// fuel, traps and rejections as well. Called once for each time a timer was set and not cancelled or set anew;
-                    /// survives restarts and changes of leader; never early, and late by about what a command takes, or as long as the
-                    /// group has no leader. The timers of one entry fire in the order of their times, and then of their numbers.
+                    /// Runs on every replica at the same log position. Parameters, fuel, traps and rejections work as in
+                    /// `machine.apply`.
+                    ///
+                    /// A timer fires once, unless it is canceled or replaced, and survives restarts and leader changes. It
+                    /// never fires early. It is late by about the latency of a command, or for as long as the group has no
+                    /// leader. Timers in the same entry fire in order of due time, then of ID.
                     ///
                     /// Retries are an opt-in exception: if the group's `timer_retry_ms_max` is not 0, a timer whose call traps fires
                     /// again after a backoff. A component requests that for new groups with a custom section `quorate:retry-timers`.

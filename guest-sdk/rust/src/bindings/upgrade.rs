@@ -9,9 +9,9 @@
 pub mod exports {
     pub mod quorate {
         pub mod machine {
-            /// Taking over the state of another version of the plugin, when a group is upgraded. Exporting this interface is optional:
-            /// without it a plugin's state has version 0, and it takes over states of version 0 alone, by loading them (memory machine) or
-            /// by finding them in the store (store machine).
+            /// Migrates the state of another plugin version during an upgrade. Exporting this interface is optional.
+            /// Without it, the plugin has state version 0 and accepts only that version: a memory machine loads the
+            /// existing snapshot, and a store machine uses the existing store.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod upgrade {
                 #[used]
@@ -75,17 +75,18 @@ pub mod exports {
                     }
                 }
                 pub trait Guest {
-                    /// The version of the state that this plugin keeps. Always the same number; from 1, when states of version 0 differ.
+                    /// Returns the version of this plugin's state format, which must be constant. Start at 1 when the format
+                    /// first differs from version 0.
                     #[allow(async_fn_in_trait)]
                     fn state_version() -> u32;
-                    /// Brings a state of version `from-version`, which is not its own, to its own version. Runs once, on every replica at the same
-                    /// place in the log, on an instance that has done nothing before, with budgets of its own (`fuel_per_migration`,
-                    /// `changed_bytes_per_migration_max`).
+                    /// Converts the state from `from-version` to this plugin's state version. Called only if the two differ.
+                    /// `from-version` can be the higher one, after a rollback. Runs once on every replica, at the same log
+                    /// position, on a fresh instance. The limits `fuel_per_migration` and `changed_bytes_per_migration_max`
+                    /// apply.
                     ///
-                    /// A store machine finds the old state in `store`, and reads and writes there. A memory machine reads from
-                    /// `snapshot-stream` what the other version saved, in the place of `snapshot.load`; what it has then is saved and
-                    /// loaded at once. After an error, or a trap, the group goes on with the other version and the state it had. `from-version` may
-                    /// also be higher than its own, when the group goes back to this plugin.
+                    /// A store machine converts the state in `store` in place. For a memory machine, this call replaces
+                    /// `snapshot.load`: it reads the old snapshot from `snapshot-stream`, and the host then immediately saves
+                    /// and reloads the result. After an error or a trap, the group keeps its previous plugin version and state.
                     #[allow(async_fn_in_trait)]
                     fn migrate(from_version: u32) -> Result<(), _rt::String>;
                 }

@@ -68,54 +68,54 @@ impl Harness {
 /// Methods that both harnesses have.
 macro_rules! common_methods {
     () => {
-        /// The machine's answer to one command, in an entry of its own.
+        /// Applies one command in its own log entry and returns the outcome.
         pub fn apply(&mut self, command: impl AsRef<[u8]>) -> Outcome {
             self.apply_entry([command]).pop().expect("one command has one outcome")
         }
 
-        /// The same machine in another group.
+        /// Sets the group ID and name that the machine sees.
         #[must_use]
         pub fn in_group(mut self, id: u64, name: &str) -> Self {
             self.harness.host.group = Group { id, name: name.to_owned() };
             self
         }
 
-        /// Lets time pass, as far as the commands to come can see.
+        /// Advances the log time for subsequent commands.
         pub fn advance_ms(&mut self, milliseconds: u64) {
             self.harness.host.position.time_ms += milliseconds;
         }
 
-        /// The timers that are set: their numbers, and when each is due.
+        /// Returns the ID and due time, in milliseconds, of each pending timer.
         #[must_use]
         pub fn timers(&self) -> Vec<(u64, u64)> {
             self.harness.host.timers.iter().map(|(id, at_ms)| (*id, *at_ms)).collect()
         }
 
-        /// The position of the last entry, and the time of the next.
+        /// Returns the position of the last entry, with the log time of the next one.
         #[must_use]
         pub fn position(&self) -> Position {
             self.harness.host.position
         }
 
-        /// The events of all commands that were answered with a reply.
+        /// Returns the events of all successful commands.
         #[must_use]
         pub fn events(&self) -> &[Event] {
             &self.harness.host.events
         }
 
-        /// All that was logged.
+        /// Returns all logged messages.
         #[must_use]
         pub fn logs(&self) -> &[LogLine] {
             &self.harness.host.logs
         }
 
-        /// What the callbacks proposed and nobody applied yet.
+        /// Returns the commands that callbacks proposed and that have not been applied yet.
         #[must_use]
         pub fn proposals(&self) -> &[Vec<u8>] {
             &self.harness.host.proposals
         }
 
-        /// Applies what the callbacks proposed, each in an entry of its own.
+        /// Applies the pending proposals, each in its own log entry.
         pub fn apply_proposals(&mut self) -> Vec<Outcome> {
             let proposals = std::mem::take(&mut self.harness.host.proposals);
             proposals.into_iter().map(|command| self.apply(command)).collect()

@@ -19,18 +19,18 @@ const SCAN_BYTES_MAX: usize = 1024 * 1024;
 pub struct Event {
     /// The position of the command that emitted it.
     pub position: Position,
-    /// Its topic.
+    /// The topic.
     pub topic: String,
-    /// Its payload.
+    /// The payload.
     pub payload: Vec<u8>,
 }
 
 /// A line that a machine logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
-    /// How much it matters.
+    /// The severity.
     pub level: Level,
-    /// What it says.
+    /// The message text.
     pub message: String,
 }
 
@@ -106,7 +106,7 @@ fn with<Answer>(act: impl FnOnce(&mut MemoryHost) -> Answer) -> Answer {
     CURRENT.with_borrow_mut(|current| match current {
         Some(host) => act(host),
         None => panic!(
-            "there is no host outside of a plugin: run the machine in a quorate_guest::testing harness"
+            "the host is available only in a plugin; run the machine in a quorate_guest::testing harness"
         ),
     })
 }

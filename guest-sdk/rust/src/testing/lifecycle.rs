@@ -1,7 +1,7 @@
 use super::host::{MemoryHost, Phase, lend};
 use crate::{Callback, Lifecycle};
 
-/// What a machine is told about its replica; see [`Lifecycle`].
+/// A [`Lifecycle`] callback to invoke in a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LifecycleEvent {
     /// [`Lifecycle::leader_start`].
@@ -30,16 +30,16 @@ pub enum LifecycleEvent {
     },
     /// [`Lifecycle::configuration_committed`].
     ConfigurationCommitted {
-        /// The entry.
+        /// The log index of the membership change.
         index: u64,
-        /// Who votes.
+        /// The IDs of the voters.
         voters: Vec<u64>,
-        /// Who only learns.
+        /// The IDs of the learners.
         learners: Vec<u64>,
     },
     /// [`Lifecycle::error`].
     Error {
-        /// What happened.
+        /// The error message.
         message: String,
     },
     /// [`Lifecycle::shutdown`].

@@ -7,7 +7,7 @@ use crate::{
 };
 use std::io;
 
-/// A group of one replica that runs a memory machine.
+/// A test harness that runs a memory machine as a group with one replica.
 #[derive(Clone, Debug)]
 pub struct MemoryHarness<Machine> {
     harness: Harness,
@@ -15,17 +15,17 @@ pub struct MemoryHarness<Machine> {
 }
 
 impl<Machine: MemoryMachine> MemoryHarness<Machine> {
-    /// A group whose machine is new.
+    /// Creates a harness with the machine's initial state.
     #[must_use]
     #[expect(clippy::new_without_default, reason = "a harness is always made on purpose")]
     pub fn new() -> Self {
         Self { harness: Harness::new(), machine: Machine::new() }
     }
 
-    /// A group whose machine was loaded from a snapshot.
+    /// Creates a harness from a snapshot.
     ///
     /// # Errors
-    /// The machine's own.
+    /// Returns the error from the machine's `load`.
     pub fn loaded(snapshot: impl Into<Vec<u8>>) -> io::Result<Self> {
         let mut harness = Harness::new();
         let machine = load(&mut harness.host, snapshot.into())?;
@@ -34,10 +34,10 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
 
     common_methods!();
 
-    /// The machine's answers to commands that share an entry.
+    /// Applies the commands in one log entry and returns their outcomes.
     ///
     /// # Panics
-    /// When the machine rejects a command and still changes its state.
+    /// Panics if the machine rejects a command but changes its state.
     pub fn apply_entry<Command: AsRef<[u8]>>(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
@@ -50,11 +50,11 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         })
     }
 
-    /// Lets the timers fire that are due by now, as one entry: their numbers, and what came of each. See
-    /// [`advance_ms`](Self::advance_ms).
+    /// Fires all due timers in one log entry, and returns the ID and outcome of each. Use
+    /// [`advance_ms`](Self::advance_ms) to make timers due.
     ///
     /// # Panics
-    /// When the machine rejects a timer and still changes its state.
+    /// Panics if the machine rejects a timer but changes its state.
     pub fn fire_timers(&mut self) -> Vec<(u64, Outcome)>
     where
         Machine: MemoryTimers,
@@ -67,11 +67,10 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         })
     }
 
-    /// The group goes on with another version of the machine, which reads what this one saves, in version
-    /// `from`.
+    /// Upgrades to the machine `Next`, passing it this machine's snapshot as state version `from`.
     ///
     /// # Errors
-    /// The other machine's own, or what it panicked with.
+    /// Returns the error or panic message of the migration.
     pub fn upgraded<Next: MemoryUpgrade>(mut self, from: u32) -> Result<MemoryHarness<Next>, String> {
         let snapshot = self.save();
         self.harness.next_entry();
@@ -96,7 +95,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         Ok(MemoryHarness { harness: self.harness, machine })
     }
 
-    /// The machine's answer to a query.
+    /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
         let machine = &self.machine;
         lend(&mut self.harness.host, Phase::Query, || {
@@ -104,23 +103,23 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         })
     }
 
-    /// The bytes of the machine's state.
+    /// Saves the state and returns the snapshot.
     ///
     /// # Panics
-    /// When the machine cannot save it.
+    /// Panics if the machine's `save` fails.
     pub fn save(&mut self) -> Vec<u8> {
         saved(&self.machine, &mut self.harness.host)
     }
 
-    /// Saves the state and goes on with a machine that loaded it, as every replica does at a checkpoint.
+    /// Saves the state and loads it into a new machine, as every replica does at a checkpoint.
     ///
     /// # Panics
-    /// When the machine cannot, or when the loaded machine saves other bytes than it was loaded from.
+    /// Panics if saving or loading fails, or if the loaded machine saves a different snapshot.
     pub fn save_and_load(&mut self) {
         let bytes = self.save();
         self.machine = load(&mut self.harness.host, bytes.clone()).expect("a machine loads what it saved");
         let again = self.save();
-        assert!(again == bytes, "a loaded machine saves other bytes: {again:?} instead of {bytes:?}");
+        assert!(again == bytes, "the snapshot changed after loading: {again:?} instead of {bytes:?}");
     }
 
     /// The machine.
@@ -129,7 +128,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         &self.machine
     }
 
-    /// Tells the machine about its replica. It may propose from a `LeaderStart` to a `LeaderStop`.
+    /// Invokes a lifecycle callback. The machine may propose commands between `LeaderStart` and `LeaderStop`.
     pub fn tell(&mut self, event: &LifecycleEvent)
     where
         Machine: Lifecycle,

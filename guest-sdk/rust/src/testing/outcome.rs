@@ -2,15 +2,15 @@ use crate::{Rejection, Reply};
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
 
-/// How a command or query ended.
+/// The result of a command or query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum Outcome {
-    /// With a reply.
+    /// The machine replied.
     Reply(Reply),
-    /// With a rejection; the state is as before.
+    /// The machine rejected the request. The state is unchanged.
     Rejection(Rejection),
-    /// With a panic; the state is as before.
+    /// The machine panicked with this message. The state is unchanged.
     Trapped(String),
 }
 
@@ -24,10 +24,10 @@ impl Outcome {
         }
     }
 
-    /// The reply.
+    /// Returns the reply.
     ///
     /// # Panics
-    /// When there is none.
+    /// Panics if the outcome is a different variant.
     #[track_caller]
     pub fn reply(self) -> Vec<u8> {
         match self {
@@ -36,19 +36,19 @@ impl Outcome {
         }
     }
 
-    /// The reply as text.
+    /// Returns the reply as text.
     ///
     /// # Panics
-    /// When there is none, or it is not UTF-8.
+    /// Panics if the outcome is a different variant, or the payload is not valid UTF-8.
     #[track_caller]
     pub fn reply_text(self) -> String {
         text(self.reply())
     }
 
-    /// The rejection.
+    /// Returns the rejection.
     ///
     /// # Panics
-    /// When there is none.
+    /// Panics if the outcome is a different variant.
     #[track_caller]
     pub fn rejection(self) -> Vec<u8> {
         match self {
@@ -57,19 +57,19 @@ impl Outcome {
         }
     }
 
-    /// The rejection as text.
+    /// Returns the rejection as text.
     ///
     /// # Panics
-    /// When there is none, or it is not UTF-8.
+    /// Panics if the outcome is a different variant, or the payload is not valid UTF-8.
     #[track_caller]
     pub fn rejection_text(self) -> String {
         text(self.rejection())
     }
 
-    /// The message of the panic.
+    /// Returns the machine's panic message.
     ///
     /// # Panics
-    /// When the machine did not.
+    /// Panics if the machine did not panic.
     #[track_caller]
     pub fn panic_message(self) -> String {
         match self {

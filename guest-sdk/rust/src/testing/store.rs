@@ -7,7 +7,7 @@ use crate::{
 };
 use std::marker::PhantomData;
 
-/// A group of one replica that runs a store machine.
+/// A test harness that runs a store machine as a group with one replica.
 #[derive(Clone, Debug)]
 pub struct StoreHarness<Machine> {
     harness: Harness,
@@ -15,7 +15,7 @@ pub struct StoreHarness<Machine> {
 }
 
 impl<Machine: StoreMachine> StoreHarness<Machine> {
-    /// A group with an empty store.
+    /// Creates a harness with an empty store.
     #[must_use]
     #[expect(clippy::new_without_default, reason = "a harness is always made on purpose")]
     pub fn new() -> Self {
@@ -24,7 +24,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
 
     common_methods!();
 
-    /// The machine's answers to commands that share an entry.
+    /// Applies the commands in one log entry and returns their outcomes.
     pub fn apply_entry<Command: AsRef<[u8]>>(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
@@ -37,8 +37,8 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         })
     }
 
-    /// Lets the timers fire that are due by now, as one entry: their numbers, and what came of each. See
-    /// [`advance_ms`](Self::advance_ms).
+    /// Fires all due timers in one log entry, and returns the ID and outcome of each. Use
+    /// [`advance_ms`](Self::advance_ms) to make timers due.
     pub fn fire_timers(&mut self) -> Vec<(u64, Outcome)>
     where
         Machine: StoreTimers,
@@ -50,11 +50,10 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         })
     }
 
-    /// The group goes on with another version of the machine, whose store holds what this one's holds, in
-    /// version `from`.
+    /// Upgrades to the machine `Next`, passing it this machine's store as state version `from`.
     ///
     /// # Errors
-    /// The other machine's own, or what it panicked with.
+    /// Returns the error or panic message of the migration.
     pub fn upgraded<Next: StoreUpgrade>(mut self, from: u32) -> Result<StoreHarness<Next>, String> {
         self.harness.next_entry();
         if from != Next::STATE_VERSION {
@@ -69,7 +68,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         Ok(StoreHarness { harness: self.harness, machine: PhantomData })
     }
 
-    /// The machine's answer to a query.
+    /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
         lend(&mut self.harness.host, Phase::Query, || {
             Outcome::of(|| Machine::default().query(&Host::new(), &StoreView::new(), request.as_ref()))
@@ -81,19 +80,19 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         &self.harness.host
     }
 
-    /// All that the store holds.
+    /// Returns all pairs in the store.
     #[must_use]
     pub fn pairs(&self) -> Vec<Pair> {
         let pairs = self.harness.host.pairs.iter();
         pairs.map(|(key, value)| Pair { key: key.clone(), value: value.clone() }).collect()
     }
 
-    /// Puts a pair into the store as if an earlier command had.
+    /// Inserts a pair directly, as if an earlier command had written it.
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
         self.harness.host.pairs.insert(key.as_ref().to_vec(), value.as_ref().to_vec());
     }
 
-    /// Tells the machine about its replica. It may propose from a `LeaderStart` to a `LeaderStop`.
+    /// Invokes a lifecycle callback. The machine may propose commands between `LeaderStart` and `LeaderStop`.
     pub fn tell(&mut self, event: &LifecycleEvent)
     where
         Machine: Lifecycle,

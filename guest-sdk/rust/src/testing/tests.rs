@@ -249,7 +249,7 @@ fn state_larger_than_a_chunk_survives_saving_and_loading() {
 }
 
 #[test]
-#[should_panic(expected = "a loaded machine saves other bytes")]
+#[should_panic(expected = "the snapshot changed after loading")]
 fn a_machine_that_loads_less_than_it_saved_fails_the_test() {
     let mut bytes = MemoryHarness::<Bytes>::new();
     let _ = bytes.apply("lost!");

@@ -1,4 +1,4 @@
-//! Adds numbers up: a memory machine to begin with.
+//! A starter memory machine that keeps a running sum.
 
 use quorate_guest::{Context, Host, MemoryMachine, Rejection, Reply, SnapshotReader, SnapshotWriter};
 use std::io::{self, Read as _, Write as _};
@@ -13,28 +13,27 @@ impl MemoryMachine for Machine {
         Self { sum: 0 }
     }
 
-    /// A command is a number; the reply is the sum so far. Every replica does this for every command, in the
-    /// same order.
+    /// Adds a number and replies with the new sum. Every replica applies every command, in the same order.
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
         let number = number(command)?;
-        // A rejection must leave the state as it was: what can fail comes first.
+        // Validate first, because a rejection must leave the state unchanged.
         self.sum = self.sum.checked_add(number).ok_or("the sum would be too large")?;
         let sum = self.sum.to_string();
         context.emit("added", &sum);
         Ok(sum.into())
     }
 
-    /// Any query is answered with the sum, and changes nothing.
+    /// Replies to any query with the sum. Queries are read-only.
     fn query(&self, _host: &Host, _request: &[u8]) -> Result<Reply, Rejection> {
         Ok(self.sum.to_string().into())
     }
 
-    /// Writes the whole state: what is not written here is lost when a replica restarts.
+    /// Saves the whole state. Anything omitted is lost at the next checkpoint.
     fn save(&self, snapshot: &mut SnapshotWriter) -> io::Result<()> {
         snapshot.write_all(&self.sum.to_le_bytes())
     }
 
-    /// Reads what `save` wrote.
+    /// Restores the state that `save` wrote.
     fn load(snapshot: &mut SnapshotReader) -> io::Result<Self> {
         let mut bytes = [0; 8];
         snapshot.read_exact(&mut bytes)?;
@@ -63,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_rejected_changes_nothing() {
+    fn a_rejected_command_changes_nothing() {
         let mut machine = MemoryHarness::<Machine>::new();
         let _ = machine.apply("5");
         assert!(machine.apply("five").rejection_text().starts_with("a number has digits"));

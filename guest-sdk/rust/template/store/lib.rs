@@ -1,4 +1,4 @@
-//! Counts words: a store machine to begin with.
+//! A starter store machine that counts words.
 
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
 
@@ -7,8 +7,7 @@ use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreV
 struct Machine;
 
 impl StoreMachine for Machine {
-    /// A command is a word; the reply is how often it came so far. Every replica does this for every command,
-    /// in the same order.
+    /// Counts a word and replies with its new count. Every replica applies every command, in the same order.
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let word = word(command)?;
         let count = count(store, word) + 1;
@@ -17,7 +16,7 @@ impl StoreMachine for Machine {
         Ok(count.to_string().into())
     }
 
-    /// A query is a word too, and changes nothing.
+    /// Replies with the count of a word. Queries are read-only.
     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
         Ok(count(store, word(request)?).to_string().into())
     }
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_word_is_rejected() {
+    fn invalid_words_are_rejected() {
         let mut machine = StoreHarness::<Machine>::new();
         assert_eq!(machine.apply("  ").rejection_text(), "a word is text");
         assert_eq!(machine.apply(b"\xff").rejection_text(), "a word is text");

@@ -1,6 +1,6 @@
-//! A number that many can add to: ../../README.md says what it does.
+//! A shared counter, as a memory machine. See ../../README.md for its commands and queries.
 
-// Those of the standard library have nowhere to write to in a component.
+// The standard library's print macros produce no output in a component.
 use quorate_guest::print::{eprintln, println};
 use quorate_guest::{
     Callback, Context, Host, Level, Lifecycle, MemoryMachine, MemoryTimers, MemoryUpgrade, Rejection, Reply,
@@ -9,9 +9,9 @@ use quorate_guest::{
 use std::collections::VecDeque;
 use std::io::{self, Read as _, Write as _};
 
-/// How many changes of leader are kept; older ones are forgotten.
+/// The number of recent leader changes to keep.
 const LEADERS_MAX: usize = 100;
-/// The number of the one timer.
+/// The ID of the only timer.
 const RESET: u64 = 0;
 
 struct Leader {
@@ -67,7 +67,7 @@ impl MemoryMachine for Balance {
                 context.cancel_timer(RESET);
                 Ok("ok".into())
             }
-            // The language has no clock and no entropy without WASI: the host is asked.
+            // Without WASI, Rust has no clock or entropy source, so call the host.
             ["now"] => Ok(context.time_ms().to_string().into()),
             ["draw" | "entropy"] => Ok(context.random().to_string().into()),
             ["where"] => {
@@ -127,7 +127,7 @@ impl Balance {
         Ok(text.into())
     }
 
-    /// A term has one leader, so a repeat is not kept.
+    /// Records a leader change. A term has only one leader, so duplicates are ignored.
     fn note(&mut self, leader: Leader) {
         if self.leaders.iter().any(|known| known.term == leader.term) {
             return;
@@ -165,7 +165,7 @@ impl MemoryTimers for Balance {
 impl MemoryUpgrade for Balance {
     const STATE_VERSION: u32 = 1;
 
-    /// Version 0 of the state was the value alone.
+    /// State version 0 contained only the value.
     fn migrate(snapshot: &mut SnapshotReader, from: u32) -> io::Result<Self> {
         if from != 0 {
             return Err(io::Error::other(format!("no balance of version {from} is known")));
@@ -178,7 +178,7 @@ impl MemoryUpgrade for Balance {
 }
 
 impl Lifecycle for Balance {
-    /// What this replica is told is put in the log, so that every replica can show it.
+    /// Only this replica gets the callback, so it proposes a command to record the change on all replicas.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.info(format_args!("leads in term {term}"));
         callback.propose(format!("note-leader {term}"));
@@ -190,7 +190,7 @@ fn text(bytes: &[u8]) -> Result<&str, Rejection> {
 }
 
 fn number(word: &str) -> Result<u64, Rejection> {
-    // The parser also takes a plus sign.
+    // `parse` alone would also accept a leading plus sign.
     let digits = word.bytes().all(|byte| byte.is_ascii_digit());
     let number = if digits { word.parse().ok() } else { None };
     number.ok_or_else(|| format!("not a whole number from 0 to {}: {word}", u64::MAX).into())

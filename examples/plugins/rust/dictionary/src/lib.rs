@@ -1,4 +1,4 @@
-//! Keys and values in order: ../../README.md says what it does.
+//! An ordered key-value store, as a store machine. See ../../README.md for its commands and queries.
 
 use quorate_guest::{
     Callback, Context, Host, Lifecycle, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreUpgrade,
@@ -6,14 +6,14 @@ use quorate_guest::{
 };
 
 const KEY_BYTES_MAX: usize = 1024;
-/// The number of the one timer.
+/// The ID of the only timer.
 const EXPIRY: u64 = 0;
 /// One firing must stay within the limits of a command. The next firing continues.
 const KEYS_PER_FIRING_MAX: usize = 100;
-/// In the store a value is at `k` and its key, and a key that expires at `e`, its time and the key.
+/// Store layout: `k` + key holds a value, and `e` + time + key is an entry in the expiry index.
 const ENTRY: &[u8] = b"k";
 const EXPIRING: &[u8] = b"e";
-/// Version 0 of the state had its values at `v` and the key.
+/// State version 0 stored values under `v` + key.
 const ENTRY_0: &[u8] = b"v";
 
 #[derive(Default)]
@@ -89,14 +89,14 @@ fn expire(context: &Context, store: &mut Store, key: &[u8], word: &[u8]) -> Resu
     Ok("ok".into())
 }
 
-/// Sets the timer to what expires first.
+/// Sets the timer for the earliest expiry.
 fn set_timer(context: &Context, store: &StoreView) {
     if let Some(first) = store.prefix(EXPIRING).page(1).next() {
         context.set_timer(EXPIRY, time_of(&first.key));
     }
 }
 
-/// When the key in this stored key expires.
+/// Returns the time in a key of the expiry index.
 fn time_of(stored: &[u8]) -> u64 {
     let time = stored.get(1..9).and_then(|bytes| bytes.try_into().ok());
     u64::from_be_bytes(time.unwrap_or_default())
@@ -191,7 +191,7 @@ impl Lifecycle for Dictionary {
     }
 }
 
-/// What is before the first space, and what is behind it.
+/// Splits at the first space.
 fn cut(text: &[u8]) -> (&[u8], &[u8]) {
     match text.iter().position(|byte| *byte == b' ') {
         Some(space) => (&text[..space], &text[space + 1..]),
@@ -212,7 +212,7 @@ fn entry(key: &[u8]) -> Vec<u8> {
     [ENTRY, key].concat()
 }
 
-/// Where a range ends: `-` is behind the last key.
+/// Returns the end key of a range. `-` means unbounded.
 fn end_of(word: &[u8]) -> Vec<u8> {
     if word == b"-" { b"l".to_vec() } else { entry(word) }
 }
