@@ -17,7 +17,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: quorate, instance: two }
             exp_annotations:
-              summary: "two does not answer"
+              summary: "two is unreachable"
               runbook: docs/operate/alerts.md#quoratenodedown
       - alertname: QuorateNodeDown
         eval_time: 6m
@@ -51,7 +51,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, reason: NO_QUORUM }
             exp_annotations:
-              summary: "1 requests a second fail with NO_QUORUM"
+              summary: "1 requests per second are failing with NO_QUORUM"
               runbook: docs/operate/alerts.md#quoraterequestsfail
   # A follower lags for long.
   - interval: 1m
@@ -65,7 +65,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one }
             exp_annotations:
-              summary: "A follower of a group led by one lacks 20000 entries"
+              summary: "A follower of a group led by one is 20000 entries behind"
               runbook: docs/operate/alerts.md#quoratefollowerlags
   # A certificate that lasts 100 minutes alerts only in its last 20.
   - interval: 1m
@@ -81,7 +81,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one, certificate: public }
             exp_annotations:
-              summary: "A certificate (public) of one ends in 15m 0s"
+              summary: "A certificate (public) of one expires in 15m 0s"
               runbook: docs/operate/alerts.md#quoratecertificateends
   # A certificate comes to its last two weeks after an hour.
   - interval: 1m
@@ -97,7 +97,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one, certificate: node }
             exp_annotations:
-              summary: "A certificate (node) of one ends in 13d 23h 30m 0s"
+              summary: "A certificate (node) of one expires in 13d 23h 30m 0s"
               runbook: docs/operate/alerts.md#quoratecertificateends
   # What a node says of itself from the second minute on, each for as long as may pass by itself, and a little longer.
   - interval: 1m
@@ -122,7 +122,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: one }
             exp_annotations:
-              summary: "one runs and takes no part in its cluster"
+              summary: "one is running but not participating in its cluster"
               runbook: docs/operate/alerts.md#quoratenodeapart
       - { alertname: QuorateTokensNotRequired, eval_time: 15m, exp_alerts: [] }
       - alertname: QuorateTokensNotRequired
@@ -138,7 +138,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: one }
             exp_annotations:
-              summary: "3 replicas on one know of no leader"
+              summary: "3 replicas on one have no leader"
               runbook: docs/operate/alerts.md#quorategroupswithoutleader
       - { alertname: QuorateReplicasFailed, eval_time: 5m, exp_alerts: [] }
       - alertname: QuorateReplicasFailed
@@ -146,7 +146,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: one, state: failed }
             exp_annotations:
-              summary: "2 replicas on one have stopped"
+              summary: "2 replicas on one have failed"
               runbook: docs/operate/alerts.md#quoratereplicasfailed
       - { alertname: QuorateDiskFillsUp, eval_time: 10m, exp_alerts: [] }
       - alertname: QuorateDiskFillsUp
@@ -154,7 +154,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: one }
             exp_annotations:
-              summary: "The disk of one has 5% left"
+              summary: "The disk of one has 5% free space"
               runbook: docs/operate/alerts.md#quoratediskfillsup
       - { alertname: QuorateClockWrong, eval_time: 5m, exp_alerts: [] }
       - alertname: QuorateClockWrong
@@ -170,7 +170,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one }
             exp_annotations:
-              summary: "4 groups led by one take no commands"
+              summary: "4 groups led by one are frozen and refuse commands"
               runbook: docs/operate/alerts.md#quorategroupsfrozen
       - { alertname: QuorateSnapshotsFail, eval_time: 15m, exp_alerts: [] }
       - alertname: QuorateSnapshotsFail
@@ -178,7 +178,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one }
             exp_annotations:
-              summary: "No snapshot can be taken of 6 groups led by one"
+              summary: "Snapshots are failing for 6 groups led by one"
               runbook: docs/operate/alerts.md#quoratesnapshotsfail
       - { alertname: QuorateFilesRunOut, eval_time: 5m, exp_alerts: [] }
       - alertname: QuorateFilesRunOut
@@ -186,7 +186,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: one }
             exp_annotations:
-              summary: "one has 95% of the files open that it may"
+              summary: "one is using 95% of its open file limit"
               runbook: docs/operate/alerts.md#quoratefilesrunout
       - { alertname: QuorateQuotaRunsOut, eval_time: 15m, exp_alerts: [] }
       - alertname: QuorateQuotaRunsOut
@@ -194,7 +194,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one, tenant: acme, quota: groups }
             exp_annotations:
-              summary: "acme uses 95% of its quota groups"
+              summary: "acme is using 95% of its groups quota"
               runbook: docs/operate/alerts.md#quoratequotarunsout
   # Half of all writes to the log take longer than they should, queues are full, and a plugin traps.
   - interval: 1m
@@ -216,7 +216,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one }
             exp_annotations:
-              summary: "One of a hundred writes to the log of one takes 495ms"
+              summary: "The p99 log write latency on one is 495ms"
               runbook: docs/operate/alerts.md#quoratediskslow
       - { alertname: QuorateOverloaded, eval_time: 5m, exp_alerts: [] }
       - alertname: QuorateOverloaded
@@ -224,7 +224,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: one }
             exp_annotations:
-              summary: "one refuses 2 requests a second because queues are full"
+              summary: "one is refusing 2 requests per second because queues are full"
               runbook: docs/operate/alerts.md#quorateoverloaded
       - { alertname: QuoratePluginTraps, eval_time: 15m, exp_alerts: [] }
       - alertname: QuoratePluginTraps
@@ -232,7 +232,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cause: instruction }
             exp_annotations:
-              summary: "Commands trap again and again: instruction"
+              summary: "Commands are trapping repeatedly: instruction"
               runbook: docs/operate/alerts.md#quorateplugintraps
   # Ten groups elect a leader when they start, and after half an hour again and again.
   - interval: 1m
@@ -248,7 +248,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: "Groups have elected leaders again and again for 15 minutes"
+              summary: "Groups have had frequent leader elections in the last 15 minutes"
               runbook: docs/operate/alerts.md#quorateleaderschange
   # An upgrade is finalized after seven and a half days.
   - interval: 10m

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each names the section of the manual that says what to look at and what to do.
+# Prometheus alerting rules. Each links to its runbook in the manual.
 groups:
   - name: quorate
     rules:
@@ -8,7 +8,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
           runbook: docs/operate/alerts.md#quoratenodedown
       - alert: QuorateNodeApart
         expr: quorate_takes_part == 0
@@ -16,7 +16,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} runs and takes no part in its cluster"
+          summary: "{{ $labels.instance }} is running but not participating in its cluster"
           runbook: docs/operate/alerts.md#quoratenodeapart
       - alert: QuorateTokensNotRequired
         expr: quorate_tokens_required == 0
@@ -32,7 +32,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} know of no leader"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have no leader"
           runbook: docs/operate/alerts.md#quorategroupswithoutleader
       - alert: QuorateReplicasFailed
         expr: quorate_replicas{state="failed"} > 0
@@ -40,7 +40,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} have stopped"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have failed"
           runbook: docs/operate/alerts.md#quoratereplicasfailed
       - alert: QuorateDiskFillsUp
         expr: quorate_disk_free_bytes / quorate_disk_size_bytes < 0.1
@@ -48,7 +48,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space"
           runbook: docs/operate/alerts.md#quoratediskfillsup
       - alert: QuorateRequestsFail
         expr: sum by (reason) (rate(quorate_refusals_total{reason=~"INTERNAL|NO_QUORUM|OUTCOME_UNKNOWN|QUERY_FAILED|REPLICA_FAILED|STORAGE_FAILED|STORAGE_FULL|STORAGE_STALLED"}[5m])) > 0.1
@@ -56,7 +56,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value | humanize }} requests a second fail with {{ $labels.reason }}"
+          summary: "{{ $value | humanize }} requests per second are failing with {{ $labels.reason }}"
           runbook: docs/operate/alerts.md#quoraterequestsfail
       - alert: QuorateOverloaded
         expr: sum by (instance) (rate(quorate_refusals_total{reason="OVERLOADED"}[5m])) > 1
@@ -64,7 +64,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second because queues are full"
+          summary: "{{ $labels.instance }} is refusing {{ $value | humanize }} requests per second because queues are full"
           runbook: docs/operate/alerts.md#quorateoverloaded
       - alert: QuorateDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(quorate_hop_duration_seconds_bucket{hop="disk"}[5m]))) > 0.25
@@ -72,7 +72,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One of a hundred writes to the log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "The p99 log write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           runbook: docs/operate/alerts.md#quoratediskslow
       - alert: QuorateFollowerLags
         expr: quorate_follower_lag_entries_max > 10000
@@ -80,7 +80,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A follower of a group led by {{ $labels.instance }} lacks {{ $value }} entries"
+          summary: "A follower of a group led by {{ $labels.instance }} is {{ $value }} entries behind"
           runbook: docs/operate/alerts.md#quoratefollowerlags
       - alert: QuorateLeadersChange
         expr: sum(increase(quorate_elections_begun_total[15m])) > 3 * sum(quorate_replicas_leading) + 10
@@ -88,7 +88,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Groups have elected leaders again and again for 15 minutes"
+          summary: "Groups have had frequent leader elections in the last 15 minutes"
           runbook: docs/operate/alerts.md#quorateleaderschange
       - alert: QuorateClockWrong
         expr: abs(quorate_clock_offset_seconds) > 0
@@ -104,7 +104,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} groups led by {{ $labels.instance }} take no commands"
+          summary: "{{ $value }} groups led by {{ $labels.instance }} are frozen and refuse commands"
           runbook: docs/operate/alerts.md#quorategroupsfrozen
       - alert: QuoratePluginTraps
         expr: sum by (cause) (rate(quorate_plugin_traps_total{call=~"command|timer",cause!="entry_full"}[10m])) > 0.01
@@ -112,7 +112,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Commands trap again and again: {{ $labels.cause }}"
+          summary: "Commands are trapping repeatedly: {{ $labels.cause }}"
           runbook: docs/operate/alerts.md#quorateplugintraps
       - alert: QuorateSnapshotsFail
         expr: quorate_groups_without_snapshot > 0
@@ -120,7 +120,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "No snapshot can be taken of {{ $value }} groups led by {{ $labels.instance }}"
+          summary: "Snapshots are failing for {{ $value }} groups led by {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#quoratesnapshotsfail
       - alert: QuorateFilesRunOut
         expr: process_open_fds{job="quorate"} / process_max_fds{job="quorate"} > 0.9
@@ -128,7 +128,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the files open that it may"
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its open file limit"
           runbook: docs/operate/alerts.md#quoratefilesrunout
       - alert: QuorateQuotaRunsOut
         expr: quorate_tenant_quota_used / quorate_tenant_quota_max > 0.9
@@ -136,7 +136,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its quota {{ $labels.quota }}"
+          summary: "{{ $labels.tenant }} is using {{ $value | humanizePercentage }} of its {{ $labels.quota }} quota"
           runbook: docs/operate/alerts.md#quoratequotarunsout
       - alert: QuorateCertificateEnds
         # Nodes of earlier releases export no renewal time, and get the fixed two weeks.
@@ -145,7 +145,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A certificate ({{ $labels.certificate }}) of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "A certificate ({{ $labels.certificate }}) of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook: docs/operate/alerts.md#quoratecertificateends
       - alert: QuorateUpgradeUnfinalized
         # The window bridges restarts, which would otherwise reset the week.

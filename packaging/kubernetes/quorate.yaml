@@ -53,7 +53,7 @@ metadata:
 spec:
   serviceName: quorate-nodes
   replicas: 3
-  # No pod becomes ready until all three have met, so they cannot start one after another.
+  # No pod becomes ready until all three have connected, so they cannot start one after another.
   podManagementPolicy: Parallel
   selector:
     matchLabels:

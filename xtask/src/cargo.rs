@@ -48,7 +48,7 @@ pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Comman
 /// none again.
 pub(crate) fn build_server() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
-    say("building the server: 5 to 14 minutes on 2 cores the first time, and seconds later on");
+    say("building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds");
     run(&mut command)
 }
 
@@ -58,10 +58,10 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     let begun = Instant::now();
     let status = command.status().with_context(|| format!("cannot start {}", Shown(command)))?;
     if !status.success() {
-        bail!("{} ended with {status}", Shown(command));
+        bail!("{} failed with {status}", Shown(command));
     }
     if begun.elapsed() >= TOLD_FROM {
-        say(&format!("that took {} s", begun.elapsed().as_secs()));
+        say(&format!("finished in {} s", begun.elapsed().as_secs()));
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ fn dependencies(deny: &Path) -> Result<()> {
     if advisories_are_reachable() {
         checks.push("advisories");
     } else {
-        say("SKIPPED: advisories of the dependencies, because github.com/rustsec cannot be reached");
+        say("SKIPPED: the security advisory check, because github.com/rustsec is unreachable");
     }
     for manifest in workspaces::all() {
         let mut command = Command::new(deny);

@@ -17,15 +17,15 @@ const LAST_OUTPUT_WITHIN: Duration = Duration::from_secs(5);
 /// Runs `cargo test` and passes on all that it prints; fails with what has failed.
 pub(crate) fn run(mut tests: Command) -> Result<()> {
     say("running the tests");
-    let (printed, writer) = io::pipe().context("cannot make a pipe")?;
+    let (printed, writer) = io::pipe().context("cannot create a pipe")?;
     let mut cargo = tests.stdout(writer.try_clone()?).stderr(writer).spawn().context("cannot start cargo")?;
     // The command holds the pipe, too.
     drop(tests);
     let (found, failures) = mpsc::channel();
     thread::spawn(move || pass_on(BufReader::new(printed), io::stdout(), &found));
-    let status = cargo.wait().context("cargo does not end")?;
+    let status = cargo.wait().context("failed to wait for cargo")?;
     let failures: Vec<_> = iter::from_fn(|| failures.recv_timeout(LAST_OUTPUT_WITHIN).ok()).collect();
-    ensure!(status.success(), "cargo test ended with {status}\n{}", failures.join("\n"));
+    ensure!(status.success(), "cargo test failed with {status}\n{}", failures.join("\n"));
     Ok(())
 }
 

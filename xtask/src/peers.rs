@@ -32,7 +32,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     let cache = place::cache()?.join("peers");
     // Not the system's folder for temporary files, which may be in memory: a sync would cost nothing there.
     let data = cache.join("data");
-    fs::create_dir_all(&data).with_context(|| format!("cannot make {}", data.display()))?;
+    fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
     let quorate = quorate()?;
     cargo::run(
         peers
@@ -47,7 +47,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
 /// What users run: as fast as it gets.
 fn quorate() -> Result<PathBuf> {
     if let Some(binary) = env::var_os(BINARY) {
-        say(&format!("measuring {}, as {BINARY} says", binary.display()));
+        say(&format!("measuring {}, set by {BINARY}", binary.display()));
         return Ok(binary.into());
     }
     release::run()?;
@@ -57,5 +57,6 @@ fn quorate() -> Result<PathBuf> {
 /// The folders where programs are, and this one behind them.
 fn path_with(folder: &Path) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
-    env::join_paths(env::split_paths(&path).chain([folder.to_owned()])).context("a folder has a colon")
+    env::join_paths(env::split_paths(&path).chain([folder.to_owned()]))
+        .context("cannot add a directory that contains a colon to PATH")
 }

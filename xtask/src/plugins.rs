@@ -31,7 +31,7 @@ const IN_EVERY_LANGUAGE: [&str; 2] = ["balance", "dictionary"];
 /// reason instead.
 pub(crate) fn build() -> Result<PathBuf> {
     let folder = place::plugins()?;
-    fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let of_folders = FOLDERS.map(|(source, name)| (source.to_owned(), folder.join(format!("{name}.wasm"))));
     let mut of_languages = Vec::new();
     // Rust comes last, for the same reason as below.
@@ -64,7 +64,7 @@ pub(crate) fn build() -> Result<PathBuf> {
 /// Builds only the one of this name, and returns the same folder.
 pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
     let folder = place::plugins()?;
-    fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let found = FOLDERS.iter().find(|(_, built)| *built == name);
     let (source, _) = found.with_context(|| format!("no plugin is named {name}"))?;
     build_one(source, &folder.join(format!("{name}.wasm")))?;

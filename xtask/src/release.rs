@@ -14,10 +14,10 @@ const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
 pub(crate) fn run() -> Result<()> {
     setup::ready()?;
-    say("building an optimised quorate: about 20 minutes on 2 cores");
+    say("building an optimized quorate: about 20 minutes on 2 cores");
     cargo::run(cargo("build", &["--locked", "--release", "--package", "quorate-server"])?.args(WITH_LINES))?;
     let folder = place::release()?;
-    fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for binary in BINARIES {
         // The binary names the file with its lines, and programs look for it in the binary's folder.
         let (built, lines) = (place::released_binary(binary)?, format!("{binary}.debug"));

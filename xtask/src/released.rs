@@ -71,7 +71,7 @@ fn binary(commit: &str) -> Result<PathBuf> {
     if binary.exists() {
         return Ok(binary);
     }
-    say(&format!("building the server of {commit}: once, and for 10 to 20 minutes on 2 cores"));
+    say(&format!("building the server at {commit} (once, 10 to 20 minutes on 2 cores)"));
     let (source, target) = (folder.join("source"), folder.join("target"));
     take_source(commit, &source)?;
     let mut build = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -87,23 +87,23 @@ fn binary(commit: &str) -> Result<PathBuf> {
         .and_then(|_| fs::rename(&copy, &binary))
         .and_then(|()| fs::remove_dir_all(&target))
         .and_then(|()| fs::remove_dir_all(&source))
-        .with_context(|| format!("cannot put the binary into {}", folder.display()))?;
+        .with_context(|| format!("cannot install the binary in {}", folder.display()))?;
     Ok(binary)
 }
 
 /// Unpacks the commit into a folder, without a word to the checkout's own git.
 fn take_source(commit: &str, folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let mut archive = Command::new("git")
         .args(["archive", "--format=tar", commit])
         .current_dir(place::checkout())
         .stdout(Stdio::piped())
         .spawn()
         .context("cannot start git")?;
-    let files = archive.stdout.take().context("git has no output")?;
+    let files = archive.stdout.take().context("cannot capture the output of git")?;
     cargo::run(Command::new("tar").arg("-x").arg("-C").arg(folder).stdin(files))?;
-    let status = archive.wait().context("git does not end")?;
-    ensure!(status.success(), "git has no commit {commit}: fetch the whole history");
+    let status = archive.wait().context("failed to wait for git")?;
+    ensure!(status.success(), "commit {commit} not found; fetch the full git history");
     Ok(())
 }
 

@@ -99,6 +99,6 @@ pub(crate) fn run(with_go: bool) -> Result<()> {
             say(&format!("plugins in {} cannot be built here: {why}", language.title));
         }
     }
-    say("everything that building needs is here");
+    say("all build dependencies are installed");
     Ok(())
 }

@@ -32,7 +32,7 @@ pub(crate) fn run() -> Result<()> {
         tests.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
     }
     if let Err(why) = unpacked::PROMETHEUS.provide(&mut tests) {
-        say(&format!("SKIPPED: what promtool says of metrics and alerts: {why:#}"));
+        say(&format!("SKIPPED: the promtool checks of metrics and alerts: {why:#}"));
     }
     if let Err(why) = unpacked::NGINX.provide(&mut tests) {
         say(&format!("SKIPPED: the rolling restart behind nginx: {why:#}"));
@@ -48,6 +48,7 @@ pub(crate) fn run() -> Result<()> {
 /// there are tests that need none of it.
 fn build() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?;
-    say("building the server and the tests: 8 to 20 minutes on 2 cores the first time, and seconds later on");
+    say("building the server and the tests: the first build takes 8 to 20 minutes on 2 cores, later builds \
+         take seconds");
     cargo::run(&mut command)
 }

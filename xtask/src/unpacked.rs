@@ -54,8 +54,8 @@ impl Package {
 
 fn unpack(name: &str, folder: &Path) -> Result<()> {
     let cache = place::cache()?;
-    fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
-    let work = tempfile::tempdir_in(&cache).context("cannot make a temporary folder")?;
+    fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
+    let work = tempfile::tempdir_in(&cache).context("cannot create a temporary directory")?;
     let download =
         || cargo::run(Command::new("apt-get").args(["download", "--quiet", name]).current_dir(work.path()));
     // The machine may have no list of packages, or an old one.
@@ -68,9 +68,9 @@ fn unpack(name: &str, folder: &Path) -> Result<()> {
     cargo::run(
         Command::new("dpkg-deb")
             .arg("--extract")
-            .arg(package.context("apt-get has downloaded no package")?)
+            .arg(package.context("apt-get did not download a package")?)
             .arg(&unpacked),
     )?;
     // Only a whole one gets the name.
-    fs::rename(&unpacked, folder).with_context(|| format!("cannot make {}", folder.display()))
+    fs::rename(&unpacked, folder).with_context(|| format!("cannot create {}", folder.display()))
 }

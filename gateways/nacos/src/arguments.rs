@@ -25,40 +25,40 @@ const DURATION_S_MAX: u64 = 86_400;
 /// What may stand around a token that was copied out of a script or a letter.
 const QUOTES: [char; 7] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
-/// Serves clients of Nacos from a Quorate cluster.
+/// Serve Nacos clients from a Quorate cluster.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "quorate-nacos")]
 pub(crate) struct Arguments {
-    /// What to do; without it clients are served.
+    /// The subcommand to run. Without one, the gateway serves clients.
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
-    /// Nodes of the cluster, separated by commas; some of them are enough. [default: the environment variable
+    /// Comma-separated addresses of cluster nodes. A subset is enough. [default: the environment variable
     /// QUORATE_SERVER, or 127.0.0.1:7300]
     #[arg(long, global = true, value_name = "ADDRESSES", value_delimiter = ',')]
     server: Vec<String>,
-    /// Speak TLS with nodes that the authorities in this file have certified. [default: the environment variable
-    /// QUORATE_AUTHORITIES, which names the file; without it, no TLS]
+    /// Connect to nodes over TLS, trusting the CA certificates in this file. [default: the file named by the
+    /// environment variable QUORATE_AUTHORITIES; if unset, no TLS]
     #[arg(long, global = true, value_name = "FILE")]
     authorities: Option<PathBuf>,
-    /// A file that holds the gateway's own token, if the cluster asks for one. [default: the environment variable
-    /// QUORATE_TOKEN, which holds the token itself]
+    /// File containing the gateway's own token, if the cluster requires tokens. [default: the token in the environment
+    /// variable QUORATE_TOKEN]
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// Where HTTP is served; gRPC is served 1000 ports above, where clients look for it.
+    /// HTTP listen address. gRPC listens on this port plus 1000, as Nacos clients expect.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8848")]
     pub(crate) listen: SocketAddr,
-    /// The tenant whose groups `naming` and `config` hold everything. They are created when they are not there.
+    /// Tenant whose `naming` and `config` groups store the data. Missing groups are created.
     #[arg(long, global = true, value_name = "TENANT", default_value = "nacos")]
     pub(crate) tenant: String,
-    /// Over how many groups of each kind the namespaces are spread. Counts only for the first gateway of a tenant,
-    /// which creates them; all others find them.
+    /// Number of groups of each kind to spread namespaces over. Applies only to the tenant's first gateway, which
+    /// creates the groups; later gateways use the existing ones.
     #[arg(long, global = true, value_name = "COUNT", default_value_t = 1, value_parser = value_parser!(u32).range(1..=i64::from(GROUPS_MAX)))]
     groups: u32,
-    /// Networks in which persistent instances are connected to, to see whether they work, such as 10.0.0.0/8;
-    /// separated by commas. [default: none, and their health is what clients say]
+    /// Comma-separated networks, such as 10.0.0.0/8, in which the gateway runs TCP health checks on persistent
+    /// instances. [default: none; instances keep the health that clients report]
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
     pub(crate) check_network: Vec<Network>,
-    /// How many connections are served at once over gRPC, and as many over HTTP. One that is too many is told so.
+    /// Maximum number of concurrent connections, for gRPC and HTTP each. Further connections receive an error.
     #[arg(long, value_name = "COUNT", default_value_t = DEFAULT_CONNECTIONS)]
     #[arg(value_parser = value_parser!(u32).range(1..=i64::from(CONNECTIONS_MAX)))]
     connections_max: u32,
@@ -67,10 +67,10 @@ pub(crate) struct Arguments {
     /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers can react.
     #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = value_parser!(u64).range(..=DURATION_S_MAX))]
     pub(crate) shutdown_delay: u64,
-    /// Stop when standard input ends, as it does when whoever holds its other end is gone.
+    /// Stop when standard input closes, for example because the parent process has exited.
     #[arg(long)]
     pub(crate) stop_with_input: bool,
-    /// What is logged: a level, or levels by module.
+    /// Log filter: a level, or levels per module.
     #[arg(long, global = true, value_name = "FILTER", default_value = "info")]
     pub(crate) log: String,
 }
@@ -101,7 +101,7 @@ impl HttpOptions {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArgumentError {
     /// The file with the authorities cannot be read.
-    #[error("the authorities cannot be read from {}: {error}; check --authorities", .file.display())]
+    #[error("failed to read CA certificates from {}: {error}; check --authorities", .file.display())]
     UnreadableAuthorities {
         /// The file.
         file: PathBuf,
@@ -109,7 +109,7 @@ pub(crate) enum ArgumentError {
         error: io::Error,
     },
     /// The file with the token cannot be read.
-    #[error("the token cannot be read from {}: {error}; check --token-file", .file.display())]
+    #[error("failed to read the token from {}: {error}; check --token-file", .file.display())]
     UnreadableToken {
         /// The file.
         file: PathBuf,
@@ -117,7 +117,7 @@ pub(crate) enum ArgumentError {
         error: io::Error,
     },
     /// The file with the password cannot be read.
-    #[error("the password cannot be read from {}: {error}; check --password-file", .file.display())]
+    #[error("failed to read the password from {}: {error}; check --password-file", .file.display())]
     UnreadablePassword {
         /// The file.
         file: PathBuf,
@@ -125,7 +125,10 @@ pub(crate) enum ArgumentError {
         error: io::Error,
     },
     /// There is something else. It is not said, since it may nearly be a token.
-    #[error("{place} holds no token, which begins with quorate_: make one with `quorate token create`")]
+    #[error(
+        "{place} does not contain a token (tokens start with quorate_); create one with `quorate token \
+         create`"
+    )]
     NoToken {
         /// Where it was looked for.
         place: String,
@@ -191,21 +194,21 @@ fn read_token(text: &str, place: &str) -> Result<Secret, ArgumentError> {
     Err(ArgumentError::NoToken { place: place.to_owned() })
 }
 
-/// What else a gateway does.
+/// The gateway's subcommands.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Upgrades the tenant's naming and config groups to the plugins built into this gateway.
+    /// Upgrade the tenant's naming and config groups to the plugins built into this gateway.
     Upgrade,
-    /// Brings the configurations and persistent services of a running Nacos server over, by its HTTP API. What
-    /// is here under the same name is replaced, so it may be repeated.
+    /// Import configurations and persistent services from a running Nacos server through its HTTP API. Existing items
+    /// with the same name are overwritten, so the import can be repeated.
     Import {
-        /// The server, as host:port.
+        /// Address of the Nacos server, as host:port.
         #[arg(value_name = "ADDRESS")]
         from: String,
         /// The user to log in as.
         #[arg(long, value_name = "NAME", requires = "password_file")]
         user: Option<String>,
-        /// A file that holds the user's password.
+        /// File containing the user's password.
         #[arg(long, value_name = "FILE", requires = "user")]
         password_file: Option<PathBuf>,
     },

@@ -180,7 +180,7 @@ pub(crate) fn service_name(namespace: &str, group: &str, service: &str) -> Resul
 
 pub(crate) fn port(number: Option<f64>) -> Result<u16, Refusal> {
     let number = number.ok_or_else(|| Kind::Missing.because("Param 'port' is required."))?;
-    format!("{number}").parse().map_err(|_| Kind::Invalid.because(format!("{number} is no port")))
+    format!("{number}").parse().map_err(|_| Kind::Invalid.because(format!("{number} is not a valid port")))
 }
 
 /// An instance as clients write it.

@@ -91,7 +91,7 @@ pub(crate) async fn check(naming: Arc<Naming>, networks: Vec<Network>) {
             let some = match naming.persistent(after).await {
                 Ok(some) => some,
                 Err(refusal) => {
-                    tracing::warn!("persistent instances cannot be looked up: {refusal}");
+                    tracing::warn!("failed to list persistent instances: {refusal}");
                     break;
                 }
             };
@@ -112,7 +112,7 @@ pub(crate) async fn check(naming: Arc<Naming>, networks: Vec<Network>) {
                 if let Some(healthy) = results.add(result, is_healthy) {
                     let (service, address) = checked.clone();
                     if let Err(refusal) = naming.checked(service, address, healthy).await {
-                        tracing::warn!("the health of an instance cannot be told: {refusal}");
+                        tracing::warn!("failed to update instance health: {refusal}");
                     }
                 }
                 seen.insert(checked, results);

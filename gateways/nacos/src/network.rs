@@ -28,7 +28,8 @@ impl FromStr for Network {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no network, such as 10.0.0.0/8 or 10.0.0.7/32");
+        let wrong =
+            || format!("invalid network {text:?}; use CIDR notation, such as 10.0.0.0/8 or 10.0.0.7/32");
         let (first, bits) = text.split_once('/').ok_or_else(wrong)?;
         let first: IpAddr = first.parse().map_err(|_| wrong())?;
         let bits: u32 = bits.parse().map_err(|_| wrong())?;

@@ -81,8 +81,8 @@ impl Places {
     pub(crate) fn refusal(&self) -> Refusal {
         let Self { protocol, max, .. } = self;
         Kind::Unavailable.because(format!(
-            "this gateway serves {max} connections over {protocol} at once, and has them: use another gateway, or \
-             allow this one more with --connections-max"
+            "this gateway has reached its limit of {max} connections over {protocol}; use another \
+             gateway, or raise --connections-max"
         ))
     }
 
@@ -119,7 +119,7 @@ mod tests {
         assert!(refused.iter().all(|place| is_served(place) == Some(false)));
         assert!(places.take().is_none(), "there is an end to it");
         assert_eq!((places.taken(), places.refused()), (2, REFUSED_AT_ONCE_MAX as u64 + 1));
-        assert!(places.refusal().message.contains("serves 2 connections over gRPC"));
+        assert!(places.refusal().message.contains("limit of 2 connections over gRPC"));
         served.pop();
         assert_eq!(places.taken(), 1);
         assert_eq!(is_served(&places.take()), Some(true));

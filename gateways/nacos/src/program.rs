@@ -36,7 +36,7 @@ pub fn main(release: &'static str) -> ExitCode {
         Arguments::from_arg_matches(&command(release).get_matches()).unwrap_or_else(|error| error.exit());
     let filter = match EnvFilter::try_new(&arguments.log) {
         Ok(filter) => filter,
-        Err(error) => return failed(&format!("--log {:?} is no filter: {error}", arguments.log)),
+        Err(error) => return failed(&format!("invalid --log filter {:?}: {error}", arguments.log)),
     };
     let colored = io::stderr().is_terminal();
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(colored).init();
@@ -78,10 +78,10 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
             let password = password_file.as_deref().map(read_password).transpose()?.unwrap_or_default();
             let login = user.as_deref().map(|user| (user, password.as_str()));
             let imported = stop.run_until_cancelled(import(arguments, &from, login)).await;
-            let imported = imported.ok_or("interrupted; start it again to go on")??;
+            let imported = imported.ok_or("interrupted; run it again to continue")??;
             tell(&imported);
             if !imported.refused.is_empty() {
-                return Err("not all of it was imported: see what was refused".into());
+                return Err("the import is incomplete; see the items listed as refused".into());
             }
         }
     }

@@ -101,7 +101,7 @@ impl From<ClientError> for Refusal {
             reason::QUOTA_EXCEEDED => Kind::OverQuota,
             reason::COMMAND_TOO_LARGE | reason::REQUEST_TOO_LARGE => Kind::TooLarge,
             reason::GROUP_FROZEN | reason::PAUSED => Kind::Unavailable,
-            _ => return Kind::Unavailable.because(format!("the cluster has not answered: {error}")),
+            _ => return Kind::Unavailable.because(format!("request to the cluster failed: {error}")),
         };
         kind.because(format!("{}; {}", error.message, error.cure))
     }

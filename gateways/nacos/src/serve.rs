@@ -45,7 +45,7 @@ pub(crate) enum StartError {
         error: io::Error,
     },
     /// There is no port for gRPC.
-    #[error("gRPC is served 1000 ports above {0}, which is no port: choose a lower one")]
+    #[error("the gRPC port, {0} plus 1000, is out of range; choose a lower port for --listen")]
     Port(u16),
     /// The command line is refused.
     #[error(transparent)]
@@ -84,7 +84,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     if connections_max < arguments.connections_max() {
         tracing::warn!(
             connections_max,
-            "fewer clients are served than may be: raise the limit of open files of this process (`ulimit -n`)"
+            "connection limit reduced; raise the open file limit of this process (`ulimit -n`)"
         );
     }
     let gateway = Gateway::new(callers, tenant, division, connections_max, stop.clone());
@@ -113,7 +113,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let http = tokio::spawn(http::serve(of(), arguments.http.clone(), http_listener));
     let (accepted, sockets) = mpsc::channel(1);
     tasks.spawn(accept(of(), grpc_listener, accepted, gone));
-    tracing::info!(http = %arguments.listen, grpc = grpc_port, tenant = arguments.tenant, "the gateway serves");
+    tracing::info!(http = %arguments.listen, grpc = grpc_port, tenant = arguments.tenant, "gateway started");
     serve_grpc(&gateway, sockets).await?;
     timeout(STOP_PATIENCE, http).await.ok();
     Ok(())
@@ -132,7 +132,7 @@ async fn accept(
             Ok(accepted) => accepted,
             Err(error) => {
                 if log_interval.is_over() {
-                    tracing::warn!("no connection can be taken: {error}");
+                    tracing::warn!("failed to accept a connection: {error}");
                 }
                 sleep(ACCEPT_PAUSE).await;
                 continue;
@@ -165,7 +165,7 @@ async fn serve_grpc(
         done = served.as_mut() => return Ok(done?),
         () = gateway.stopping.cancelled() => {}
     }
-    tracing::info!("the gateway stops, and sends its clients to others");
+    tracing::info!("shutting down; redirecting clients to other gateways");
     // Concurrently, so that a client that does not read delays neither the others nor the shutdown.
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {

@@ -88,11 +88,14 @@ async fn decide(
             continue;
         };
         if division != wanted {
-            tracing::info!("the data is divided over {} groups of each kind, as it was", division.count());
+            tracing::info!("keeping the existing layout of {} groups of each kind", division.count());
             for own in created.into_iter().flatten() {
-                tracing::info!(group = own, "another gateway was first: the group is deleted again");
+                tracing::info!(
+                    group = own,
+                    "deleting an unused group: another gateway initialized the tenant first"
+                );
                 if let Err(error) = client.delete_group(&own).await {
-                    tracing::warn!(group = own, "nobody needs the group, and it cannot be deleted: {error}");
+                    tracing::warn!(group = own, "failed to delete the unused group: {error}");
                 }
             }
         }

@@ -21,17 +21,17 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(invalid(format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(invalid(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
     }
     text(&bytes).map(str::to_owned)
 }
 
 fn text(bytes: &[u8]) -> io::Result<&str> {
     if MARKS_OF_UTF_16.iter().any(|mark| bytes.starts_with(mark)) || bytes.contains(&0) {
-        return Err(invalid("it is text in UTF-16, and has to be in UTF-8".to_owned()));
+        return Err(invalid("the file is encoded in UTF-16; convert it to UTF-8".to_owned()));
     }
     let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
-    str::from_utf8(bytes).map(str::trim_end).map_err(|_| invalid("it is not text in UTF-8".to_owned()))
+    str::from_utf8(bytes).map(str::trim_end).map_err(|_| invalid("the file is not valid UTF-8".to_owned()))
 }
 
 fn invalid(why: String) -> io::Error {

@@ -23,7 +23,7 @@ pub(crate) enum UpgradeError {
     Cluster(#[from] ClientError),
     #[error("the tenant {0} has no naming or config groups; check --tenant")]
     NoGroups(String),
-    #[error("{group} is not upgraded: {cause}; see `quorate group describe {group}`")]
+    #[error("failed to upgrade {group}: {cause}; see `quorate group describe {group}`")]
     Failed { group: String, cause: String },
 }
 

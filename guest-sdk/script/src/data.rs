@@ -34,12 +34,11 @@ impl Data {
     /// # Errors
     /// When these are no hexadecimal digits, or they are too many.
     pub fn bytes(&self) -> Result<Bytes, String> {
-        let too_many = || format!("it comes to more than {BYTES_MAX} bytes");
+        let too_many = || format!("the data expands to more than {BYTES_MAX} bytes");
         match self {
             Self::Text(text) => Ok(text.clone().into()),
-            Self::Hex { hex } => {
-                from_hex(hex).ok_or_else(|| format!("{hex:?} is not made of pairs of hexadecimal digits"))
-            }
+            Self::Hex { hex } => from_hex(hex)
+                .ok_or_else(|| format!("invalid hex value {hex:?}: expected pairs of hexadecimal digits")),
             Self::Repeat { repeat, times } => {
                 let fits = repeat.len().checked_mul(*times).is_some_and(|bytes| bytes <= BYTES_MAX);
                 if fits { Ok(repeat.repeat(*times).into()) } else { Err(too_many()) }

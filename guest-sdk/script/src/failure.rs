@@ -16,7 +16,7 @@ pub enum ScriptError {
         why: String,
     },
     /// There is nothing to run.
-    #[error("it has no [[case]]")]
+    #[error("the script has no [[case]]")]
     Empty,
 }
 
@@ -36,13 +36,14 @@ pub enum CaseFailure {
     },
     /// Applying the same log again came to another state.
     #[error(
-        "case {case:?}: the replica was restarted, applied the same entries again and came to another state"
+        "case {case:?}: the replica reached a different state after restarting and replaying the same \
+         entries"
     )]
     NotTheSameAgain { case: String },
     /// It went as the script says until the state was saved and loaded.
     #[error(
-        "{0}\n    only when the state is saved and loaded after each entry, as a group does now and then: \
-         saving leaves something out, or loading does not bring it back"
+        "{0}\n    this fails only when the state is saved and loaded after each entry, as a group does at \
+         checkpoints: `save` omits part of the state, or `load` does not restore it"
     )]
     AfterCheckpoints(Box<CaseFailure>),
     /// The host failed, so nothing is known of the plugin.

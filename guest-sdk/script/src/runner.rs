@@ -178,25 +178,29 @@ fn perform(
             }
         }
         Step::Checkpoint => match replica.checkpoint()? {
-            Some(CheckpointResult::Failed(failure)) => Err(format!("it could not save or load: {failure}")),
+            Some(CheckpointResult::Failed(failure)) => {
+                Err(format!("failed to save or load the state: {failure}"))
+            }
             Some(CheckpointResult::Taken(_)) => {
                 let saved = replica.saved().unwrap_or_default();
                 match &expected.saved {
                     // The host's own part stands before.
                     Some(wanted) if !saved.ends_with(wanted) => {
-                        Err(format!("expected to be saved {}, found {}", Shown(wanted), Shown(&saved)))
+                        Err(format!("expected the saved state {}, found {}", Shown(wanted), Shown(&saved)))
                     }
                     _ => Ok(()),
                 }
             }
-            Some(CheckpointResult::UnderWay { .. }) => Err("it was to be saved at once".into()),
-            None => Err("a store machine saves nothing".into()),
+            Some(CheckpointResult::UnderWay { .. }) => {
+                Err("the checkpoint did not complete synchronously".into())
+            }
+            None => Err("a store machine has no checkpoints".into()),
         },
         Step::Restart => {
             if replica.restart()? {
                 Ok(())
             } else {
-                Err("the restarted replica came to another state".into())
+                Err("the replica reached a different state after the restart".into())
             }
         }
         Step::Load { state, query } => {
@@ -224,7 +228,7 @@ fn migrate(
     lines: &mut Vec<LogLine>,
 ) -> Result<Call, HostFault> {
     if !subject.plugin.migrates() {
-        return Ok(Call::of(Outcome::Rejection("it does not export `upgrade`".into())));
+        return Ok(Call::of(Outcome::Rejection("the plugin does not export `upgrade`".into())));
     }
     let mut instance = subject.plugin.start(&group(), &subject.limits)?;
     let at = Position { index: 1, ordinal: 0, time_ms: TIME_MS };
@@ -319,7 +323,7 @@ fn compare_answer(answer: &Answer, call: &Call) -> Done {
     let wanted = match answer {
         Answer::Reply(bytes) => format!("the reply {}", Shown(bytes)),
         Answer::Rejected(bytes) => format!("the rejection {}", Shown(bytes)),
-        Answer::Trapped(words) => format!("a trap with the words {words:?}"),
+        Answer::Trapped(words) => format!("a trap containing {words:?}"),
     };
     Err(format!("expected {wanted}, found {}{}", shown(&call.outcome), logged(&call.logs)))
 }
@@ -329,9 +333,9 @@ fn shown(outcome: &Outcome) -> String {
         Outcome::Reply(bytes) => format!("the reply {}", Shown(bytes)),
         Outcome::Rejection(bytes) => format!("the rejection {}", Shown(bytes)),
         Outcome::Trapped(trap) => format!("a trap ({trap})"),
-        Outcome::Frozen => "nothing: the group is frozen".to_owned(),
-        Outcome::Full => "nothing: the group is full".to_owned(),
-        Outcome::Session(_) => "nothing: it is about a session".to_owned(),
+        Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
+        Outcome::Full => "no reply (the group is full)".to_owned(),
+        Outcome::Session(_) => "no reply (a session outcome)".to_owned(),
     }
 }
 
@@ -360,7 +364,7 @@ fn compare_list(verb: &str, wanted: Option<&[Bytes]>, found: &[Bytes]) -> Done {
         let all: Vec<String> = all.iter().map(|bytes| Shown(bytes).to_string()).collect();
         if all.is_empty() { "nothing".to_owned() } else { all.join(", ") }
     };
-    Err(format!("expected that it {verb} {}, found {}", list(wanted), list(found)))
+    Err(format!("expected that the plugin {verb} {}, found {}", list(wanted), list(found)))
 }
 
 fn action(step: &Step) -> String {
@@ -370,7 +374,7 @@ fn action(step: &Step) -> String {
             commands => format!("an entry of {} commands", commands.len()),
         },
         Step::Query(request) => format!("query {}", Shown(request)),
-        Step::Pass(milliseconds) => format!("{milliseconds} ms pass"),
+        Step::Pass(milliseconds) => format!("advance time by {milliseconds} ms"),
         Step::Tell(event) => format!("tell {event:?}"),
         Step::Checkpoint => "checkpoint".into(),
         Step::Restart => "restart".into(),

@@ -160,7 +160,7 @@ impl AnswerTable {
             (Some(reply), None, None) => Ok(Some(Answer::Reply(reply.bytes()?))),
             (None, Some(rejected), None) => Ok(Some(Answer::Rejected(rejected.bytes()?))),
             (None, None, Some(words)) => Ok(Some(Answer::Trapped(words))),
-            _ => Err("a call ends in one way: `reply`, `rejected` or `trapped`".into()),
+            _ => Err("set only one of `reply`, `rejected` and `trapped`".into()),
         }
     }
 }
@@ -184,33 +184,45 @@ impl StepTable {
                 Some(FormerState::Pairs(pairs.collect::<Result<_, String>>()?))
             }
             (Some(_), Some(_)) => {
-                return Err("a state is either saved (`migrate`) or in the store (`migrate-store`)".into());
+                return Err(
+                    "set only one of `migrate` (a saved state) and `migrate-store` (store contents)".into()
+                );
             }
         };
         match (self.load, former, self.from, query) {
             (Some(state), None, None, query) => steps.push(Step::Load { state: state.bytes()?, query }),
             (None, Some(state), Some(from), query) => steps.push(Step::Migrate { state, from, query }),
-            (None, Some(_), None, _) => return Err("say `from` which version the state is".into()),
+            (None, Some(_), None, _) => {
+                return Err("missing `from`, the version of the state to migrate".into());
+            }
             (_, None, Some(_), _) => return Err("`from` is only for `migrate` and `migrate-store`".into()),
-            (Some(_), Some(_), _, _) => return Err("it does two things; make it two steps".into()),
+            (Some(_), Some(_), _, _) => {
+                return Err("the step has more than one action; split it into separate steps".into());
+            }
             (None, None, None, Some(request)) => steps.push(Step::Query(request)),
             (None, None, None, None) => {}
         }
         steps.extend(self.pass_ms.map(Step::Pass));
         if let Some(line) = self.tell {
-            let event = event(&line).ok_or_else(|| format!("there is no callback for {line:?}"))?;
+            let event = event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;
             steps.push(Step::Tell(event));
         }
         steps.extend(self.checkpoint.filter(|told| *told).map(|_| Step::Checkpoint));
         steps.extend(self.restart.filter(|told| *told).map(|_| Step::Restart));
         let step = match steps.len() {
             1 => steps.remove(0),
-            0 => return Err("it does nothing: say `apply`, `entry`, `query`, `pass-ms`, `tell`, `checkpoint`, `restart`, `load`, `migrate` or `migrate-store`".into()),
-            _ => return Err("it does two things; make it two steps".into()),
+            0 => return Err(
+                "the step has no action; set `apply`, `entry`, `query`, `pass-ms`, `tell`, `checkpoint`, \
+                 `restart`, `load`, `migrate` or `migrate-store`"
+                    .into(),
+            ),
+            _ => return Err("the step has more than one action; split it into separate steps".into()),
         };
         let one = AnswerTable { reply: self.reply, rejected: self.rejected, trapped: self.trapped }.read()?;
         let answers = match (one, self.answers) {
-            (Some(_), Some(_)) => return Err("`answers` says how each call ends, so nothing else may".into()),
+            (Some(_), Some(_)) => {
+                return Err("`answers` cannot be combined with `reply`, `rejected` or `trapped`".into());
+            }
             (Some(answer), None) => Some(vec![answer]),
             (None, Some(answers)) => {
                 let answers = answers
@@ -240,7 +252,7 @@ impl Expected {
             (
                 self.answers.is_some(),
                 calls || matches!(step, Step::Load { .. } | Step::Migrate { .. }),
-                "how a call ends",
+                "an expected outcome",
             ),
             (self.events.is_some(), calls, "`events`"),
             (self.logs.is_some(), calls || matches!(step, Step::Tell(_)), "`logs`"),
@@ -248,7 +260,7 @@ impl Expected {
             (self.saved.is_some(), matches!(step, Step::Checkpoint), "`saved`"),
         ] {
             if given && !may {
-                return Err(format!("{name} is not for a step of this kind"));
+                return Err(format!("{name} is not allowed in this kind of step"));
             }
         }
         Ok(())

@@ -19,7 +19,7 @@ impl StepLog {
         let Self { case, step, action, .. } = self;
         match step {
             Some(step) => format!("case {case:?}, step {step} ({action})"),
-            None => format!("case {case:?}, at its end ({action})"),
+            None => format!("case {case:?}, after the last step ({action})"),
         }
     }
 }

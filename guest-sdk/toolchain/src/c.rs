@@ -37,17 +37,18 @@ pub(crate) const PARTS: [Part; 2] = [
         function: "fired",
         parameters: &["quorate_position", "uint64_t"],
         result: "quorate_answer",
-        remedy: "write `QUORATE_TIMERS(fired)` into that file",
+        remedy: "add `QUORATE_TIMERS(fired)` to that file",
     },
     Part {
         interface: "upgrade",
         function: "migrate",
         parameters: &["uint32_t"],
         result: "quorate_answer",
-        remedy: "write `QUORATE_UPGRADE(VERSION, migrate)` into that file",
+        remedy: "add `QUORATE_UPGRADE(VERSION, migrate)` to that file",
     },
 ];
-const REMEDY: &str = "write `QUORATE_STORE_MACHINE(apply, query);` or `QUORATE_MEMORY_MACHINE(apply, query, save, load);` into one of its files";
+const REMEDY: &str = "add `QUORATE_STORE_MACHINE(apply, query);` or \
+     `QUORATE_MEMORY_MACHINE(apply, query, save, load);` to one of its source files";
 
 /// A C compiler that can build plugins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,10 +69,10 @@ impl Compiler {
             }
         }
         if found.is_empty() {
-            found.push("There is no clang on the PATH.".into());
+            found.push("clang was not found on the PATH.".into());
         }
         Err(ToolchainError::Missing {
-            what: "C compiler with a linker, a C library and its own run-time library for WebAssembly",
+            what: "C compiler with a linker, libc and compiler runtime for WebAssembly",
             found,
             install: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
         })
@@ -131,7 +132,7 @@ pub(crate) fn build(
     progress(Progress::Compiling);
     let sources = sources(&plugin.folder)?;
     let out = tempfile::tempdir().map_err(|source| BuildError::Io {
-        what: "make a temporary folder in",
+        what: "create a temporary directory in",
         path: env::temp_dir(),
         source,
     })?;
@@ -198,7 +199,7 @@ mod tests {
     fn a_compiler_that_cannot_link_is_told_apart() {
         let error = Compiler::examine(Path::new("/bin/false")).unwrap_err();
         assert_eq!(error, "");
-        assert!(Compiler::examine(Path::new("/nonexistent/clang")).unwrap_err().contains("does not run"));
+        assert!(Compiler::examine(Path::new("/nonexistent/clang")).unwrap_err().contains("failed to run"));
     }
 
     #[test]

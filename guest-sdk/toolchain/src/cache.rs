@@ -66,7 +66,7 @@ fn cache_home(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
 
 pub(crate) fn create_folder(path: &Path) -> Result<(), BuildError> {
     fs::create_dir_all(path).map_err(|source| BuildError::Io {
-        what: "create the folder",
+        what: "create the directory",
         path: path.to_path_buf(),
         source,
     })

@@ -102,7 +102,8 @@ pub(crate) fn componentize_wasi(
         let Part { interface, function, remedy, .. } = part;
         return Err(ComponentError::Unexported {
             problem: format!(
-                "{file} has `{function}`, which is never called while {interface} is not exported; {remedy}"
+                "{file} has `{function}`, which is never called because {interface} is not exported; \
+                 {remedy}"
             ),
         });
     }

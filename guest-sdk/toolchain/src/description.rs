@@ -94,16 +94,17 @@ fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
     let formed =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     if !formed {
-        return Err(format!("the name {name:?} is not made of letters, digits, - and _"));
+        return Err(format!("invalid name {name:?}: use only letters, digits, - and _"));
     }
     match language {
         Language::C | Language::Go if kind.is_some() || exports.is_some() => {
-            Err("`kind` and `exports` are said by the code in this language; leave them out".into())
+            Err("in this language, the source code determines `kind` and `exports`; remove these keys".into())
         }
-        Language::JavaScript | Language::Python if kind.is_none() => {
-            Err("it does not say where the plugin keeps its state; add kind = \"store\" or kind = \"memory\""
-                .into())
-        }
+        Language::JavaScript | Language::Python if kind.is_none() => Err(
+            "missing `kind`, which selects where the plugin keeps its state; add kind = \"store\" or kind \
+                 = \"memory\""
+                .into(),
+        ),
         _ => Ok(Description {
             name,
             language,
@@ -137,9 +138,9 @@ mod tests {
         for (text, said) in [
             ("name = 'b'", "missing field `language`"),
             ("name = 'b'\nlanguage = 'cobol'", "unknown variant `cobol`"),
-            ("name = 'b'\nlanguage = 'c'\nkind = 'store'", "leave them out"),
+            ("name = 'b'\nlanguage = 'c'\nkind = 'store'", "remove these keys"),
             ("name = 'b'\nlanguage = 'javascript'", "add kind"),
-            ("name = '../b'\nlanguage = 'c'", "is not made of"),
+            ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {
             let error = parsed(text).unwrap_err();

@@ -7,14 +7,16 @@ use std::path::PathBuf;
 #[non_exhaustive]
 pub enum BuildError {
     /// The folder does not exist.
-    #[error("there is no folder {}; name the folder that holds the plugin's Cargo.toml or quorate.toml", folder.display())]
+    #[error("directory {} does not exist; specify the directory that contains the plugin's Cargo.toml or \
+         quorate.toml", folder.display())]
     NoFolder {
         /// The folder.
         folder: PathBuf,
     },
     /// The folder is no plugin.
     #[error(
-        "{} holds no Cargo.toml, as plugins in Rust do, and no quorate.toml, as others do; name the plugin's folder, or begin one with `quorate plugin new NAME`",
+        "{} contains no Cargo.toml (Rust) or quorate.toml (other languages); specify the plugin's \
+         directory, or create a plugin with `quorate plugin new NAME`",
         folder.display()
     )]
     NoManifest {
@@ -22,7 +24,7 @@ pub enum BuildError {
         folder: PathBuf,
     },
     /// Its Cargo.toml cannot be read as one.
-    #[error("{} is not a Cargo.toml that describes one package: {problem}", path.display())]
+    #[error("invalid package manifest {}: {problem}", path.display())]
     Manifest {
         /// The file.
         path: PathBuf,
@@ -30,7 +32,7 @@ pub enum BuildError {
         problem: String,
     },
     /// Its quorate.toml says what no plugin is.
-    #[error("{} does not describe a plugin: {problem}", path.display())]
+    #[error("invalid plugin manifest {}: {problem}", path.display())]
     Description {
         /// The file.
         path: PathBuf,
@@ -38,7 +40,8 @@ pub enum BuildError {
         problem: String,
     },
     /// There is more in the plugin's folder than a source.
-    #[error("{} brings the plugin's folder over {megabytes} MB, or its folders lie too deep; move what is no source out of it", path.display())]
+    #[error("at {}, the plugin's directory exceeds {megabytes} MB or is nested too deeply; move files other than \
+         sources out of it", path.display())]
     TooMuchSource {
         /// Where it was too much.
         path: PathBuf,
@@ -46,7 +49,7 @@ pub enum BuildError {
         megabytes: u64,
     },
     /// A package of the toolchain could not be installed.
-    #[error("{what} could not be installed from {from}; is the registry reachable?\n{output}")]
+    #[error("failed to install {what} from {from}; check that the registry is reachable\n{output}")]
     Install {
         /// What.
         what: &'static str,
@@ -56,7 +59,7 @@ pub enum BuildError {
         output: String,
     },
     /// There is nothing to compile.
-    #[error("{} holds no source: it needs {what}", folder.display())]
+    #[error("{} contains no source files: expected {what}", folder.display())]
     NoSources {
         /// The plugin's folder.
         folder: PathBuf,
@@ -65,7 +68,8 @@ pub enum BuildError {
     },
     /// The package builds no WebAssembly module.
     #[error(
-        "the package in {} builds no WebAssembly module: its crate type is {found}; add to it\n[lib]\ncrate-type = [\"cdylib\"]",
+        "the package in {} does not build a WebAssembly module: its crate type is {found}; add to the \
+         manifest:\n[lib]\ncrate-type = [\"cdylib\"]",
         path.display()
     )]
     NotCdylib {
@@ -75,7 +79,7 @@ pub enum BuildError {
         found: String,
     },
     /// The folder to write to does not exist.
-    #[error("cannot write the component: there is no folder {}; make it first", folder.display())]
+    #[error("cannot write the component: directory {} does not exist; create it first", folder.display())]
     NoOutputFolder {
         /// The folder.
         folder: PathBuf,
@@ -98,7 +102,8 @@ pub enum BuildError {
     },
     /// Cargo said that it built the package, but named no module.
     #[error(
-        "cargo built {package} but made no module of it; is the [lib] of this package disabled?\n{output}"
+        "cargo built {package} but produced no WebAssembly module; check that its [lib] target is \
+         enabled\n{output}"
     )]
     NoModule {
         /// The package.
@@ -107,7 +112,7 @@ pub enum BuildError {
         output: String,
     },
     /// The module is no plugin.
-    #[error("{package} compiles, but is no plugin: {source}")]
+    #[error("{package} compiles, but is not a valid plugin: {source}")]
     Component {
         /// The package.
         package: String,
@@ -115,7 +120,7 @@ pub enum BuildError {
         source: ComponentError,
     },
     /// The operating system refused something.
-    #[error("could not {what} {}: {source}", path.display())]
+    #[error("failed to {what} {}: {source}", path.display())]
     Io {
         /// What was to be done.
         what: &'static str,
@@ -125,7 +130,7 @@ pub enum BuildError {
         source: io::Error,
     },
     /// The user has no cache folder.
-    #[error("no folder to keep compiled code in: set XDG_CACHE_HOME or HOME")]
+    #[error("no cache directory for compiled code; set XDG_CACHE_HOME or HOME")]
     NoCacheFolder,
 }
 
@@ -135,9 +140,8 @@ pub enum BuildError {
 pub enum ToolchainError {
     /// Nothing on this machine builds for WebAssembly.
     #[error(
-        "no Rust compiler here can build for WebAssembly.\n{}\n\
-         With rustup, run:  rustup target add {target}\n\
-         On Debian, run:    apt-get install --no-install-recommends {packages}",
+        "no installed Rust compiler can build for WebAssembly.\n{}\nWith rustup, run:  rustup target add \
+         {target}\nOn Debian, run:    apt-get install --no-install-recommends {packages}",
         found.join("\n"),
         target = crate::TARGET,
         packages = DEBIAN_PACKAGES.join(" ")
@@ -147,7 +151,7 @@ pub enum ToolchainError {
         found: Vec<String>,
     },
     /// Nothing on this machine builds plugins in another language.
-    #[error("there is no {what} here.\n{}\nOn Debian, run:    {install}", found.join("\n"))]
+    #[error("found no {what}.\n{}\nOn Debian, run:    {install}", found.join("\n"))]
     Missing {
         /// What there should be.
         what: &'static str,
@@ -164,7 +168,8 @@ pub enum ToolchainError {
 pub enum SysrootError {
     /// The compiler refused it.
     #[error(
-        "{compiler} could not build its standard library for {target}; the packages {packages} must be of one version.\n{output}",
+        "{compiler} failed to build its standard library for {target}; the packages {packages} must have \
+         matching versions.\n{output}",
         target = crate::TARGET,
         packages = DEBIAN_PACKAGES.join(", ")
     )]
@@ -191,14 +196,15 @@ pub enum SysrootError {
 #[non_exhaustive]
 pub enum ComponentError {
     /// The module does not describe itself as a plugin.
-    #[error("it exports no machine; {remedy}")]
+    #[error("it exports no state machine; {remedy}")]
     NoMachine {
         /// What to write.
         remedy: &'static str,
     },
     /// The module wants what no host offers.
     #[error(
-        "it imports {imports}, which the host does not offer; find the dependency that needs it and leave it out"
+        "it imports {imports}, which the host does not provide; remove the dependency that needs the \
+         import"
     )]
     ForeignImport {
         /// What it imports.
@@ -206,8 +212,9 @@ pub enum ComponentError {
     },
     /// The module wants what only a browser offers.
     #[error(
-        "it imports {imports} of a browser, by way of {package}; turn off what needs one there, as a rule by \
-         `{package} = {{ version = \"...\", default-features = false }}` with the features that the plugin uses"
+        "it imports browser APIs ({imports}) through {package}; disable that crate's browser features, \
+         usually with `{package} = {{ version = \"...\", default-features = false }}` plus the features \
+         that the plugin uses"
     )]
     WantsBrowser {
         /// What it imports.
@@ -222,7 +229,7 @@ pub enum ComponentError {
         problem: String,
     },
     /// The module cannot be made a component.
-    #[error("it cannot be made a component: {problem}")]
+    #[error("failed to convert the module to a component: {problem}")]
     Encode {
         /// What is wrong with it.
         problem: String,

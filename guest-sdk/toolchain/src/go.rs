@@ -59,13 +59,14 @@ impl Go {
             }
         }
         if found.is_empty() {
-            found.push("There is no go on the PATH.".into());
+            found.push("go was not found on the PATH.".into());
         }
         Err(ToolchainError::Missing {
-            what: "Go that is new enough",
+            what: "supported version of Go",
             found,
             install: format!(
-                "apt-get install --no-install-recommends {} (1.{MINOR_MIN} or newer, as from Debian 13 on; else from https://go.dev/dl)",
+                "apt-get install --no-install-recommends {} (1.{MINOR_MIN} or newer, available since \
+                 Debian 13; otherwise see https://go.dev/dl)",
                 DEBIAN_PACKAGES.join(" ")
             ),
         })
@@ -75,10 +76,7 @@ impl Go {
         let version = answer(local(path).args(["env", "GOVERSION"]))?;
         match minor(&version) {
             Some(minor) if minor >= MINOR_MIN => Ok(Self { path: path.to_path_buf(), version }),
-            _ => Err(format!(
-                "{} is {version}, and go1.{MINOR_MIN} is the oldest that will do.",
-                path.display()
-            )),
+            _ => Err(format!("{} is {version}, but go1.{MINOR_MIN} or newer is required.", path.display())),
         }
     }
 }

@@ -52,20 +52,20 @@ struct Node {
 impl Node {
     fn find() -> Result<Self, ToolchainError> {
         Self::look().map_err(|why_not| ToolchainError::Missing {
-            what: "Node.js that plugins in JavaScript can be built with",
+            what: "Node.js installation that can build JavaScript plugins",
             found: vec![why_not],
             install: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
         })
     }
 
     fn look() -> Result<Self, String> {
-        let node = find("node").ok_or("There is no node on the PATH.")?;
-        let npm = find("npm").ok_or("There is no npm on the PATH.")?;
+        let node = find("node").ok_or("node was not found on the PATH.")?;
+        let npm = find("npm").ok_or("npm was not found on the PATH.")?;
         let version = answer(clean(&node).arg("--version"))?;
         match major(&version) {
             Some(major) if major >= NODE_MAJOR_MIN => Ok(Self { node, npm, version }),
             _ => Err(format!(
-                "{} is of version {version}, and {NODE_MAJOR_MIN} is the oldest that will do.",
+                "{} is version {version}, but {NODE_MAJOR_MIN} or newer is required.",
                 node.display()
             )),
         }
@@ -186,14 +186,15 @@ fn concern(output: &str) -> String {
         let parts = if path.starts_with('@') { 2 } else { 1 };
         let package = path.split('/').take(parts).collect::<Vec<_>>().join("/");
         return format!(
-            "{error}\n{package} is a CommonJS package, and the engine takes ES modules; keep your source as src/machine.js, and \
-             make machine.js of it: npx esbuild src/machine.js --bundle --format=esm '--external:quorate:*' \
-             '--external:wasi:*' --outfile=machine.js"
+            "{error}\n{package} is a CommonJS package, but the engine supports only ES modules; move your \
+             source to src/machine.js and bundle it: npx esbuild src/machine.js --bundle --format=esm \
+             '--external:quorate:*' '--external:wasi:*' --outfile=machine.js"
         );
     }
     if error.contains("Error resolving module 'quorate:machine/") {
         return format!(
-            "{error}\nmachine.js imports the SDK for one kind of machine, and quorate.toml says the other; change `kind` there"
+            "{error}\nmachine.js imports the SDK for a different kind of machine than quorate.toml \
+             declares; change `kind` in quorate.toml"
         );
     }
     error.to_owned()
@@ -277,7 +278,7 @@ mod tests {
         let said = |error: &str| {
             concern(&format!(
                 "Error: : Failed to evaluate user JavaScript module: Failed to evaluate JavaScript module: {error}\n\n\
-                 componentize-qjs\n  WIT:    .wit\n/usr/bin/node ended with exit status: 1"
+                 componentize-qjs\n  WIT:    .wit\n/usr/bin/node failed with exit status: 1"
             ))
         };
         assert_eq!(

@@ -11,7 +11,7 @@ pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
     let output = command
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| format!("{} does not run: {error}", command.get_program().display()))?;
+        .map_err(|error| format!("failed to run {}: {error}", command.get_program().display()))?;
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; "));
     }
@@ -26,7 +26,7 @@ pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command
         .spawn()
-        .map_err(|error| format!("{} does not run: {error}", command.get_program().display()))?;
+        .map_err(|error| format!("failed to run {}: {error}", command.get_program().display()))?;
     let stdin = child.stdin.take();
     let text = input.to_owned();
     // Written beside reading: a program that says much before it reads would wait for us, and we for it. One
@@ -39,7 +39,7 @@ pub(crate) fn said(command: &mut Command, input: &str) -> Result<(), String> {
     }
     let mut said = String::from_utf8_lossy(&output.stderr).into_owned();
     said.push_str(&String::from_utf8_lossy(&output.stdout));
-    said.push_str(&format!("{} ended with {}", command.get_program().display(), output.status));
+    said.push_str(&format!("{} failed with {}", command.get_program().display(), output.status));
     Err(said)
 }
 
@@ -61,8 +61,8 @@ mod tests {
     fn what_a_program_says_before_it_fails_is_kept() {
         let mut shell = Command::new("sh");
         let error = said(shell.args(["-c", "cat; echo because >&2; exit 3"]), "input ").unwrap_err();
-        assert_eq!(error, "because\ninput sh ended with exit status: 3");
+        assert_eq!(error, "because\ninput sh failed with exit status: 3");
         assert!(said(Command::new("sh").args(["-c", "true"]), "unread").is_ok());
-        assert!(said(&mut Command::new("/nonexistent/program"), "").unwrap_err().contains("does not run"));
+        assert!(said(&mut Command::new("/nonexistent/program"), "").unwrap_err().contains("failed to run"));
     }
 }

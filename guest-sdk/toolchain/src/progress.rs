@@ -30,11 +30,11 @@ impl fmt::Display for Progress<'_> {
             Self::BuildingSysroot => {
                 formatter.write_str("building Rust's standard library for WebAssembly (once, about a minute)")
             }
-            Self::SysrootCrate(name) => write!(formatter, "built {name} of the standard library"),
+            Self::SysrootCrate(name) => write!(formatter, "built standard library crate {name}"),
             Self::Installing(what) => write!(formatter, "installing {what} (once)"),
             Self::Compiling => formatter.write_str("compiling"),
             Self::Compiled(name) => write!(formatter, "compiled {name}"),
-            Self::Componentizing => formatter.write_str("making a component of the module"),
+            Self::Componentizing => formatter.write_str("converting the module to a component"),
             Self::Built(built) => {
                 write!(formatter, "built {} ({} bytes)", built.component.display(), built.component_bytes)
             }

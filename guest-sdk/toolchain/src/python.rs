@@ -38,22 +38,22 @@ struct Python {
 impl Python {
     fn find() -> Result<Self, ToolchainError> {
         Self::look().map_err(|why_not| ToolchainError::Missing {
-            what: "Python that plugins in Python can be built with",
+            what: "Python installation that can build plugins",
             found: vec![why_not],
             install: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
         })
     }
 
     fn look() -> Result<Self, String> {
-        let path = find("python3").ok_or("There is no python3 on the PATH.")?;
+        let path = find("python3").ok_or("python3 was not found on the PATH.")?;
         let version = answer(clean(&path).arg("--version"))?;
         if minor(&version).is_none_or(|minor| minor < PYTHON_MINOR_MIN) {
             let path = path.display();
-            return Err(format!("{path} is {version}, and 3.{PYTHON_MINOR_MIN} is the oldest that will do."));
+            return Err(format!("{path} is {version}, but 3.{PYTHON_MINOR_MIN} or newer is required."));
         }
         // Debian splits these off.
         answer(clean(&path).args(["-c", "import ensurepip, venv"]))
-            .map_err(|_| format!("{} has no module venv, or no pip for it.", path.display()))?;
+            .map_err(|_| format!("{} is missing the venv or ensurepip module.", path.display()))?;
         Ok(Self { path, version })
     }
 
@@ -253,7 +253,7 @@ assert "returned instead of raised" in outcome(Timers().fired, 0)
         let said = "Traceback (most recent call last):\n  File \"/c/bin/componentize-py\", line 8, in <module>\n\
                     AssertionError: Traceback (most recent call last):\n  File \"/0/quorate_entry.py\", line 6, in <module>\n    \
                     import machine as _source\n  File \"/0/machine.py\", line 1\n    def f(:\n          ^\nSyntaxError: invalid \
-                    syntax\n\nCaused by:\n    SyntaxError: invalid syntax (machine.py, line 1)\nended with exit status: 1";
+                    syntax\n\nCaused by:\n    SyntaxError: invalid syntax (machine.py, line 1)\nfailed with exit status: 1";
         assert_eq!(
             concern(said),
             "  File \"machine.py\", line 1\n    def f(:\n          ^\nSyntaxError: invalid syntax"

@@ -24,7 +24,7 @@ impl Staged {
     /// Copies what the plugin is built from: all but hidden files and components.
     pub(crate) fn of(plugin: &Description) -> Result<Self, BuildError> {
         let folder = tempfile::tempdir().map_err(|source| BuildError::Io {
-            what: "make a temporary folder in",
+            what: "create a temporary directory in",
             path: std::env::temp_dir(),
             source,
         })?;

@@ -12,7 +12,9 @@ pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
         |text: String| if text.contains('\0') { Err(io::ErrorKind::InvalidData.into()) } else { Ok(text) };
     fs::read_to_string(path).and_then(without_nul).map_err(|error| {
         let source = match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::new(error.kind(), "it is not in UTF-8; save it as that"),
+            io::ErrorKind::InvalidData => {
+                io::Error::new(error.kind(), "the file is not valid UTF-8; save it as UTF-8")
+            }
             _ => error,
         };
         BuildError::Io { what: "read", path: path.to_path_buf(), source }
@@ -29,10 +31,10 @@ mod tests {
         let path = folder.path().join("quorate.toml");
         let wide: Vec<u8> = "\u{feff}[plugin]\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         fs::write(&path, &wide[2..]).unwrap();
-        assert!(read(&path).unwrap_err().to_string().contains("not in UTF-8"));
+        assert!(read(&path).unwrap_err().to_string().contains("not valid UTF-8"));
         fs::write(&path, wide).unwrap();
         let error = read(&path).unwrap_err().to_string();
-        assert!(error.ends_with("quorate.toml: it is not in UTF-8; save it as that"), "{error}");
+        assert!(error.ends_with("quorate.toml: the file is not valid UTF-8; save it as UTF-8"), "{error}");
         fs::write(&path, "[plugin]\n").unwrap();
         assert_eq!(read(&path).unwrap(), "[plugin]\n");
     }

@@ -33,8 +33,8 @@ pub(crate) fn all(facts: &Facts) -> Vec<Check> {
         counted(facts),
         stored(facts),
         failed_over(facts),
-        equal(&facts.counter, "counter_replicas_equal", "the replicas of the counter are equal"),
-        equal(&facts.kv, "kv_replicas_equal", "the replicas of the kv are equal"),
+        equal(&facts.counter, "counter_replicas_equal", "the counter replicas are identical"),
+        equal(&facts.kv, "kv_replicas_equal", "the kv replicas are identical"),
         same_alone(facts),
         leaders_seen(facts),
         kept_out(facts),
@@ -54,7 +54,7 @@ fn all_answered(facts: &Facts) -> Check {
         name: "all_commands_decided",
         claim: "every command is accounted for",
         held: refused == 0 && kv.decided() == packages && counter.decided() == facts.increments,
-        detail: format!("of {sent}: {acknowledged} acknowledged, {unknown} unknown, {refused} refused"),
+        detail: format!("{sent} sent: {acknowledged} acknowledged, {unknown} unknown, {refused} refused"),
     }
 }
 
@@ -65,7 +65,7 @@ fn counted(facts: &Facts) -> Check {
     let allowed = if least == most {
         format!("{least} acknowledged")
     } else {
-        format!("{least} acknowledged, at most {most} with the unknown")
+        format!("{least} acknowledged, at most {most} including unknown outcomes")
     };
     Check {
         name: "nothing_lost_or_twice",
@@ -81,10 +81,10 @@ fn stored(facts: &Facts) -> Check {
     let stored = facts.pairs.len();
     Check {
         name: "kv_holds_the_file",
-        claim: "what is stored is the file",
+        claim: "the stored data matches the input file",
         held: differences.is_none(),
         detail: match differences {
-            None => format!("{stored} packages, no more and no fewer"),
+            None => format!("{stored} packages, none missing or extra"),
             Some(differences) => format!("of {stored} stored pairs: {differences}"),
         },
     }
@@ -96,7 +96,7 @@ fn failed_over(facts: &Facts) -> Check {
     let failover = facts.counter.counts.failover;
     Check {
         name: "failed_over",
-        claim: "the cluster went on without its leader",
+        claim: "the cluster survived a leader crash",
         held: failover.is_some(),
         detail: match failover {
             Some(pause) => {
@@ -132,11 +132,11 @@ fn same_alone(facts: &Facts) -> Check {
         claim: "every replica gives the same answers",
         held: other.is_none() && !facts.alone.is_empty(),
         detail: match other {
-            None => format!("{} nodes, each asked on its own", facts.alone.len()),
+            None => format!("{} nodes, each queried directly", facts.alone.len()),
             Some(other) => {
                 let pairs = differences(&facts.pairs, &other.pairs).unwrap_or_else(|| "the same".to_owned());
                 format!(
-                    "node {}, asked on its own, is at {}, not {}; pairs: {pairs}",
+                    "node {}, queried directly, is at {}, not {}; pairs: {pairs}",
                     other.node, other.total, facts.total
                 )
             }
@@ -156,7 +156,7 @@ fn leaders_seen(facts: &Facts) -> Check {
     let terms = terms.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     Check {
         name: "plugin_saw_the_leaders",
-        claim: "the plugin saw the leaders change",
+        claim: "the plugin observed the leader changes",
         held,
         detail: format!("terms {terms}; the leader of term {killed} was killed"),
     }
@@ -168,11 +168,11 @@ fn kept_out(facts: &Facts) -> Check {
     let groups = neighbour.groups;
     Check {
         name: "tenants_kept_apart",
-        claim: "another team sees and changes nothing",
+        claim: "tenants are isolated",
         held: neighbour.is_kept_out(),
         detail: match &neighbour.refused {
-            Some(why) => format!("it sees {groups} groups, and was answered {why} when it counted"),
-            None => format!("it sees {groups} groups, and has counted"),
+            Some(why) => format!("the other tenant sees {groups} groups, and its command failed with {why}"),
+            None => format!("the other tenant sees {groups} groups, and its command succeeded"),
         },
     }
 }
@@ -183,9 +183,12 @@ fn moved(facts: &Facts) -> Check {
     let pause = facts.moved.pause.as_secs_f64();
     Check {
         name: "served_after_moving",
-        claim: "all nodes moved, and went on",
+        claim: "all nodes survived an address change",
         held: found == expected,
-        detail: format!("{pause:.2} s after their start one command more made {found} of {}", facts.total),
+        detail: format!(
+            "{pause:.2} s after the restart, one more command left the counter at {found} (was {})",
+            facts.total
+        ),
     }
 }
 
@@ -197,7 +200,7 @@ fn differences(expected: &Packages, found: &Packages) -> Option<String> {
         expected.iter().filter(|(name, versions)| found.get(*name).is_some_and(|found| found != *versions));
     let told: Vec<String> = [
         some_names("missing", &missing.collect::<Vec<_>>()),
-        some_names("too many", &more.collect::<Vec<_>>()),
+        some_names("unexpected", &more.collect::<Vec<_>>()),
         some_names("different", &other.map(|(name, _)| name).collect::<Vec<_>>()),
     ]
     .into_iter()

@@ -37,12 +37,12 @@ pub(crate) async fn crash(
     outcomes.leader_killed();
     let killed_at = outcomes.counts().decided();
     work.allow_all();
-    phase.line(&format!("node {}, which led {COUNTER}, is killed after {killed_at} commands", leader.node));
+    phase.line(&format!("killed node {}, the leader of {COUNTER}, after {killed_at} commands", leader.node));
     // Later, so that it has missed something.
     reached(outcomes, total / 4 * 3).await;
     cluster.node_mut(leader.node).try_start()?;
     let started_at = outcomes.counts().decided();
-    phase.line(&format!("node {} is started again after {started_at} commands", leader.node));
+    phase.line(&format!("restarted node {} after {started_at} commands", leader.node));
     Ok(Crash { node: leader.node, term: leader.term, killed_at, started_at })
 }
 

@@ -12,7 +12,7 @@ pub enum DemoError {
     #[error(transparent)]
     Client(Box<ClientError>),
     /// A plugin is another than it should be.
-    #[error("{group} answers {answer:?}, which was not expected")]
+    #[error("unexpected reply from {group}: {answer:?}")]
     Unexpected {
         /// The group that runs it.
         group: String,
@@ -20,10 +20,10 @@ pub enum DemoError {
         answer: String,
     },
     /// A signal came, which is named here.
-    #[error("interrupted by {0}; all nodes of the demo are ended")]
+    #[error("interrupted by {0}; all demo nodes were stopped")]
     Interrupted(&'static str),
     /// Signals would end this process at once, and leave the nodes behind.
-    #[error("signals cannot be waited for: {0}")]
+    #[error("failed to install signal handlers: {0}")]
     Signals(#[source] io::Error),
 }
 

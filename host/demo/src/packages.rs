@@ -35,13 +35,13 @@ pub fn packages(lock_file: &str) -> Result<Packages, String> {
     for Package { name, version } in file.package {
         for word in [&name, &version] {
             if !is_plain(word) {
-                return Err(format!("{word:?} is no name or version that cargo writes"));
+                return Err(format!("{word:?} is not a valid Cargo package name or version"));
             }
         }
         versions.entry(name).or_default().insert(version);
     }
     if versions.is_empty() {
-        return Err("it names no package".to_owned());
+        return Err("the file lists no packages".to_owned());
     }
     let joined = |versions: BTreeSet<String>| versions.into_iter().collect::<Vec<_>>().join(BETWEEN_VERSIONS);
     Ok(versions.into_iter().map(|(name, versions)| (name, joined(versions))).collect())
@@ -98,8 +98,8 @@ mod tests {
     #[test]
     fn what_is_no_lock_file_is_refused() {
         for (text, why) in [
-            ("", "names no package"),
-            ("version = 4", "names no package"),
+            ("", "lists no packages"),
+            ("version = 4", "lists no packages"),
             ("package = 3", "invalid type"),
             ("[[package]]\nname = \"a\"", "version"),
             ("not toml", "expected"),
@@ -109,7 +109,7 @@ mod tests {
         }
         for word in ["", "a b", "#a", "a\"b", "a\n", "ä"] {
             let refused = packages(&package(word, "1")).expect_err(word);
-            assert!(refused.contains("no name or version"), "{word}: {refused}");
+            assert!(refused.contains("not a valid Cargo package name or version"), "{word}: {refused}");
         }
     }
 }

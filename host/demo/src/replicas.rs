@@ -79,7 +79,7 @@ pub(crate) async fn settled(each: &[(u64, Client)], client: &Client, group: &str
     let waited = wait::until("the replicas are equal", SETTLE_PATIENCE, async || {
         last.replicas = asked(each, group).await?;
         last.leaders = queries::leaders(client, group).await.map_err(|error| error.to_string())?;
-        if last.is() { Ok(()) } else { Err("they are not".to_owned()) }
+        if last.is() { Ok(()) } else { Err("the replicas differ".to_owned()) }
     });
     let _ = waited.await;
     last
@@ -91,7 +91,7 @@ pub(crate) async fn leader(each: &[(u64, Client)], group: &str) -> Result<Replic
     let leader = wait::until(&what, LEADER_PATIENCE, async || {
         let leading = asked(each, group).await?.into_iter().filter(|replica| replica.leads);
         // One that was cut off may not know yet that there is another.
-        leading.max_by_key(|replica| replica.term).ok_or_else(|| "none of its replicas leads".to_owned())
+        leading.max_by_key(|replica| replica.term).ok_or_else(|| "no replica is the leader".to_owned())
     });
     Ok(leader.await?)
 }

@@ -33,13 +33,13 @@ const IN_FLIGHT_MAX: usize = 16;
 /// Does everything, and returns what was found out.
 pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Facts, DemoError> {
     let Demo { plugins, packages, increments, .. } = demo;
-    progress.line("starting three nodes that speak TLS");
+    progress.line("starting three nodes with TLS");
     cluster.start_founders()?;
     cluster.ready().await?;
     let config =
         ClientConfig { deadline: CALL_DEADLINE, backoff_max: RETRY_WAIT_MAX, ..ClientConfig::default() };
     let admin = cluster.client(config)?;
-    progress.line("making tenants and tokens for two teams");
+    progress.line("creating tenants and tokens for two teams");
     let teams = Teams::create(cluster, &admin, config).await?;
     let client = &teams.owner;
     progress.line("uploading two plugins, and creating a group of three replicas for each");
@@ -48,7 +48,7 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
 
     progress.line(&format!("storing {} packages in {KV}", packages.len()));
     let kv = store(client, packages, progress).await?;
-    progress.line(&format!("counting to {increments} in {COUNTER}, by {CLIENTS} clients"));
+    progress.line(&format!("counting to {increments} in {COUNTER} with {CLIENTS} clients"));
     let (counter, crash) = count(cluster, client, *increments, progress).await?;
 
     cluster.ready().await?;
@@ -60,7 +60,7 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
     let total = queries::total(client, COUNTER, Consistency::Linearizable).await?;
     let pairs = queries::pairs(client, KV, Consistency::Linearizable).await?;
     let alone = try_join_all(each.iter().map(|(node, one)| alone(*node, one, client))).await?;
-    progress.line("moving all nodes to other addresses at once");
+    progress.line("moving all nodes to new addresses at once");
     let moved = moved::move_all(cluster, config).await?;
     let (packages, increments) = (packages.clone(), *increments);
     Ok(Facts { packages, increments, crash, counter, kv, total, pairs, alone, neighbour, moved })
@@ -74,10 +74,12 @@ async fn invite(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> 
     let authorities = cluster.authorities().unwrap_or_default();
     let curl = format!("curl --cacert {}", authorities.display());
     progress.line(&format!(
-        "while this runs, ask yourself: {curl} --data-binary get https://{stays}/v1/groups/{COUNTER}/queries"
+        "while this runs, query the counter: {curl} --data-binary get \
+         https://{stays}/v1/groups/{COUNTER}/queries"
     ));
     progress.line(&format!(
-        "and see what each node counts: {curl} --silent 'https://{{{all}}}/metrics' | grep 'commands_total.*{COUNTER}'"
+        "or read each node's metrics: {curl} --silent 'https://{{{all}}}/metrics' | grep \
+         'commands_total.*{COUNTER}'"
     ));
     Ok(())
 }

@@ -111,7 +111,7 @@ fn stored_pairs_that_are_not_the_file_are_found() {
     assert_eq!(names(&less), both);
     assert!(less[0].detail.contains("1 missing (b)"), "{}", less[0].detail);
     let more = broken(|facts| facts.pairs = packages(&["a", "b", "c", "d", "e", "f"]));
-    assert!(more[0].detail.contains("4 too many (c, d, e, ...)"), "{}", more[0].detail);
+    assert!(more[0].detail.contains("4 unexpected (c, d, e, ...)"), "{}", more[0].detail);
     let other = broken(|facts| *facts.pairs.get_mut("a").expect("a") = "2.0.0".to_owned());
     assert!(other[0].detail.contains("1 different (a)"), "{}", other[0].detail);
 }
@@ -126,7 +126,7 @@ fn nodes_that_lost_something_when_they_moved_are_found() {
     let lost = broken(|facts| facts.moved.total = 98);
     assert_eq!(names(&lost), ["served_after_moving"]);
     assert!(
-        lost[0].detail.contains("2.10 s") && lost[0].detail.contains("made 98 of 98"),
+        lost[0].detail.contains("2.10 s") && lost[0].detail.contains("at 98 (was 98)"),
         "{}",
         lost[0].detail
     );

@@ -102,7 +102,7 @@ impl Cluster {
     pub async fn ready(&self) -> Result<(), ClusterError> {
         let clients = self.client_each();
         let running: Vec<_> = self.nodes.iter().zip(&clients).filter(|(node, _)| node.is_running()).collect();
-        wait::until("all nodes have found each other", PATIENCE, async || {
+        wait::until("all nodes are connected", PATIENCE, async || {
             if let Err(ended) = running.iter().try_for_each(|(node, _)| node.check_alive()) {
                 return Ok(Err(ended));
             }
@@ -226,9 +226,9 @@ async fn is_ready(client: &Client, nodes: usize) -> Result<(), String> {
         return Err("it is not registered".to_owned());
     }
     if status.catalog_leader_node == 0 {
-        return Err("it knows no leader of the catalog".to_owned());
+        return Err("the catalog has no known leader".to_owned());
     }
     let known = client.list_nodes().await.map_err(|error| error.message)?.nodes;
     let heard = known.iter().filter(|node| node.reachable).count();
-    if heard < nodes { Err(format!("it hears {heard} of {nodes} nodes")) } else { Ok(()) }
+    if heard < nodes { Err(format!("it can reach {heard} of {nodes} nodes")) } else { Ok(()) }
 }

@@ -5,13 +5,13 @@ use std::{io, path::PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// There is no temporary folder to be had.
-    #[error("no temporary folder can be made: {0}")]
+    #[error("failed to create a temporary directory: {0}")]
     Folder(#[source] io::Error),
     /// Every block of ports is in use.
     #[error("no free ports are left on 127.0.0.1: {0}")]
     Ports(#[source] io::Error),
     /// A configuration or a log cannot be written.
-    #[error("{} cannot be written: {source}", path.display())]
+    #[error("failed to write {}: {source}", path.display())]
     Write {
         /// The file or folder.
         path: PathBuf,
@@ -19,10 +19,10 @@ pub enum ClusterError {
         source: io::Error,
     },
     /// The nodes have nothing to show over TLS.
-    #[error("no certificates can be made: {0}")]
+    #[error("failed to generate certificates: {0}")]
     Certificates(String),
     /// The binary of a node does not run.
-    #[error("node {node} cannot be started: {source}")]
+    #[error("failed to start node {node}: {source}")]
     Start {
         /// The node.
         node: u64,
@@ -30,7 +30,7 @@ pub enum ClusterError {
         source: io::Error,
     },
     /// The process of a node has ended, and nobody asked it to.
-    #[error("node {node} ended by itself")]
+    #[error("node {node} exited unexpectedly")]
     Ended {
         /// The node.
         node: u64,

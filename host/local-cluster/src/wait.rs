@@ -12,7 +12,7 @@ const PAUSE: Duration = Duration::from_millis(25);
 
 /// A condition that did not come to hold in time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("waited {patience:?} in vain until {what}: {last}")]
+#[error("timed out after {patience:?} waiting until {what}: {last}")]
 pub struct TimedOut {
     /// What was waited for.
     pub what: String,
@@ -38,7 +38,7 @@ pub async fn until<T>(
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(why)) => last = why,
             // What was met before says more than that this took too long.
-            Err(_) if last.is_empty() => "no answer came".clone_into(&mut last),
+            Err(_) if last.is_empty() => "no response".clone_into(&mut last),
             Err(_) => {}
         }
         if Instant::now() >= end {

@@ -46,13 +46,13 @@ impl Machine {
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How many groups, each with a replica on all three nodes
+    /// Number of groups, each with a replica on all three nodes
     #[arg(long, default_value_t = 1000)]
     groups: u64,
-    /// What they run
+    /// Plugin that the groups run
     #[arg(long, value_enum, default_value_t)]
     machine: Machine,
-    /// For how long the nodes are watched while all sleeps, in seconds
+    /// How long to measure the nodes while all groups hibernate, in seconds
     #[arg(long, default_value_t = 10)]
     idle_seconds: u64,
 }

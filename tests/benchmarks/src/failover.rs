@@ -7,10 +7,10 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How often a node is killed
+    /// Number of times to kill a node
     #[arg(long, default_value_t = 100)]
     rounds: u64,
-    /// Says which nodes
+    /// Random seed that selects the nodes
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }

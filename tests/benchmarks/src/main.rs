@@ -31,7 +31,7 @@ use clap::{Parser, Subcommand};
 use std::process::ExitCode;
 
 #[derive(Parser)]
-#[command(name = "cargo xtask bench", about = "Measures Quorate on this machine")]
+#[command(name = "cargo xtask bench", about = "Benchmark Quorate on this machine")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -39,42 +39,41 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Submits commands of many callers, together and each by itself, and measures what they cost
+    /// Measure the cost of batched and unbatched commands from many callers
     Load(load::Arguments),
-    /// Kills nodes at random under load, checks that nothing is lost, and measures the pause
+    /// Kill random nodes under load, check that nothing is lost, and measure failover time
     Failover(failover::Arguments),
-    /// Creates many groups that nobody uses, and measures what they cost
+    /// Measure the resource usage of many idle groups
     Density(density::Arguments),
-    /// Has callers, busy groups, values and states grow, and draws throughput and memory into the manual
+    /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
     Growth(growth::Arguments),
-    /// Registers instances as clients of Nacos do, and measures how soon subscribers hear of them
+    /// Register instances as Nacos clients do, and measure the push latency to subscribers
     Nacos(nacos::Arguments),
-    /// Measures what one tenant feels of another that does all it can
+    /// Measure how a noisy neighbor affects another tenant
     Neighbour(neighbour::Arguments),
-    /// One of the programs that use as much of the machine as nodes do
+    /// Run a process that imitates the CPU and disk usage of a node
     #[command(hide = true)]
     NeighbourProgram(neighbour::program::Arguments),
-    /// Measures how two tenants divide nodes of which each wants all
+    /// Measure how two tenants share saturated nodes
     Shares(shares::Arguments),
-    /// Works off many messages of one queue, and holds the last ones against the first
+    /// Consume many messages from one queue, and compare the cost of the last with that of the first
     Endurance(endurance::Arguments),
-    /// Adds a replica to a group with a large state, and measures how fast it gets it
+    /// Add a replica to a group with a large state, and measure the snapshot transfer
     Snapshot(snapshot::Arguments),
-    /// Shows which threads of a cluster use the processor for each command
+    /// Show CPU time per command by thread
     Threads(threads::Arguments),
-    /// Draws the dashboard into the manual, while a node dies and comes back
+    /// Render the dashboard for the manual while a node crashes and restarts
     Dashboard,
-    /// Measures what metrics add to a command's processor time, and how long a scrape of many groups takes
+    /// Measure the CPU overhead of metrics per command, and the scrape time with many groups
     Metrics(metrics::Arguments),
-    /// Measures what TLS, checks of rights and fair queues add to a command's processor time
+    /// Measure the CPU overhead of TLS, authorization and fair queuing per command
     Protection(protection::Arguments),
-    /// Holds a cluster against the messages and synced writes alone that no replicated log can do without
+    /// Compare a cluster with a baseline that does only the messaging and fsyncs that any replicated log needs
     Floor(floor::Arguments),
-    /// One of the processes that do nothing else
+    /// Run one process of the baseline
     #[command(hide = true)]
     FloorNode(floor::NodeArguments),
-    /// Holds plugins against the same logic as native code: commands, instances, snapshots, languages,
-    /// throughput
+    /// Compare plugins with equivalent native code: commands, instances, snapshots, languages, throughput
     Machine(machine::Arguments),
 }
 

@@ -26,16 +26,16 @@ const QUIET: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// Callers, each of which waits for a reply before its next command
+    /// Number of concurrent callers, each waiting for a reply before its next command
     #[arg(long, default_value_t = 256)]
     callers: usize,
-    /// How often a node with metrics and one without have their turn
+    /// Number of alternating rounds with and without metrics
     #[arg(long, default_value_t = 10)]
     rounds: usize,
-    /// How long a turn is, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 5)]
     seconds: u64,
-    /// Groups of the node that is scraped; 0: none is
+    /// Number of groups on the scraped node; 0 skips the scrape
     #[arg(long, default_value_t = 10_000)]
     groups: usize,
 }

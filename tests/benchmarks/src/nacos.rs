@@ -20,25 +20,25 @@ const LAST_PUSHES: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// The HTTP address of any server, of Nacos for instance; without it, three nodes and a gateway are started
+    /// HTTP address of an existing server, such as Nacos; by default, three nodes and a gateway are started
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     server: Option<(String, u16)>,
-    /// How many services
+    /// Number of services
     #[arg(long, default_value_t = 1000)]
     services: usize,
-    /// How many instances each has before the measurement
+    /// Number of instances per service before the measurement
     #[arg(long, default_value_t = 10)]
     instances: u16,
-    /// How many clients subscribe
+    /// Number of subscribing clients
     #[arg(long, default_value_t = 1000)]
     subscribers: usize,
-    /// How many services each subscribes to
+    /// Number of services that each client subscribes to
     #[arg(long, default_value_t = 10)]
     subscriptions: usize,
-    /// How many instances are registered in a second
+    /// Instances to register per second
     #[arg(long, default_value_t = 100)]
     rate: u32,
-    /// For how many seconds
+    /// Duration of the measurement, in seconds
     #[arg(long, default_value_t = 60)]
     seconds: u32,
 }

@@ -31,16 +31,16 @@ pub(crate) struct Arguments {
     /// Groups of the second tenant
     #[arg(long, default_value_t = 16)]
     fewer_groups: usize,
-    /// Callers of each tenant, each of which waits for its answer. With too few of them a tenant does not want all
+    /// Concurrent callers per tenant, each waiting for its reply. Too few will not saturate the nodes
     #[arg(long, default_value_t = 256)]
     callers: usize,
-    /// Weights of the second tenant, one after the other; the first has 100
+    /// Weights of the second tenant, measured in sequence; the first tenant has weight 100
     #[arg(long, value_delimiter = ',', default_values_t = [100, 300])]
     weights: Vec<u32>,
-    /// How often each is measured
+    /// Number of rounds for each weight
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// How long a round takes, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 10)]
     seconds: u64,
 }

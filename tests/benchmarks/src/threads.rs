@@ -16,22 +16,22 @@ const WARM_UP: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// Callers, each of which waits for a reply before its next command
+    /// Number of concurrent callers, each waiting for a reply before its next command
     #[arg(long, default_value_t = 256)]
     callers: usize,
-    /// One caller with so many commands on their way, in place of those
+    /// Use a single caller with this many commands in flight instead
     #[arg(long, conflicts_with = "callers")]
     pipeline: Option<usize>,
     /// The size of a value, in bytes
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// How often each binary has its turn
+    /// Number of rounds for each binary
     #[arg(long, default_value_t = 5)]
     rounds: u32,
-    /// How long a turn is, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// Another `quorate` to hold against the one that was built; may be given again
+    /// Another `quorate` binary to compare with the current build; can be repeated
     #[arg(long, value_name = "PATH")]
     against: Vec<PathBuf>,
 }

@@ -20,13 +20,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Holds Quorate against other replicated logs, in alternating rounds of the same loads
+    /// Compare Quorate with other replicated logs, in alternating rounds of the same workloads
     #[command(override_usage = "cargo xtask bench peers [OPTIONS] [SYSTEM]...")]
     Compare(compare::Arguments),
-    /// Draws a flame graph of a node of Quorate under load
+    /// Generate a flame graph of a Quorate node under load
     #[command(override_usage = "cargo xtask profile [OPTIONS]")]
     Profile(profile::Arguments),
-    /// Loads a system
+    /// Run a workload against a system
     #[command(hide = true)]
     Load(load::Arguments),
 }

@@ -33,13 +33,13 @@ const PARANOID_MAX: i32 = 2;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// What the node is loaded with: see `cargo xtask bench peers --help`
+    /// Workload to run: see `cargo xtask bench peers --help`
     #[arg(long, default_value = "put:callers:256")]
     load: Load,
-    /// How long it is watched, in seconds
+    /// Duration of the profile, in seconds
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..=600))]
     seconds: u32,
-    /// Where the picture goes
+    /// Output file for the flame graph
     #[arg(long, value_name = "FILE", default_value = "quorate.svg")]
     output: PathBuf,
     #[command(flatten)]

@@ -119,6 +119,6 @@ fn output(command: &mut Command) -> Result<String> {
     let program = Path::new(command.get_program()).display().to_string();
     let output = command.output().with_context(|| format!("cannot run {program}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program} ended with {}: {}", output.status, errors.trim());
+    ensure!(output.status.success(), "{program} failed with {}: {}", output.status, errors.trim());
     String::from_utf8(output.stdout).with_context(|| format!("the output of {program} is not UTF-8"))
 }

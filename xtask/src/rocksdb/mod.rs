@@ -84,13 +84,13 @@ pub(crate) fn library() -> Result<PathBuf> {
     if library.exists() {
         return Ok(folder);
     }
-    fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-    let lock = File::create(folder.join("lock")).context("cannot make the lock of RocksDB")?;
-    lock.lock().context("cannot take the lock of RocksDB")?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let lock = File::create(folder.join("lock")).context("cannot create the RocksDB build lock")?;
+    lock.lock().context("cannot acquire the RocksDB build lock")?;
     // Whoever had the lock may have compiled it.
     if !library.exists() {
         // Compilers work elsewhere, and only a whole copy gets the name.
-        let work = tempfile::tempdir().context("cannot make a temporary folder")?;
+        let work = tempfile::tempdir().context("cannot create a temporary directory")?;
         let copy = folder.join("unfinished");
         fs::copy(source.compile(work.path())?, &copy)
             .and_then(|_| File::open(&copy)?.sync_all())
@@ -112,7 +112,7 @@ impl Source {
     fn find() -> Result<Self> {
         let arguments = ["--locked", "--format-version=1", "--filter-platform=host-tuple"];
         let output = plain_cargo("metadata", &arguments)?.stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "cargo metadata ended with {}", output.status);
+        ensure!(output.status.success(), "cargo metadata failed with {}", output.status);
         let metadata: Value =
             serde_json::from_slice(&output.stdout).context("cargo metadata printed no JSON")?;
 
@@ -139,7 +139,7 @@ impl Source {
 
     /// Compiles the library in the folder `work`.
     fn compile(&self, work: &Path) -> Result<PathBuf> {
-        say(&format!("compiling RocksDB in {} parts: once, and for 3 to 7 minutes on 2 cores", UNITS + 1));
+        say(&format!("compiling RocksDB in {} parts (once, 3 to 7 minutes on 2 cores)", UNITS + 1));
         let units = self.write_units(work)?;
         let objects: Vec<_> = units.iter().map(|unit| unit.with_extension("o")).collect();
         on_all_cores(units, |unit| {
@@ -196,7 +196,7 @@ impl Source {
             .args([Path::new("-c"), unit, Path::new("-o"), &unit.with_extension("o")])
             .status()
             .context("cannot start g++")?;
-        ensure!(status.success(), "g++ ended with {status}");
+        ensure!(status.success(), "g++ failed with {status}");
         Ok(())
     }
 }
@@ -208,7 +208,7 @@ fn package(metadata: &Value, name: &str) -> Result<(String, PathBuf)> {
         let manifest = Path::new(package["manifest_path"].as_str()?);
         Some((package["id"].as_str()?.to_owned(), manifest.parent()?.to_owned()))
     };
-    find().with_context(|| format!("cargo metadata names no package {name}"))
+    find().with_context(|| format!("package {name} not found in cargo metadata"))
 }
 
 fn all(values: &Value) -> impl Iterator<Item = &Value> {

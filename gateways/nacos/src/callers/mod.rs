@@ -107,7 +107,9 @@ impl Callers {
             },
         };
         if is_refused {
-            return Err(Kind::Forbidden.because("the cluster serves only those who log in"));
+            return Err(
+                Kind::Forbidden.because("authentication required; log in with a username and password")
+            );
         }
         Ok(self.anyone.clone())
     }
@@ -119,8 +121,10 @@ impl Callers {
 
     /// Whoever logs in with this password, which is a token, and the name of that.
     pub(crate) async fn log_in(&self, user: &str, password: &str) -> Result<Arc<Identity>, Refusal> {
-        let wrong =
-            || Kind::Forbidden.because("unknown user, or wrong password: a user is the name of a token");
+        let wrong = || {
+            Kind::Forbidden
+                .because("unknown user, or wrong password; the username must be the name of a token")
+        };
         let identity = self.find(Some(password)).await.map_err(|refusal| match refusal.kind {
             Kind::Forbidden => wrong(),
             _ => refusal,

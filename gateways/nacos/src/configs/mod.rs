@@ -76,7 +76,7 @@ impl Configs {
         caller: Caller,
     ) -> Result<(), Refusal> {
         if content.len() > CONTENT_BYTES_MAX {
-            let why = format!("the content has {} bytes; the most is {CONTENT_BYTES_MAX}", content.len());
+            let why = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
             return Err(Kind::TooLarge.because(why));
         }
         // Done twice, it would fail against its own result.

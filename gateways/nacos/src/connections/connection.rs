@@ -139,7 +139,7 @@ impl Connection {
         let streams = self.state.lock().streams.clone();
         for stream in streams {
             if timeout(READ_PATIENCE, stream.send(Ok(payload.clone()))).await.is_err() {
-                tracing::warn!(client = self.id, "the client reads nothing; its connection is closed");
+                tracing::warn!(client = self.id, "closing connection: the client is not reading");
                 self.end();
             }
         }

@@ -40,7 +40,7 @@ impl Connections {
         for connection in self.all().into_iter().filter(|connection| connection.is_served_for(identity)) {
             tracing::info!(
                 client = connection.id(),
-                "the token of the client is of no use any more, or of less"
+                "closing connection: the client's token is no longer valid or has lost permissions"
             );
             connection.end();
         }

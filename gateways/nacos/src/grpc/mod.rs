@@ -70,8 +70,7 @@ pub(crate) fn read(payload: &Payload) -> Result<(&str, Value), Refusal> {
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
-    let fields =
-        fields.map_err(|error| Kind::Invalid.because(format!("{name} is not understood: {error}")))?;
+    let fields = fields.map_err(|error| Kind::Invalid.because(format!("failed to parse {name}: {error}")))?;
     Ok((name, fields))
 }
 
@@ -122,7 +121,7 @@ async fn answer(asked: Asked<'_>, name: &str) -> Payload {
         "SubscribeServiceRequest" => asked.subscribe().await,
         "ServiceQueryRequest" => asked.query_service().await,
         "ServiceListRequest" => asked.list_services().await,
-        _ => failed(302, &format!("{name} is not served")),
+        _ => failed(302, &format!("{name} is not supported")),
     }
 }
 

@@ -46,7 +46,7 @@ async fn collect(mut body: Incoming) -> Result<Bytes, Refusal> {
         && let Some(frame) = body.frame().await
     {
         let frame =
-            frame.map_err(|error| Kind::Invalid.because(format!("the body cannot be read: {error}")))?;
+            frame.map_err(|error| Kind::Invalid.because(format!("failed to read the body: {error}")))?;
         let Some(data) = frame.data_ref() else { continue };
         received += data.len();
         if received <= BODY_BYTES_MAX {

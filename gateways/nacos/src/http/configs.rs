@@ -164,11 +164,13 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn get_past(&self) -> Result<Reply, Refusal> {
-        let id =
-            self.any(["nid", "id"]).parse().map_err(|_| Kind::Invalid.because("Param 'nid' is a number."))?;
+        let id = self
+            .any(["nid", "id"])
+            .parse()
+            .map_err(|_| Kind::Invalid.because("Param 'nid' must be a number."))?;
         let (config, identity) = (self.config()?, self.identity().await?);
         let found = self.gateway.configs.of(&config.namespace).past_content(&identity, &config, id).await?;
-        let (past, content) = found.ok_or_else(|| Kind::NoSuchConfig.because("there is no such entry"))?;
+        let (past, content) = found.ok_or_else(|| Kind::NoSuchConfig.because("history entry not found"))?;
         Ok(remembered(&past, &content).into())
     }
 
@@ -187,7 +189,7 @@ impl Asked<'_> {
             }
             skip += PAGE_SIZE;
             if history.entries.len() < PAGE_SIZE {
-                return Err(Kind::NoSuchConfig.because("there is no entry before"));
+                return Err(Kind::NoSuchConfig.because("previous history entry not found"));
             }
         }
     }

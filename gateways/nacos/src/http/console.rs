@@ -81,7 +81,7 @@ impl Asked<'_> {
     pub(crate) async fn get_namespace(&self) -> Result<Reply, Refusal> {
         let id = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let all = self.all_namespaces().await?;
-        let missing = || Kind::NoSuchNamespace.because(format!("there is no namespace {id}"));
+        let missing = || Kind::NoSuchNamespace.because(format!("namespace {id} not found"));
         let found = all.iter().find(|namespace| namespace.id == id).ok_or_else(missing)?;
         Ok(self.shown(found).into())
     }

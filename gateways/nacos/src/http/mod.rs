@@ -52,7 +52,7 @@ pub(crate) async fn serve(gateway: Arc<Gateway>, options: HttpOptions, listener:
             Ok(accepted) => accepted,
             Err(error) => {
                 if log_interval.is_over() {
-                    tracing::warn!("no connection can be taken: {error}");
+                    tracing::warn!("failed to accept a connection: {error}");
                 }
                 sleep(PAUSE).await;
                 continue;

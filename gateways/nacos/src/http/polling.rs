@@ -24,9 +24,7 @@ const ANSWERED_BEFORE: Duration = Duration::from_millis(500);
 pub(super) fn records(text: &str) -> Result<Vec<Held>, Refusal> {
     let records: Vec<&str> = text.split(RECORD).filter(|record| !record.is_empty()).collect();
     if records.len() > RECORDS_MAX {
-        return Err(
-            Kind::TooLarge.because(format!("more than {RECORDS_MAX} configs are listened to at once"))
-        );
+        return Err(Kind::TooLarge.because(format!("a request can listen to at most {RECORDS_MAX} configs")));
     }
     let record = |record: &&str| {
         let mut fields = record.split(FIELD);

@@ -14,12 +14,17 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 type Metric = (&'static str, &'static str, &'static str, fn(&Places) -> u64);
 
 const METRICS: [Metric; 3] = [
-    ("quorate_nacos_connections", "gauge", "Connections that are served.", Places::taken),
-    ("quorate_nacos_connections_max", "gauge", "Connections that may be served at once.", Places::max),
+    ("quorate_nacos_connections", "gauge", "Open client connections.", Places::taken),
+    (
+        "quorate_nacos_connections_max",
+        "gauge",
+        "Maximum number of concurrent client connections.",
+        Places::max,
+    ),
     (
         "quorate_nacos_connections_refused_total",
         "counter",
-        "Connections that were too many.",
+        "Connections refused because the connection limit was reached.",
         Places::refused,
     ),
 ];
@@ -77,7 +82,9 @@ impl Asked<'_> {
             return Err(Kind::Unavailable.because(&*refusal.message));
         }
         Ok(match refusals.first() {
-            Some(refusal) => format!("OK, but no instance can be registered at this gateway: {refusal}"),
+            Some(refusal) => {
+                format!("OK, but instance registration is unavailable on this gateway: {refusal}")
+            }
             None => "OK".to_owned(),
         })
     }

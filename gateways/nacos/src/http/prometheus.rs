@@ -34,7 +34,7 @@ impl Asked<'_> {
             ["prometheus", "namespaceId", namespace, "service", name] => {
                 (Some(decode(namespace)), Some(decode(name)))
             }
-            _ => return Err(Kind::NoSuchPath.because(format!("GET {} is not served", self.path))),
+            _ => return Err(Kind::NoSuchPath.because(format!("GET {} is not supported", self.path))),
         };
         let identity = self.identity().await?;
         let mut namespaces = Vec::from_iter(namespace);

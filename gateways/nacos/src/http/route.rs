@@ -97,6 +97,6 @@ pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
         ("GET", "/v1/console/server/state") => {
             Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "startup_mode": "cluster" }).into())
         }
-        (_, path) => Err(Kind::NoSuchPath.because(format!("{method} {path} is not served"))),
+        (_, path) => Err(Kind::NoSuchPath.because(format!("{method} {path} is not supported"))),
     }
 }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImportError {
     /// The server cannot be asked.
-    #[error("{address} cannot be asked: {why}; check that it is a Nacos server with its HTTP port")]
+    #[error("request to {address} failed: {why}; check that this is the HTTP address of a Nacos server")]
     Unreachable {
         /// Its address.
         address: String,
@@ -33,16 +33,15 @@ pub(crate) enum ImportError {
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
     /// The server asks for a login, and got none.
-    #[error(
-        "{address} asks for a login: give a user with --user, and the password's file with --password-file"
-    )]
+    #[error("{address} requires a login; pass --user and --password-file")]
     NoLogin {
         /// Its address.
         address: String,
     },
     /// The server refuses the user.
     #[error(
-        "{address} refuses {user}: {body}; check --password-file, and that {user} may read everything there"
+        "{address} denied access to {user}: {body}; check --password-file, and that {user} has permission \
+         to read all data"
     )]
     NotAllowed {
         /// Its address.
@@ -56,7 +55,7 @@ pub(crate) enum ImportError {
     #[error("{0}")]
     Unsupported(&'static str),
     /// The server says no.
-    #[error("{path} is answered with the status {status}: {body}")]
+    #[error("{path} returned status {status}: {body}")]
     Refused {
         /// What it was asked.
         path: String,

@@ -70,7 +70,7 @@ impl Naming {
             }
             Ok(_) => true,
             Err(refusal) => {
-                tracing::warn!("the registry cannot be told who is there: {refusal}");
+                tracing::warn!("failed to send a keep-alive to the registry: {refusal}");
                 self.heard.lock().extend(heard);
                 // For want of room alone the registry does not forget the gateway.
                 if refusal.kind != Kind::OverQuota {
@@ -91,7 +91,7 @@ impl Naming {
             if log_interval.is_over() || is_new {
                 tracing::warn!(
                     group = self.group,
-                    "no instance can be registered at this gateway: {refusal}"
+                    "instance registration is unavailable on this gateway: {refusal}"
                 );
             }
             // Room is made by people, and takes them longer.
@@ -100,7 +100,7 @@ impl Naming {
             sleep(pause).await;
         }
         if refused.is_some() {
-            tracing::info!(group = self.group, "instances can be registered at this gateway");
+            tracing::info!(group = self.group, "instance registration is available on this gateway");
         }
         // A re-created group assigns the same numbers to other instances.
         self.beating.lock().clear();

@@ -145,7 +145,10 @@ impl Naming {
         let (gateway, connection) = (self.name(), connection.number());
         let close = Operation::Close { gateway, connection };
         if let Err(refusal) = self.operate(&self.itself, &close).await {
-            tracing::warn!(group = self.group, "what a client has published stays for now: {refusal}");
+            tracing::warn!(
+                group = self.group,
+                "failed to deregister the instances of a disconnected client: {refusal}"
+            );
         }
     }
 
@@ -227,7 +230,7 @@ impl Naming {
             _ => {
                 let view = self.view(identity, service).await?;
                 if !self.lets(identity, true) {
-                    return Err(Kind::Forbidden.because("the token may read, and not write"));
+                    return Err(Kind::Forbidden.because("the token has no write permission"));
                 }
                 let is_it = |instance: &&Instance| instance.ip == ip && instance.port == port;
                 view.instances

@@ -94,7 +94,7 @@ impl Naming {
                 }
                 Err(refusal) => {
                     let first = names.first().map(|service| service.name.as_str()).unwrap_or_default();
-                    tracing::warn!(first, "services that changed cannot be read: {refusal}");
+                    tracing::warn!(first, "failed to read changed services: {refusal}");
                     let later = Instant::now() + PAUSE;
                     let mut due = self.due.lock();
                     names.into_iter().for_each(|name| {

@@ -58,7 +58,7 @@ impl Naming {
     /// Why the registry takes no instances from this gateway; none: it does.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         let standing = self.standing.borrow();
-        let unanswered = || Kind::Unavailable.because("the cluster has not answered yet");
+        let unanswered = || Kind::Unavailable.because("the cluster has not responded yet");
         standing.refusal.clone().or_else(|| standing.name.is_empty().then(unanswered))
     }
 

@@ -67,7 +67,7 @@ impl Naming {
                 Ok(answer) => answer,
             },
         };
-        let missing = || Kind::Internal.because("the registry has left out what was asked for");
+        let missing = || Kind::Internal.because("the registry's reply is missing the requested data");
         Ok(Arc::new(answer?.pop().ok_or_else(missing)?))
     }
 
@@ -127,7 +127,9 @@ impl Naming {
     ) -> Result<Arc<View>, Refusal> {
         // Pushes are read by the gateway's own right.
         if !self.lets(identity, false) {
-            return Err(Kind::Forbidden.because("the token is one of another tenant, or may not read"));
+            return Err(
+                Kind::Forbidden.because("the token belongs to another tenant, or has no read permission")
+            );
         }
         connection.subscribe(service, clusters);
         self.audience.enter(service, connection.number(), Listener::Connection(connection.clone()));

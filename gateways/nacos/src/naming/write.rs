@@ -73,7 +73,7 @@ async fn write_together(submitter: &Submitter, batch: Vec<Waiting>) -> Vec<Waiti
         let answer = match (&answers, lines.next()) {
             (Err(refusal), _) => Err(refusal.clone()),
             (Ok(_), Some(line)) => read(line),
-            (Ok(_), None) => Err(Kind::Internal.because("the registry has answered too little")),
+            (Ok(_), None) => Err(Kind::Internal.because("the registry's reply is incomplete")),
         };
         // Whoever asked may be gone.
         let _ = waiting.answer.send(answer);
@@ -98,7 +98,7 @@ impl Writer {
             serde_json::to_string(operation).map_err(|error| Kind::Internal.because(error.to_string()))?;
         let (answer, answered) = oneshot::channel();
         let client = client.map(Connection::begins);
-        let stopped = |_| Kind::Unavailable.because("the gateway stops");
+        let stopped = |_| Kind::Unavailable.because("the gateway is shutting down");
         self.0.send(Waiting { line, answer, client }).await.map_err(stopped)?;
         Ok(answered)
     }
@@ -110,6 +110,8 @@ impl Writer {
         client: Option<&Connection>,
     ) -> Result<Answer, Refusal> {
         let answered = self.enqueue(operation, client).await?.await;
-        answered.map_err(|_| Kind::Unavailable.because("the client has gone, or the gateway stops"))?
+        answered.map_err(|_| {
+            Kind::Unavailable.because("the client disconnected, or the gateway is shutting down")
+        })?
     }
 }

@@ -48,7 +48,7 @@ pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String
         let mut watch = match client.watch(&group, [TOPIC]).await {
             Ok(watch) => watch,
             Err(error) => {
-                tracing::warn!(group, "cannot watch: {error}");
+                tracing::warn!(group, "failed to watch the group: {error}");
                 sleep(PAUSE).await;
                 continue;
             }
@@ -66,7 +66,7 @@ pub(crate) async fn follow<Name: DeserializeOwned>(client: Client, group: String
                         tell(if changes.all { News::Anything } else { News::Changed(changes.names) });
                     }
                     Err(refusal) => {
-                        tracing::warn!(group, "cannot ask what changed: {refusal}");
+                        tracing::warn!(group, "failed to query changes: {refusal}");
                         sleep(PAUSE).await;
                     }
                 }

@@ -17,7 +17,7 @@ pub(crate) fn reply(outcome: Outcome) -> Result<Bytes, Refusal> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
         Outcome::Rejection(why) => {
-            let why = format!("the plugin refuses: {}", String::from_utf8_lossy(&why));
+            let why = format!("the plugin rejected the request: {}", String::from_utf8_lossy(&why));
             Err(Kind::Internal.because(upgrade::add_remedy(why)))
         }
         Outcome::Trapped { message, .. } => {
@@ -35,7 +35,9 @@ pub(crate) async fn ask(client: &Client, group: &str, query: &impl Serialize) ->
 /// Reads what a plugin answered.
 pub(crate) fn read<Answer: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<Answer, Refusal> {
     serde_json::from_slice(bytes).map_err(|error| {
-        Kind::Internal
-            .because(format!("the plugin's answer is not understood: {error}; is it of another version?"))
+        Kind::Internal.because(format!(
+            "failed to parse the plugin's reply: {error}; check that the plugin version matches this \
+                 gateway"
+        ))
     })
 }

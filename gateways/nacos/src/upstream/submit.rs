@@ -73,7 +73,8 @@ impl Submitter {
                     Err(error) if error.reason == reason::SESSION_EXPIRED => {
                         self.forget(&session).await;
                         if is_unknown && !harmless {
-                            return Err(Kind::Unavailable.because("nobody can tell whether it was done"));
+                            return Err(Kind::Unavailable
+                                .because("the session expired, so the outcome of the request is unknown"));
                         }
                         break;
                     }

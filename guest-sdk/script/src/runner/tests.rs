@@ -80,7 +80,7 @@ fn what_a_plugin_logs_is_told_of_each_step_when_all_goes_well() {
             "case \"talks\", step 4 (tell LeaderStop { term: 3 }): info LeaderStop { term: 3 } with 1 numbers",
             "case \"talks\", step 5 (load \"a 5\"): info loading",
             "case \"talks\", step 6 (migrate \"a 5\" from version 1): info migrating",
-            "case \"talks\", at its end (restart): info loading",
+            "case \"talks\", after the last step (restart): info loading",
         ]
     );
 }

@@ -31,18 +31,18 @@ fn a_step_says_what_happens_and_what_must_come_of_it() {
 #[test]
 fn what_makes_no_sense_is_refused_with_its_place() {
     for (text, said) in [
-        ("{ }", "it does nothing"),
-        ("{ apply = 'a', query = 'b' }", "two things"),
-        ("{ apply = 'a', reply = 'b', rejected = 'c' }", "ends in one way"),
-        ("{ apply = 'a', saved = 'b' }", "`saved` is not for a step"),
-        ("{ restart = true, reply = 'b' }", "how a call ends is not for a step"),
-        ("{ tell = 'dance' }", "no callback for \"dance\""),
-        ("{ tell = 'leader-start' }", "no callback"),
+        ("{ }", "has no action"),
+        ("{ apply = 'a', query = 'b' }", "more than one action"),
+        ("{ apply = 'a', reply = 'b', rejected = 'c' }", "only one of `reply`"),
+        ("{ apply = 'a', saved = 'b' }", "`saved` is not allowed in this kind of step"),
+        ("{ restart = true, reply = 'b' }", "an expected outcome is not allowed in this kind of step"),
+        ("{ tell = 'dance' }", "invalid lifecycle callback \"dance\""),
+        ("{ tell = 'leader-start' }", "invalid lifecycle callback"),
         ("{ apply = { hex = '0' } }", "hexadecimal"),
-        ("{ migrate = 'a' }", "say `from` which version"),
-        ("{ migrate = 'a', migrate-store = [], from = 1 }", "either saved"),
+        ("{ migrate = 'a' }", "missing `from`"),
+        ("{ migrate = 'a', migrate-store = [], from = 1 }", "only one of `migrate`"),
         ("{ query = 'a', from = 1 }", "only for `migrate`"),
-        ("{ load = 'a', migrate = 'b', from = 1 }", "two things"),
+        ("{ load = 'a', migrate = 'b', from = 1 }", "more than one action"),
         ("{ aply = 'a' }", "unknown field `aply`"),
         ("{ entry = ['a'], answers = [{}] }", "an answer is empty"),
     ] {

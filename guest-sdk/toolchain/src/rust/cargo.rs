@@ -60,7 +60,7 @@ pub(crate) fn build(
     }
     let metadata: Value = serde_json::from_slice(&metadata.stdout).map_err(|error| BuildError::Manifest {
         path: manifest.path.clone(),
-        problem: format!("cargo describes it in a way this version does not understand ({error})"),
+        problem: format!("failed to parse cargo's metadata ({error})"),
     })?;
     let sources = Sources::of(&metadata, &manifest.path, &target)?;
     if !sources.stale().is_empty() {
@@ -171,8 +171,10 @@ fn folder_key(package: &str, folder: &Path) -> String {
 /// are kept: what it warns of in other packages would stand before them.
 pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io::Result<Outcome> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let mut stderr = child.stderr.take().ok_or_else(|| io::Error::other("cargo has no standard error"))?;
-    let stdout = child.stdout.take().ok_or_else(|| io::Error::other("cargo has no standard output"))?;
+    let mut stderr =
+        child.stderr.take().ok_or_else(|| io::Error::other("failed to capture cargo's standard error"))?;
+    let stdout =
+        child.stdout.take().ok_or_else(|| io::Error::other("failed to capture cargo's standard output"))?;
     // Both are read at once: a full pipe would stop cargo.
     let errors = thread::spawn(move || {
         let mut bytes = Vec::new();
@@ -191,14 +193,16 @@ pub(crate) fn run(command: &mut Command, done: &mut dyn FnMut(&Artifact)) -> io:
             Err(_) => other.extend([line.as_str(), "\n"]),
         }
     }
-    let errors = errors.join().map_err(|_| io::Error::other("the reader of cargo's errors panicked"))??;
+    let errors = errors
+        .join()
+        .map_err(|_| io::Error::other("the thread that reads cargo's standard error panicked"))??;
     let status = child.wait()?;
     let mut output = diagnostics;
     output.push_str(&String::from_utf8_lossy(&errors));
     output.push_str(&other);
     if !status.success() {
         // A compiler that was killed says nothing itself.
-        output.push_str(&format!("cargo ended with {status}"));
+        output.push_str(&format!("cargo failed with {status}"));
     }
     Ok(Outcome { success: status.success(), output })
 }
@@ -268,7 +272,7 @@ mod tests {
     fn a_failed_run_keeps_everything_it_printed_and_how_it_ended() {
         let outcome = run(&mut shell("echo because >&2; exit 101"), &mut |_| {}).unwrap();
         assert!(!outcome.success);
-        assert_eq!(outcome.output, "because\ncargo ended with exit status: 101");
+        assert_eq!(outcome.output, "because\ncargo failed with exit status: 101");
         let outcome = run(&mut shell("kill -9 $$"), &mut |_| {}).unwrap();
         assert!(outcome.output.contains("signal: 9"), "{}", outcome.output);
     }

@@ -55,7 +55,7 @@ fn check(text: &str, path: &Path) -> Result<String, BuildError> {
     let table: Table = text.parse().map_err(|error: toml::de::Error| problem(error.to_string()))?;
     let package = table.get("package").and_then(Value::as_table).ok_or_else(|| {
         problem(if table.contains_key("workspace") {
-            "it is a workspace; name the folder of one of its packages".into()
+            "it is a workspace; specify the directory of one of its packages".into()
         } else {
             "it has no [package]".into()
         })
@@ -116,7 +116,8 @@ mod tests {
     fn what_is_no_package_is_refused_with_the_reason() {
         let problem = |text| checked(text).unwrap_err().to_string();
         assert!(
-            problem("[workspace]\nmembers = [\"a\"]\n").contains("name the folder of one of its packages")
+            problem("[workspace]\nmembers = [\"a\"]\n")
+                .contains("specify the directory of one of its packages")
         );
         assert!(problem("[dependencies]\n").contains("no [package]"));
         assert!(problem("[package]\n").contains("no package.name"));

@@ -71,7 +71,7 @@ impl Toolchain {
             }
         }
         if found.is_empty() {
-            found.push("There is no rustc on the PATH.".into());
+            found.push("rustc was not found on the PATH.".into());
         }
         from_source.ok_or(ToolchainError::NotFound { found })
     }
@@ -96,13 +96,13 @@ impl Toolchain {
         let rustc = real("rustc", rustc.to_path_buf());
         let cargo = real("cargo", rustc.with_file_name("cargo"));
         if !cargo.is_file() {
-            return Err("there is no cargo beside it".into());
+            return Err("cargo was not found in the same directory".into());
         }
         let version = answer(clean(&rustc).arg("-vV"))?;
         let host = version
             .lines()
             .find_map(|line| line.strip_prefix("host: "))
-            .ok_or("it does not say which machine it is for")?;
+            .ok_or("it does not report its host target")?;
         let libraries = sysroot.join("lib/rustlib");
         let linker = if libraries.join(host).join("bin/rust-lld").is_file() { None } else { Some(linker()) };
         let standard_library = if has_standard_library(&libraries.join(TARGET)) {
@@ -251,7 +251,7 @@ mod tests {
     fn a_program_that_is_no_compiler_is_told_apart_from_one_without_the_target() {
         let here = Path::new(".");
         let error = Toolchain::examine(Path::new("/nonexistent/rustc"), here).unwrap_err();
-        assert!(error.contains("does not run"), "{error}");
+        assert!(error.contains("failed to run"), "{error}");
         let error = Toolchain::examine(Path::new("/bin/false"), here).unwrap_err();
         assert_eq!(error, "");
     }

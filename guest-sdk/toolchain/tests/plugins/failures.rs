@@ -72,7 +72,7 @@ fn a_package_that_wants_a_browser_is_named_with_the_one_that_brings_it() {
     let source = "#[unsafe(no_mangle)] pub extern \"C\" fn run() -> f64 { dates::now() }\n";
     fs::write(package.join("src/lib.rs"), source).unwrap();
     let error = build_plugin(&package, &folder.path().join("out.wasm"), &mut |_| {}).unwrap_err();
-    assert!(error.to_string().contains("by way of dates; turn off"), "{error}");
+    assert!(error.to_string().contains("through dates; disable"), "{error}");
 }
 
 #[test]

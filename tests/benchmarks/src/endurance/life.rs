@@ -24,10 +24,10 @@ const TABLES_BYTES: u64 = 8 << 20;
 #[derive(Args)]
 #[group(id = "life")]
 pub(super) struct Arguments {
-    /// How many messages, locks and sessions come and go
+    /// Number of messages, locks and sessions to create and remove
     #[arg(long, default_value_t = 1_000_000)]
     rounds: u64,
-    /// Only this, and not one after the other
+    /// Run only this workload instead of all in sequence
     #[arg(long)]
     only: Option<Kind>,
 }
@@ -38,7 +38,7 @@ enum Kind {
     Queue,
     /// Locks that are released, and locks that expire
     Lock,
-    /// Sessions that are closed, and sessions that are left open and end
+    /// Sessions that are closed, and sessions that are left to expire
     Sessions,
 }
 

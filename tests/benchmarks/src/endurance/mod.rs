@@ -20,9 +20,9 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 enum Part {
-    /// Cut the power of one node, and of three at once, while clients submit: nothing acknowledged is lost
+    /// Simulate power loss on one node and on all three under load, and check that no acknowledged command is lost
     Power(power::Arguments),
-    /// Have groups live long: their last commands cost what the first did, and nothing piles up
+    /// Run a soak test: check that the cost of commands stays constant and that no resources leak
     Life(life::Arguments),
 }
 

@@ -9,10 +9,10 @@ const CUTS_PER_LINE: u64 = 50;
 #[derive(Args)]
 #[group(id = "power")]
 pub(super) struct Arguments {
-    /// How often the power is cut: half of it for one node, and half for three at once
+    /// Number of power cuts: half on one node, and half on all three at once
     #[arg(long, default_value_t = 1_000)]
     cuts: u64,
-    /// What is cut when, and what the disk loses, follows from this number
+    /// Random seed that determines the targets and times of cuts, and which writes are lost
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }

@@ -22,16 +22,16 @@ const WARM_UP: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// Callers, each of which waits for a reply; their commands travel together where nothing else is done
+    /// Number of concurrent callers, each waiting for its reply; the baseline sends their commands as one batch
     #[arg(long, default_value_t = 1)]
     callers: usize,
     /// The size of a value, in bytes
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// How often each has its turn
+    /// Number of rounds for each system
     #[arg(long, default_value_t = 5)]
     rounds: u32,
-    /// How long a turn is, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 2)]
     seconds: u64,
 }

@@ -24,10 +24,10 @@ const PIECE_BYTES: usize = 16 << 10;
 
 #[derive(Args)]
 pub(crate) struct NodeArguments {
-    /// The file that it writes
+    /// File to write to
     #[arg(long)]
     file: PathBuf,
-    /// The followers of a leader
+    /// Followers, if this process is the leader
     #[arg(long)]
     follower: Vec<SocketAddr>,
 }

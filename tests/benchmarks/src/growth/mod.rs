@@ -32,13 +32,13 @@ const STATES_ON_DISK: u64 = 4;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How often each setting is measured
+    /// Number of rounds for each setting
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// How long a round takes, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// Have a state grow to 10 GB as well, on so many nodes, each of which takes up to 40 GB of the disk for some minutes
+    /// Also grow a state to 10 GB on this many nodes; each needs up to 40 GB of disk space for several minutes
     #[arg(long, value_name = "NODES", num_args = 0..=1, default_missing_value = "3")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3))]
     largest_state: Option<u64>,

@@ -25,32 +25,32 @@ const KEYS: u64 = 1_000;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How many callers there are, each of which waits for its answer before it goes on
+    /// Number of concurrent callers, each waiting for a reply before its next command
     #[arg(long, value_delimiter = ',', default_values_t = [1, 64, 256])]
     callers: Vec<usize>,
-    /// Commands a second that are submitted whether or not others are answered
+    /// Commands per second to submit without waiting for replies (open loop)
     #[arg(long, value_delimiter = ',')]
     rate: Vec<u32>,
     #[command(flatten)]
     shape: Shape,
-    /// How often each is measured
+    /// Number of rounds for each workload
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// How long a round takes, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 3)]
     seconds: u64,
 }
 
-/// What the loads of a cluster have in common.
+/// Options shared by all workloads.
 #[derive(Args)]
 pub(crate) struct Shape {
-    /// Clients that the callers share, each with a connection of its own
+    /// Number of clients that the callers share, each with its own connection
     #[arg(long, default_value_t = 1)]
     pub(crate) clients: usize,
-    /// Groups that the commands go to
+    /// Number of groups to spread commands over
     #[arg(long, default_value_t = 1)]
     pub(crate) groups: usize,
-    /// The size of a value
+    /// The size of a value, in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_bytes: usize,
 }

@@ -27,16 +27,16 @@ const INSTANCES: u32 = 64;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How often everything is measured; the best of each is reported
+    /// Number of rounds; the best result of each measurement is reported
     #[arg(long, default_value_t = 15)]
     rounds: u32,
     /// The size of the state that is saved and loaded, in MiB
     #[arg(long, default_value_t = 64)]
     mebibytes: usize,
-    /// For how long commands are sent in each of the rounds from end to end, in milliseconds
+    /// Duration of each end-to-end round, in milliseconds
     #[arg(long, default_value_t = 300)]
     load_ms: u64,
-    /// Measures only this part
+    /// Measure only this part
     #[arg(long, value_enum)]
     only: Option<Part>,
 }

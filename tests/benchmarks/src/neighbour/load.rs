@@ -1,20 +1,20 @@
 use clap::ValueEnum;
 use std::fmt;
 
-/// What a tenant can do to the nodes that it shares.
+/// Workloads of the noisy neighbor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Load {
     /// Small commands
     Commands,
-    /// Commands that trap, in machines that are made anew for each
+    /// Commands that trap, each of which forces a new plugin instance
     Traps,
-    /// Commands that burn all the fuel that they may
+    /// Commands that use their whole fuel budget
     Fuel,
-    /// Snapshots of states that change all the time
+    /// Snapshots of constantly changing states
     Snapshots,
     /// Plugins that are uploaded and compiled
     Uploads,
-    /// Timers that are due at once
+    /// Timers that are due immediately
     Timers,
     /// Events, each for many watches
     Watches,

@@ -23,22 +23,22 @@ const GIVES_WAY_FOR: Duration = Duration::from_millis(3_500);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// What the other tenant does
+    /// Workload of the noisy neighbor
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = Load::ALL)]
     loads: Vec<Load>,
-    /// Groups of the other tenant
+    /// Number of groups of the noisy neighbor
     #[arg(long, default_value_t = 64)]
     groups: usize,
-    /// Commands a second of the tenant that is measured
+    /// Commands per second of the measured tenant
     #[arg(long, default_value_t = 200)]
     rate: u32,
-    /// How often each load is measured, each time behind a quiet round
+    /// Number of rounds for each workload, each preceded by a quiet round
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// How long a round takes, in seconds
+    /// Duration of a round, in seconds
     #[arg(long, default_value_t = 5)]
     seconds: u16,
-    /// The most seconds that a round goes on in place of those in which the host of a virtual machine took its cores
+    /// Maximum number of seconds by which a round is extended to replace seconds with CPU steal
     #[arg(long, default_value_t = 20)]
     spare_seconds: u16,
     /// Overrides `limits.management_time_percent` on the nodes

@@ -23,16 +23,16 @@ const PERIOD: Duration = Duration::from_millis(5);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// The file that it writes
+    /// File to write to
     #[arg(long)]
     file: PathBuf,
-    /// The part of a core that it uses
+    /// Fraction of a CPU core to use
     #[arg(long)]
     cores: f64,
-    /// Synced writes a second
+    /// Synced writes per second
     #[arg(long)]
     syncs: f64,
-    /// Bytes of each of them
+    /// Bytes per write
     #[arg(long)]
     bytes: usize,
 }

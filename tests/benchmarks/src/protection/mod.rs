@@ -25,18 +25,18 @@ const TURNS_PER_SECOND: u16 = 5;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How many callers there are, each of which waits for its answer before it goes on
+    /// Number of concurrent callers, each waiting for a reply before its next command
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(1..=10_000))]
     callers: u16,
-    /// Have each command be a call of its own, whose rights are checked by themselves
+    /// Send each command as a separate call, with its own authorization check
     #[arg(long)]
     alone: bool,
     #[command(flatten)]
     shape: Shape,
-    /// How many rounds there are
+    /// Number of rounds
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..=1_000))]
     rounds: u16,
-    /// How long each cluster bears the load in a round, in seconds
+    /// Duration of the load on each cluster per round, in seconds
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..=600))]
     seconds: u16,
 }

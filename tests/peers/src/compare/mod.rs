@@ -29,21 +29,22 @@ const LOADS: [&str; 7] = [
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// What Quorate is held against; everything when none is named
+    /// Systems to compare Quorate with; all by default
     #[arg(value_enum, value_name = "SYSTEM")]
     systems: Vec<System>,
-    /// How often each system is started and measured
+    /// Number of times to start and measure each system
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..))]
     rounds: u32,
-    /// How long a load counts, in seconds
+    /// Measured duration of each workload, in seconds
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=3_600))]
     seconds: u32,
-    /// What is asked: OPERATION:callers:N, put:pipeline:N or OPERATION:rate:N (a second), where OPERATION is
-    /// put, linearizable, lease, bounded or local (reads)
+    /// Workload: OPERATION:callers:N, put:pipeline:N or OPERATION:rate:N (per second), where OPERATION is put, or one
+    /// of the reads linearizable, lease, bounded and local
     #[arg(long = "load", value_name = "LOAD", value_delimiter = ',', default_values = LOADS)]
     loads: Vec<Load>,
-    /// Runs Quorate and one other system at a time, and stops them in short turns. Ratios then hold where the speed of
-    /// the machine drifts, but there are no reply times. Beside `quorate` itself they show how much they scatter
+    /// Run Quorate together with one other system, pausing them alternately for short intervals. Ratios then stay
+    /// valid when the machine's speed drifts, but latency is not reported. Compare with `quorate` itself to see the
+    /// noise
     #[arg(long)]
     paired: bool,
     #[command(flatten)]

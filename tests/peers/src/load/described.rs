@@ -8,17 +8,17 @@ const AT_A_TIME_MAX: u32 = 10_000;
 /// The most operations a second of an open loop.
 const RATE_MAX: u32 = 1_000_000;
 
-/// What is asked of a system.
+/// The operation that a workload sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Operation {
     Put,
-    /// A read that sees all that was answered before it.
+    /// A read that sees every previously acknowledged write.
     Linearizable,
-    /// The same as long as clocks run alike.
+    /// A read that is linearizable as long as clocks run at the same rate.
     Lease,
-    /// A read of what was there a second before, or later.
+    /// A read that is at most one second stale.
     Bounded,
-    /// A read of what the asked node has.
+    /// A read of the contacted node's local state.
     Local,
 }
 

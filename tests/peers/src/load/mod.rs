@@ -18,7 +18,7 @@ use clap::{Args, ValueEnum};
 /// How many keys there are.
 const KEYS: usize = 1_000;
 
-/// What a client in Rust speaks to.
+/// The system that the Rust load generator connects to.
 #[derive(Clone, Copy, ValueEnum)]
 enum System {
     Quorate,
@@ -33,7 +33,7 @@ pub(crate) struct Arguments {
     connections: usize,
     #[arg(long, default_value_t = 1)]
     groups: usize,
-    /// With commas between them
+    /// Comma-separated node addresses
     addresses: String,
     value_bytes: usize,
 }

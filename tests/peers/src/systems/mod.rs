@@ -24,16 +24,16 @@ pub(crate) enum System {
     Dragonboat,
 }
 
-/// What the loads have in common.
+/// Options shared by all workloads.
 #[derive(Clone, Args)]
 pub(crate) struct Shape {
     /// The size of a value, in bytes
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u32).range(1..=1_000_000))]
     value_bytes: u32,
-    /// Connections that the callers of Quorate and etcd share, to each node; the others have one
+    /// Connections per node, shared by the callers of Quorate and etcd; other systems use one
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=64))]
     connections: u32,
-    /// Groups of Quorate that the keys are spread over; the others have one
+    /// Number of Quorate groups to spread keys over; other systems use one
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
     groups: u32,
 }
