@@ -268,7 +268,7 @@ mod tests {
             assert_says(&[Export::Timers], &source, ["lists \"timers\"", word]);
         }
         let waiting = machine("machine, timers", "async fired() {}");
-        assert_says(&[Export::Timers], &waiting, ["`fired` is async", "leave both out"]);
+        assert_says(&[Export::Timers], &waiting, ["`fired` is async", "make it synchronous"]);
         let generator = machine("machine, timers", "*fired() {}");
         assert_says(&[Export::Timers], &generator, ["`fired` is a generator", "never run"]);
     }

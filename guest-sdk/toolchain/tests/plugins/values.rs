@@ -126,9 +126,9 @@ export const { machine, upgrade } = storeMachine({
 [[case]]
 name = "mistakes"
 steps = [
-    { apply = "order", trapped = "not a whole number from 0 to 2^64 - 1: -1" },
-    { apply = "key", trapped = "undefined is no key" },
-    { apply = "time", trapped = "not NaN" },
+    { apply = "order", trapped = "expected an integer from 0 to 2^64 - 1, got -1" },
+    { apply = "key", trapped = "a key cannot be undefined" },
+    { apply = "time", trapped = "invalid timer time NaN" },
     { apply = "text", trapped = "only text" },
     { apply = "bytes", trapped = "" },
     { apply = "show", reply = "", logs = ['info {"sum":"1","by":[["a","Error: b"]]}'] },

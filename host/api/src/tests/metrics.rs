@@ -132,7 +132,7 @@ async fn no_more_groups_are_shown_one_by_one_than_is_said() {
     assert_eq!(value(&page, "quorate_groups_not_shown"), Some(1.0));
 }
 
-const TABLE_HEAD: &str = "| metric | what it says |\n| --- | --- |\n";
+const TABLE_HEAD: &str = "| Metric | Description |\n| --- | --- |\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_lists_every_metric() {

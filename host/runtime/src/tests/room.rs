@@ -60,7 +60,8 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
     };
     until("it says that it waits for room", || async {
         let replica = cluster.replica(1, sleeper).await?;
-        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("room")).then_some(())
+        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("plugin_instances_max"))
+            .then_some(())
     })
     .await;
     assert_eq!(
@@ -153,7 +154,8 @@ async fn an_entry_that_finds_every_place_taken_is_applied_when_one_is_free() {
     };
     until("it says that it waits for room", || async {
         let replica = cluster.replica(1, group).await?;
-        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("room")).then_some(())
+        matches!(&replica.state, ReplicaState::Starting { why } if why.contains("plugin_instances_max"))
+            .then_some(())
     })
     .await;
     drop(held);

@@ -435,7 +435,7 @@ mod tests {
         let identity = quorate_storage::NodeIdentity { cluster: "c".to_owned(), node: NodeId(1) };
         let error = quorate_storage::DataFolder::open(&link, identity).expect_err("it leads nowhere");
         let failure = Failure::from(StartError::Storage(error));
-        assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains("a link")), "{failure:?}");
+        assert!(failure.cure.as_ref().is_some_and(|cure| cure.contains("symbolic link")), "{failure:?}");
 
         let refused = || io::Error::from(io::ErrorKind::PermissionDenied);
         let code = EngineError::CodeCache { path: "data/compiled".into(), source: refused() };

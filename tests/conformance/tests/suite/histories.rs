@@ -262,7 +262,7 @@ fn a_query_on_an_apply_instance_would_be_noticed() {
             let noticed = fuzz.run_with_queries_on_the_apply_instance(seed).err();
             let noticed = noticed.unwrap_or_else(|| panic!("{what}, seed {seed}: nothing was noticed"));
             assert!(
-                noticed.contains("made of entry") || noticed.contains("gave other outcomes"),
+                noticed.contains("made of entry") || noticed.contains("gave different outcomes"),
                 "{what}: {noticed}"
             );
         }

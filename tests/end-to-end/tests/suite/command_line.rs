@@ -140,7 +140,7 @@ async fn a_watch_ends_when_its_time_is_over() {
     let output = cluster.quorate(&["watch", "test/quiet", "--for", "200ms"]);
     assert_eq!(output.code, 0, "{output:?}");
     let output = cluster.quorate(&["watch", "test/quiet", "--count", "1", "--for", "200ms"]);
-    assert!(output.code == 1 && output.stderr.contains("1 event has not come"), "{output:?}");
+    assert!(output.code == 1 && output.stderr.contains("1 event has not arrived"), "{output:?}");
 }
 
 #[test]

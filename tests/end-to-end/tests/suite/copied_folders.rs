@@ -22,7 +22,8 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
     for node in [1, 2] {
         wait::until("the others show that there is one", || async {
             let listed = quorate(cluster.node(node).address(), &["node", "list"], "");
-            let is_shown = listed.stdout.contains("node 3: its data folder was copied and runs twice");
+            let is_shown =
+                listed.stdout.contains("node 3: a second process runs on a copy of its data directory");
             if is_shown { Ok(()) } else { Err(format!("{listed:?}")) }
         })
         .await;

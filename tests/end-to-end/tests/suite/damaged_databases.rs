@@ -279,7 +279,7 @@ async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_re
     wait::until("the damage is met", || async {
         let damaged = format!("get key-{}", PAIRS / 2);
         match cluster.query_at(VICTIM, "pairs", &damaged, Consistency::Local).await {
-            Err(status) if status.message().contains("are damaged") => Ok(()),
+            Err(status) if status.message().contains("to rebuild it from snapshots and logs") => Ok(()),
             Err(status) => Err(format!("it is not read yet: {status:?}")),
             Ok(answered) => {
                 let reply = quorate_end_to_end::ask::reply(answered.outcome.as_ref());
@@ -293,7 +293,7 @@ async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_re
     the_others_go_on(&cluster).await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     mended(&mut cluster).await;
-    cluster.has_logged(VICTIM, "made anew").await;
+    cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
     cluster.has_logged(VICTIM, "state.damaged").await;
 }
 
@@ -305,7 +305,7 @@ async fn states_with_a_missing_table_file_are_made_anew() {
         .expect("a file of the node");
     the_others_go_on(&cluster).await;
     mended(&mut cluster).await;
-    cluster.has_logged(VICTIM, "made anew").await;
+    cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
 }
 
 #[tokio::test]

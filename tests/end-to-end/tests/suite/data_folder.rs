@@ -51,7 +51,7 @@ async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
     // The others notice when they next try to reach it.
     wait::until("it is listed so", async || {
         let list = cluster.quorate(&["node", "list"]);
-        let said = list.stdout.contains("node 3 takes no part (FOLDER_LOST)");
+        let said = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");
         if said { Ok(()) } else { Err(format!("{list:?}")) }
     })
     .await;

@@ -70,7 +70,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     wait::until("what became of it is shown", async || {
         // A node that is slow to answer is passed over.
         let described = cluster.quorate(&["group", "describe", "test/group"]);
-        let parts = ["it has diverged", "(replaced ", "keeps what a replica of no use had"];
+        let parts = ["the replica has diverged", "(replaced ", "has kept the files of a broken replica"];
         let missing = parts.iter().find(|part| !described.stdout.contains(**part));
         missing.map_or(Ok(()), |part| Err(format!("{part}: {described:?}")))
     })
@@ -78,7 +78,7 @@ async fn is_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     let replica = cluster.replica(VICTIM, "group").await.expect("a replica");
     let kept = std::path::Path::new(replica.evidence.first().expect("evidence"));
     let why = std::fs::read_to_string(kept.join("why.txt")).expect("the reason");
-    assert!(why.contains("it has diverged"), "{why}");
+    assert!(why.contains("the replica has diverged"), "{why}");
     assert!(std::fs::read_dir(kept).expect("a folder").count() > 1, "its state is kept as well");
     for node in [1, 2] {
         let healthy = cluster.replica(node, "group").await.expect("a replica");

@@ -133,7 +133,7 @@ async fn a_running_cluster_comes_to_speak_tls_alone() {
     // A node that is slow to answer, or was not heard of lately, is passed over.
     wait::until("all show until when they are certified", async || {
         let status = cluster.quorate(&["node", "status", "--authorities", &file]);
-        let certified = status.stdout.matches("certified until").count();
+        let certified = status.stdout.matches("certificate valid until").count();
         if certified == 3 { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
@@ -246,7 +246,7 @@ async fn the_authority_of_a_running_cluster_is_exchanged() {
     taken_over(&[]).await;
     // Connections of nodes end with the old authority, and there are new ones.
     wait::until("the old connections end", || async {
-        let has_ended = |log: String| log.contains("its authority is not believed any more");
+        let has_ended = |log: String| log.contains("its CA is no longer trusted");
         let ended = cluster.nodes().iter().any(|node| has_ended(node.log()));
         if ended { Ok(()) } else { Err("they go on".to_owned()) }
     })

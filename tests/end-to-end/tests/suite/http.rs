@@ -172,7 +172,8 @@ async fn silent_watches_do_not_hold_up_the_end_of_a_node() {
     }
     let status = cluster.node_mut(1).terminate();
     let log = cluster.node(1).log();
-    assert!(status.success() && !log.contains("cut off"), "{status:?}: {log}");
+    assert!(!log.contains("abandoning it"), "{log}");
+    assert!(status.success() && !log.contains("aborting in-flight requests"), "{status:?}: {log}");
 }
 
 #[tokio::test]

@@ -69,7 +69,7 @@ async fn a_large_state_reaches_a_new_replica_although_its_node_is_killed_meanwhi
     cluster.node_mut(NEWCOMER).start();
     cluster.ready().await;
     cluster.replicas_are_equal("pairs").await;
-    cluster.has_logged(NEWCOMER, "the states are damaged and are made anew").await;
+    cluster.has_logged(NEWCOMER, "state database is damaged; rebuilding it").await;
     assert!(files(&cluster, "0.sst").len() == 1, "its snapshot is still there");
 }
 

@@ -288,7 +288,7 @@ async fn a_group_that_sleeps_is_shown_as_such_and_changes_its_members_all_the_sa
             }
         }
         let shown = cluster.quorate(&["group", "describe", "test/group"]);
-        if shown.stdout.contains("asleep") { Ok(()) } else { Err(format!("{shown:?}")) }
+        if shown.stdout.contains("hibernating") { Ok(()) } else { Err(format!("{shown:?}")) }
     })
     .await;
     let report = members(&cluster, &["set", "test/group", "--voters", "2,3,4"]).json();

@@ -64,7 +64,7 @@ async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
     }
     wait::until("the last error is logged", async || {
         let text = fs::read_to_string(&log).expect("the log file");
-        if text.contains("no limit quorate_7_") { Ok(()) } else { Err(text) }
+        if text.contains("unknown limit quorate_7_") { Ok(()) } else { Err(text) }
     })
     .await;
     node.kill().await.expect("the node stops");

@@ -38,7 +38,7 @@ async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
     assert_eq!(again.code, 1, "{again:?}");
     assert!(again.stderr.contains("--sdk"), "{again:?}");
     let again = run(&format!("plugin new words --sdk {SDK}"));
-    assert!(again.code == 1 && again.stderr.contains("is there already"), "{again:?}");
+    assert!(again.code == 1 && again.stderr.contains("already exists"), "{again:?}");
     let manifest = folder.join(Path::new("words/Cargo.toml"));
     assert!(manifest.exists(), "what was there is left alone");
 }

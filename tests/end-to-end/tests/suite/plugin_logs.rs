@@ -17,12 +17,11 @@ async fn lines_past_so_many_a_second_are_dropped_told_and_counted() {
     let dropped = described["replicas"][0]["log_lines_dropped"].as_u64().expect("a number");
     // Ten lines at once, and one for each second that has passed.
     assert!((1..60).contains(&dropped), "{described}");
-    for line in ["the plugin writes more than 1 lines a second", "line 0 tenant=test group=test/loud index="]
-    {
+    for line in ["log rate limit of 1 lines per second", "line 0 tenant=test group=test/loud index="] {
         cluster.has_logged(1, line).await;
     }
     let text = cluster.quorate(&["group", "describe", "test/loud"]).stdout;
-    assert!(text.contains("lines that the plugin logged"), "{text}");
+    assert!(text.contains("lines of plugin log output"), "{text}");
 }
 
 #[tokio::test]

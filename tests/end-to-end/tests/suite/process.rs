@@ -129,7 +129,7 @@ async fn the_end_of_a_session_stops_a_node_in_good_order_unless_it_is_to_ignore_
     assert_eq!(node.ended().await, 0);
     let mut log = String::new();
     node.process.stderr.take().expect("piped").read_to_string(&mut log).expect("text");
-    assert!(log.contains("SIGHUP") && log.contains("the node has stopped"), "{log}");
+    assert!(log.contains("SIGHUP") && log.contains("node stopped"), "{log}");
 
     let mut node = Started::by("nohup {quorate} {serve}", Stdio::null(), Stdio::null());
     node.answers().await;
@@ -225,7 +225,7 @@ async fn a_node_that_can_take_no_client_hands_over_what_it_leads_and_comes_back(
         if is_led { Ok(()) } else { Err(format!("node {} leads", replica.leader_node)) }
     })
     .await;
-    cluster.has_logged(leader, "clients do not get in").await;
+    cluster.has_logged(leader, "client connections are being refused").await;
     let (elapsed, used) = (begun.elapsed(), processor_time(process) - used_before);
     // Taking a connection that cannot be had, again and again, keeps a core busy.
     assert!(used < elapsed / 2, "it used {used:?} of a core in {elapsed:?}");

@@ -58,7 +58,7 @@ async fn leaderships_are_spread_one_by_one_within_a_bound() {
         assert_eq!(cluster.reply(group, "add 1").await, "2");
     }
     let others = cluster.quorate(&["group", "rebalance", "--tenant", "other"]);
-    assert!(others.stdout.contains("nothing to hand over"), "{others:?}");
+    assert!(others.stdout.contains("nothing to transfer"), "{others:?}");
 }
 
 #[tokio::test]

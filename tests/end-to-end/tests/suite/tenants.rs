@@ -239,7 +239,7 @@ async fn a_token_works_on_every_node_at_once_and_what_it_does_is_done_by_its_rig
 async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
     let settings = Settings { nodes: 4, founders: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
-    cluster.has_logged(1, "this cluster asks nobody for a token").await;
+    cluster.has_logged(1, "authentication is disabled: anyone").await;
     cluster.upload("counter").await;
     for group in ["group", "load"] {
         cluster.create(group, "counter").await;
@@ -318,7 +318,7 @@ async fn a_running_cluster_comes_to_ask_for_tokens_and_never_forgets_it() {
         kill_and_start(&mut cluster, round % 3 + 1, &load).await;
     }
     load.end().await;
-    cluster.has_logged(1, "clients have to show tokens, but whoever reaches the port").await;
+    cluster.has_logged(1, "clients must authenticate, but nodes need not").await;
 
     // A node with an empty folder answers nobody before it has reached the others.
     (1..=3).for_each(|id| cluster.node(id).pause());

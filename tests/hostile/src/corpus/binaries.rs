@@ -50,7 +50,7 @@ pub(super) fn cases() -> Vec<Case> {
     let doubled = [whole.clone(), whole].concat();
     vec![
         refused!("no bytes", Vec::new(), NotWasm { .. }, "an empty file"),
-        refused!("four bytes", b"\0asm".to_vec(), NotWasm { .. }, "not of version 1"),
+        refused!("four bytes", b"\0asm".to_vec(), NotWasm { .. }, "version other than 1"),
         refused!("a header and nothing else", b"\0asm\x0d\0\x01\0".to_vec(), MissingExport { .. }, "machine"),
         refused!("a header of the future", b"\0asm\x0e\0\x01\0".to_vec(), Invalid { .. }, "version"),
         refused!(

@@ -61,13 +61,13 @@ pub(super) fn cases() -> Vec<Case> {
                 "i32 ".repeat(4_000),
                 "local.get 3 if i32.const 1 local.set 9 end ".repeat(8_000)
             )),
-            TooMany { what: "units of compiling effort in one function", .. },
+            TooMany { what: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(
             "thousands of loops",
             module(&format!("(func (local i32) {})", "loop local.get 0 br_if 0 end ".repeat(12_000))),
-            TooMany { what: "units of compiling effort in one function", .. },
+            TooMany { what: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(
@@ -77,7 +77,7 @@ pub(super) fn cases() -> Vec<Case> {
                 "loop ".repeat(150),
                 "local.get 0 br_if 0 end ".repeat(150)
             )),
-            TooMany { what: "loops within loops in one function", .. },
+            TooMany { what: "levels of nested loops in one function", .. },
             "loops"
         ),
         refused!(
@@ -87,7 +87,7 @@ pub(super) fn cases() -> Vec<Case> {
                 "i32 ".repeat(300),
                 format!("block local.get 0 br_table {} end ", "0 ".repeat(1_000)).repeat(100)
             )),
-            TooMany { what: "units of compiling effort in one function", .. },
+            TooMany { what: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(

@@ -112,7 +112,7 @@ pub(super) fn cases() -> Vec<Case> {
                 1
             )),
             TwoKinds,
-            "one place"
+            "only one of them"
         ),
         refused!(
             "a state in no place",

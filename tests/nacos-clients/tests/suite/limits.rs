@@ -20,7 +20,7 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
     for _ in 0..TOO_MANY {
         let refused = greet(port).await.expect_err("all places are taken");
         assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
-        assert!(refused.message().contains("serves 2 connections over gRPC"), "{refused}");
+        assert!(refused.message().contains("limit of 2 connections over gRPC"), "{refused}");
     }
     let (_, metrics) = ask(port, "GET", "/metrics").expect("an answer");
     let counted = format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {TOO_MANY}");
@@ -43,7 +43,7 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
         }
     });
     let (served, why) = refused.await.unwrap_or_else(|error| panic!("{error}"));
-    assert!(why.contains("serves 2 connections over HTTP"), "{why}");
+    assert!(why.contains("limit of 2 connections over HTTP"), "{why}");
     assert_eq!(ask(port, "GET", READINESS), Ok((200, "OK".to_owned())), "that is no reason to restart it");
     drop(served);
     let answered =

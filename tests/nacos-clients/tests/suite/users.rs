@@ -89,11 +89,11 @@ async fn whoever_logs_in_may_do_what_the_token_may_and_hears_why_not() {
     let unknown = json!({ "dataId": "b", "group": "g" });
     let wrong = json!({ "serviceName": "a b" });
     for (name, fields, code, why) in [
-        ("ConfigPublishRequest", &large, 400, "the most is 1048576"),
+        ("ConfigPublishRequest", &large, 400, "the limit is 1048576"),
         ("ConfigPublishRequest", &outdated, 409, "has the md5"),
         ("ConfigQueryRequest", &unknown, 300, "config data not exist"),
         ("ServiceQueryRequest", &wrong, 400, "must not have ' '"),
-        ("LockOperationRequest", &unknown, 302, "is not served"),
+        ("LockOperationRequest", &unknown, 302, "is not supported"),
     ] {
         let refused = client.ask(name, fields).await;
         assert_eq!((&refused["resultCode"], &refused["errorCode"]), (&json!(500), &json!(code)), "{name}");

@@ -300,7 +300,7 @@ impl Simulation {
     pub(crate) fn is_superseded(&mut self, id: NodeId, group: GroupId, cause: &str) -> bool {
         let replica = self.node(id).disk.replicas().get(&group).copied();
         replica.is_some_and(|replica| self.checks.is_fenced(group, replica))
-            && cause.contains("was recovered without it")
+            && cause.contains("was recovered without this replica")
     }
 
     /// Whether the replica of this node is one that its group went on without.

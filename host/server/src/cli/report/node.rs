@@ -77,7 +77,8 @@ fn no_part(id: u64, failure: &Failure) -> String {
     let Failure { reason, message, cure, .. } = failure;
     let cure = cure.as_deref().map_or_else(String::new, |cure| format!("\n  cure: {cure}"));
     // Many messages begin so themselves.
-    let why = message.strip_prefix(&format!("node {id} takes no part: ")).unwrap_or(message);
+    let prefixes = [format!("node {id} is unavailable: "), format!("node {id} takes no part: ")];
+    let why = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);
     format!("node {id} is unavailable ({reason}): {why}{cure}")
 }
 
