@@ -46,6 +46,12 @@ impl Input {
     pub fn request(group: GroupId, id: RequestId, request: Request) -> Self {
         Self::group(group, GroupInput::Request { id, request })
     }
+
+    /// A batch of one command.
+    #[must_use]
+    pub fn command(group: GroupId, id: RequestId, command: Command) -> Self {
+        Self::group(group, GroupInput::Commands { first: id, commands: vec![command] })
+    }
 }
 
 /// What happened in one group.
@@ -58,7 +64,8 @@ pub enum GroupInput {
         id: RequestId,
         request: Request,
     },
-    /// Commands of many callers, each of which is answered as one [proposed](Request::Propose) alone.
+    /// Commands to replicate, in order. Each one is answered separately: by [`Effect::Apply`](crate::Effect::Apply)
+    /// with its request ID, or by [`Effect::Refused`](crate::Effect::Refused).
     Commands {
         /// Names the answer to the first. The numbers of the others follow on it.
         first: RequestId,
@@ -126,9 +133,6 @@ pub struct RequestId(pub u64);
 /// What can be asked of a group, and is answered or [refused](crate::Refusal).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Have the group do this. Answered by [`Effect::Apply`](crate::Effect::Apply) with this request beside
-    /// the command.
-    Propose(Command),
     /// Have the group do what an operator orders. Answered like a command.
     ProposeOrder(Order),
     /// Change the members, any number of them at once. Answered like a command, once the group has left the

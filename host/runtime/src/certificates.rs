@@ -1,6 +1,5 @@
 //! What this node shows over TLS, and whom it believes: taken over anew whenever its files change.
 
-use crate::{NodeConfig, StartError};
 use quorate_tls::{Certificates, Lifetime, Role};
 use std::{
     sync::Arc,
@@ -11,13 +10,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How often the files are read.
 const READ_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The certificates of a node that is told to speak TLS.
-pub(crate) fn load(config: &NodeConfig) -> Result<Option<Arc<Certificates>>, StartError> {
-    let loaded = config.tls.clone().map(|settings| Certificates::load(settings, config.node));
-    let loaded = loaded.transpose().map_err(|error| StartError::Config { why: error.to_string() })?;
-    Ok(loaded.map(Arc::new))
-}
 
 /// Takes over what the files say, for as long as the node runs.
 pub(crate) async fn keep_fresh(certificates: Arc<Certificates>, stopping: CancellationToken) {

@@ -17,6 +17,11 @@ impl Deadline {
         Self { started: Instant::now(), allowed }
     }
 
+    /// When the request started.
+    pub(crate) fn started(&self) -> Instant {
+        self.started
+    }
+
     /// How much of it is left.
     #[must_use]
     pub fn remaining(&self) -> Duration {

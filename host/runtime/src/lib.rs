@@ -10,31 +10,42 @@
 //! The shard thread only computes; the log writer owns the log's disk; each replica's machine is owned by one
 //! worker with a mailbox, and its queries and callbacks by others. Nothing waits for a full queue: what comes
 //! from outside is refused, and what the shard asked for is always taken.
+//!
+//! The modules are layered: see "Layers of the runtime" in `ARCHITECTURE.md`.
 
 mod applying;
+mod attesting;
 mod blocking;
 mod catalog;
 mod certificates;
 mod clock;
+mod cluster;
 pub mod config;
 mod control;
+mod controller;
+mod counters;
 mod deadline;
 mod error;
 mod groups;
+mod health;
+mod inbox;
 mod leadership;
 mod members;
+mod meters;
 pub mod metrics;
 mod node;
 mod nodes;
 mod peers;
 mod plugins;
+mod pool;
 mod quotas;
 mod reload;
 mod replicas;
+mod requester;
 mod requests;
 mod rights;
-mod services;
 mod shard;
+mod snapshot_source;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -43,6 +54,7 @@ mod thread_safety;
 mod traces;
 mod versions;
 mod view;
+mod waiters;
 
 pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
@@ -63,8 +75,9 @@ pub use quorate_storage::FOLDER_FORMAT;
 pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, EventsSince, WatchItem};
+pub use requester::on_behalf_of;
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
-pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake, on_behalf_of};
+pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake};
 pub use start::{RunningNode, StartError};
 pub use thread_priority::drive_in_short_turns;
 pub use traces::{Span, Traces, current_trace, in_trace};

@@ -5,7 +5,7 @@ use crate::{
     groups::Groups,
     leadership::Leadership,
     members::Members,
-    metrics::NodeMetrics,
+    metrics::{Family, NodeMetrics},
     nodes::Nodes,
     plugins::PublishedPlugins,
     quotas::TenantQuotas,
@@ -38,7 +38,7 @@ pub struct Node {
     /// The nodes of the cluster.
     pub nodes: Nodes,
     /// What the node has counted and measured.
-    pub metrics: NodeMetrics,
+    pub metrics: Arc<NodeMetrics>,
     /// The traces that go over the node.
     pub traces: Arc<Traces>,
     /// Who may do what.
@@ -71,3 +71,14 @@ crate::thread_safety::threads_share!(Node {
 
 /// A running node, cheap to clone.
 pub type NodeHandle = Arc<Node>;
+
+impl Node {
+    /// What `write` makes of all metrics of this node; none: it panicked. With many groups that takes a core for tens
+    /// of milliseconds, so a thread does it that gives way to commands.
+    pub async fn write_metrics<T: Send + 'static>(
+        self: &Arc<Self>,
+        write: impl FnOnce(Vec<Family>) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.metrics.clone().write(write).await
+    }
+}

@@ -1,6 +1,6 @@
 //! Applies a changed configuration to a running node, all or nothing.
 
-use crate::{NodeConfig, quotas::TenantQuotas, services::Services};
+use crate::{LiveConfig, NodeConfig, controller::Control, inbox::ShardInbox, quotas::TenantQuotas};
 use quorate_storage::DataFolder;
 use quorate_transport::{PeerServer, PeersHandle};
 use std::{
@@ -65,7 +65,9 @@ crate::thread_safety::threads_share!(Reloader { source, targets });
 
 /// The parts that keep their own copy of a limit. All others read [`LiveConfig`](crate::LiveConfig).
 pub(crate) struct ReloadTargets {
-    pub(crate) services: Services,
+    pub(crate) config: LiveConfig,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) control: Arc<Control>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) folder: Arc<DataFolder>,
     pub(crate) peers: PeersHandle,
@@ -122,10 +124,10 @@ impl Reloader {
 impl ReloadTargets {
     /// No step can fail, so a reload is never applied in part.
     fn apply(&self, loaded: &NodeConfig) {
-        let config = self.services.config.reload(loaded);
-        self.services.inbox.set_requests_max(config.shard_inbox_max);
-        self.services.control.lock().set_policy(config.control());
-        self.services.control.look();
+        let config = self.config.reload(loaded);
+        self.inbox.set_requests_max(config.shard_inbox_max);
+        self.control.lock().set_policy(config.control());
+        self.control.look();
         self.quotas.set_node_limits(config.watchers_max, config.uploads_max);
         self.folder.set_snapshots_kept(config.snapshots_kept);
         self.peers.set_snapshot_limits(

@@ -47,7 +47,7 @@ impl Background {
                 .build()
                 .map_err(|error| {
                     tracing::warn!(%error, "failed to start the background runtime; running \
-                    background work at normal priority")
+                    background work at normal priority");
                 })
                 .ok()
         });

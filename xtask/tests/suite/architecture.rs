@@ -10,7 +10,7 @@ use std::{
 
 type Arrows = BTreeMap<String, BTreeSet<String>>;
 
-fn checkout() -> &'static Path {
+pub(crate) fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ stands in the checkout")
 }
 
@@ -86,7 +86,7 @@ fn each_library_is_named_only_behind_its_wall() {
 const PURE: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"];
 
 /// The sources in a folder, tests aside.
-fn sources(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn sources(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("the folder of a crate is there") {
         let path = entry.expect("the folder can be read").path();
@@ -102,7 +102,7 @@ fn sources(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-fn read(source: &Path) -> String {
+pub(crate) fn read(source: &Path) -> String {
     fs::read_to_string(source).expect("a source is text")
 }
 

@@ -4,6 +4,7 @@ mod architecture;
 mod dependencies;
 mod features;
 mod install;
+mod layers;
 mod links;
 mod planted;
 mod unrun;

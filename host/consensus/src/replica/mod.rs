@@ -182,9 +182,6 @@ impl Replica {
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
         let taken = match request {
-            Request::Propose(command) => {
-                self.leading().and_then(|()| self.proposals.push(&self.config, id, command))
-            }
             Request::ProposeOrder(order) => {
                 self.leading().and_then(|()| self.proposals.push_order(id, order))
             }

@@ -4,7 +4,7 @@ use super::{
     cluster::voters,
     lone::{Lone, config, persists},
 };
-use crate::{Command, Effect, GivingWay, GroupInput, Input, RaftState, Request, RequestId};
+use crate::{Command, Effect, GivingWay, GroupInput, Input, RaftState, RequestId};
 use quorate_types::{GroupId, ReplicaId, SessionId};
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -48,7 +48,7 @@ impl Leader {
     fn propose(&mut self, groups: impl IntoIterator<Item = u64>, command: &Command) -> Vec<u64> {
         let propose = |group| {
             self.requests += 1;
-            Input::request(GroupId(group), RequestId(self.requests), Request::Propose(command.clone()))
+            Input::command(GroupId(group), RequestId(self.requests), command.clone())
         };
         let inputs = groups.into_iter().map(propose).collect();
         self.step(inputs)

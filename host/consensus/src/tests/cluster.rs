@@ -281,7 +281,7 @@ impl Cluster {
         let request = self.request(node, group);
         let command = Bytes::copy_from_slice(command);
         self.checks.commands.insert(request, command.clone());
-        self.input(node, Input::request(group, request, Request::Propose(Command::new(command))));
+        self.input(node, Input::command(group, request, Command::new(command)));
         request
     }
 

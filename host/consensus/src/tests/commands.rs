@@ -12,7 +12,7 @@ use crate::{
 use quorate_types::{GroupId, NodeId, ReplicaId, SessionId};
 
 fn propose(request: u64, bytes: usize) -> Input {
-    Input::request(GROUP, RequestId(request), Request::Propose(Command::new(vec![7; bytes])))
+    Input::command(GROUP, RequestId(request), Command::new(vec![7; bytes]))
 }
 
 /// How many commands each entry holds that is written.
@@ -30,7 +30,7 @@ fn propose_once(request: u64, bytes: usize) -> Input {
     let session = SessionId { term: 2, number: 1 };
     let ticket = Ticket { session, sequence: request, answered_below: 0 };
     let command = Command::Apply { bytes: vec![7; bytes].into(), ticket: Some(ticket) };
-    Input::request(GROUP, RequestId(request), Request::Propose(command))
+    Input::command(GROUP, RequestId(request), command)
 }
 
 /// The only replica of a group, leading, on a disk that the test plays.

@@ -4,7 +4,7 @@ use super::{
     cluster::GROUP,
     lone::{Lone, message, sent},
 };
-use crate::{Command, Effect, Input, RaftMessage, RaftMessageType, Request, RequestId};
+use crate::{Command, Effect, Input, RaftMessage, RaftMessageType, RequestId};
 use bytes::Bytes;
 
 /// Whether appends without entries are sent: they tell only how far the log is committed.
@@ -22,8 +22,8 @@ fn leader() -> Lone {
 }
 
 fn propose(lone: &mut Lone, request: u64) {
-    let propose = Request::Propose(Command::new("x"));
-    lone.step_and_persist(vec![Input::request(GROUP, RequestId(request), propose)]);
+    let command = Command::new("x");
+    lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
 }
 
 /// Replica 2 has the log up to here.

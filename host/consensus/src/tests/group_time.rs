@@ -4,7 +4,7 @@ use super::{
     cluster::{Cluster, GROUP},
     lone::{Lone, append, applied, commands},
 };
-use crate::{Command, EntryBody, Input, LogPoint, RaftState, Request, RequestId};
+use crate::{Command, EntryBody, Input, LogPoint, RaftState, RequestId};
 use quorate_types::{NodeId, ReplicaId};
 use std::time::Duration;
 
@@ -129,8 +129,8 @@ fn time_goes_on_beside_a_node_of_a_release_that_stamps_by_its_wall_clock() {
 
 /// The stamp of what a leader appends now.
 fn stamp_of_next(lone: &mut Lone) -> u64 {
-    let propose = Request::Propose(Command::new("x"));
-    lone.step_and_persist(vec![Input::request(GROUP, RequestId(1), propose)]);
+    let command = Command::new("x");
+    lone.step_and_persist(vec![Input::command(GROUP, RequestId(1), command)]);
     let effects = lone.acknowledge();
     applied(&effects).last().and_then(|(_, body)| body.time_ms()).expect("a stamp")
 }

@@ -5,8 +5,7 @@ use super::{
     lone::{Lone, config, message, sent},
 };
 use crate::{
-    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, Request, RequestId,
-    ShardConfig,
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, ShardConfig,
 };
 use quorate_types::{NodeId, ReplicaId};
 
@@ -37,8 +36,8 @@ fn with_a_dead_follower(change: impl FnOnce(&mut ShardConfig)) -> Vec<RaftMessag
     lone.lead();
     let mut to_three = Vec::new();
     for request in 0..500 {
-        let propose = Request::Propose(Command::new(vec![7; 3 * KIB]));
-        let effects = lone.step_and_persist(vec![Input::request(GROUP, RequestId(request), propose)]);
+        let command = Command::new(vec![7; 3 * KIB]);
+        let effects = lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
         to_three.extend(appends(&effects, 3).into_iter().cloned());
         let status = lone.status();
         let mut answer = message(RaftMessageType::AppendResponse, 2, status.term);
@@ -85,8 +84,8 @@ fn what_a_slow_follower_is_yet_to_be_sent_stays_in_memory() {
     }
     lone.step_and_persist(answers.iter().cloned().map(Input::Message).collect());
     for request in 0..50 {
-        let propose = Request::Propose(Command::new(vec![7; 3 * KIB]));
-        lone.step_and_persist(vec![Input::request(GROUP, RequestId(request), propose)]);
+        let command = Command::new(vec![7; 3 * KIB]);
+        lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
         answers[0].index = lone.status().last.index;
         lone.step_and_persist(vec![Input::Message(answers[0].clone())]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: lone.status().commit })]);

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogIndex, RaftMessage, RaftMessageType,
-    RaftState, Request, RequestId,
+    RaftState, RequestId,
 };
 use bytes::Bytes;
 use quorate_types::{NodeId, ReplicaId};
@@ -106,8 +106,8 @@ fn an_entry_that_is_applied_stays_in_memory_only_while_a_follower_lacks_it() {
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
     lone.lead();
     let term = lone.status().term;
-    let propose = Request::Propose(Command::new(vec![1; 100]));
-    let effects = lone.step_and_persist(vec![Input::request(GROUP, RequestId(1), propose)]);
+    let command = Command::new(vec![1; 100]);
+    let effects = lone.step_and_persist(vec![Input::command(GROUP, RequestId(1), command)]);
     let entry = persists(&effects).last().and_then(|write| write.entries.last()).expect("an entry").clone();
     drop(effects);
     let acknowledged =
@@ -149,8 +149,8 @@ fn an_entry_is_not_let_go_before_it_is_on_disk() {
     lone.lead();
     let mut effects = Vec::new();
     for request in 1..=3 {
-        let propose = Request::Propose(Command::new(vec![1; 1_000]));
-        effects.extend(lone.step(vec![Input::request(GROUP, RequestId(request), propose)]));
+        let command = Command::new(vec![1; 1_000]);
+        effects.extend(lone.step(vec![Input::command(GROUP, RequestId(request), command)]));
     }
     // Not on disk here, and one follower has it all: the other can be sent it without a fetch.
     let term = lone.status().term;

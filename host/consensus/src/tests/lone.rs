@@ -3,7 +3,7 @@
 use super::cluster::{GROUP, voters};
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, Now, Persist, RaftMessage,
-    RaftMessageType, RaftState, ReplicaStatus, Request, RequestId, Shard, ShardConfig,
+    RaftMessageType, RaftState, ReplicaStatus, RequestId, Shard, ShardConfig,
 };
 use quorate_proto::peer::v1::{RaftEntry, SnapshotPoint};
 use quorate_types::{Member, NodeId, ReplicaId};
@@ -79,7 +79,7 @@ impl Lone {
 
     pub(super) fn propose(&mut self, request: u64, command: &[u8]) -> Vec<Effect> {
         let command = Command::new(command.to_vec());
-        self.step(vec![Input::request(GROUP, RequestId(request), Request::Propose(command))])
+        self.step(vec![Input::command(GROUP, RequestId(request), command)])
     }
 
     pub(super) fn status(&self) -> ReplicaStatus {

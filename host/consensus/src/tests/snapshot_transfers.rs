@@ -5,7 +5,7 @@ use super::{
     lone::{Lone, config, message},
 };
 use crate::{
-    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, Request, RequestId, Role,
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, Role,
     ShardConfig, SnapshotTransferId,
 };
 use quorate_types::ReplicaId;
@@ -69,8 +69,8 @@ fn a_transfer_of_an_earlier_term_is_cancelled_and_its_failure_is_ignored() {
 fn the_log_after_a_snapshot_in_flight_is_kept() {
     let (mut lone, id) = sending();
     let truncated_after_command = |lone: &mut Lone, request| {
-        let propose = Request::Propose(Command::new("x"));
-        lone.step_and_persist(vec![Input::request(GROUP, RequestId(request), propose)]);
+        let command = Command::new("x");
+        lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
         commit_and_snapshot(lone);
         lone.status().truncated.index
     };

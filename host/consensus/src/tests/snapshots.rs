@@ -4,7 +4,7 @@ use super::{
     cluster::{Cluster, GROUP, voters},
     lone::{Lone, message, persists, snapshot},
 };
-use crate::{Command, Effect, GroupInput, Input, LogPoint, RaftMessage, RaftMessageType, RaftState, Request};
+use crate::{Command, Effect, GroupInput, Input, LogPoint, RaftMessage, RaftMessageType, RaftState};
 use quorate_types::{NodeId, ReplicaId};
 
 fn cuts(effects: &[Effect]) -> Vec<LogPoint> {
@@ -23,8 +23,8 @@ fn busy(margin: u64) -> Lone {
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
     for request in 1..=100 {
-        let propose = Request::Propose(Command::new("x"));
-        lone.step_and_persist(vec![Input::request(GROUP, crate::RequestId(request), propose)]);
+        let command = Command::new("x");
+        lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
     }
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 102 })]);
     lone
@@ -53,8 +53,8 @@ fn the_margin_is_bounded_by_bytes_too() {
     let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
     lone.step_and_persist(vec![Input::Open(Box::new(start))]);
     for request in 1..=20 {
-        let propose = Request::Propose(Command::new(vec![7; 1 << 20]));
-        lone.step_and_persist(vec![Input::request(GROUP, crate::RequestId(request), propose)]);
+        let command = Command::new(vec![7; 1 << 20]);
+        lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
     let [cut] = cuts(&lone.step(vec![taken(22, 2)]))[..] else { panic!("the log is not cut") };

@@ -1,15 +1,16 @@
 //! What an applier decides, carried out: on other threads if it may take long.
 
-use super::{ApplyWork, ApplyWorker, Caller, ObserveWork, notices, panic_message};
+use super::{ApplyHandles, ApplyWorker, ObserveWork, notices, snapshot_writing::write_snapshot};
 use crate::{
     RequestError,
-    metrics::{Called, Tally},
-    replicas::{ReplicaShared, write_snapshot},
-    requests::ReadFailure,
-    shard::StorageFailure,
+    counters::{Called, Tally},
+    health::StorageFailure,
+    pool::panic_message,
+    replicas::{ApplyWork, Caller, ReplicaShared},
     thread_priority::has_usual_priority,
     traces::Span,
     view::ReplicaState,
+    waiters::ReadFailure,
 };
 use quorate_consensus::{EntryBody, Input, RequestId};
 use quorate_machine::on_plugin_stack;
@@ -29,23 +30,23 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::task::AbortHandle;
+use tokio::{runtime::Handle, task::AbortHandle};
 
 /// About the processor time in which an event is passed on to one watcher, by threads that work for all tenants.
 const EVENT_DELIVERY: Duration = Duration::from_micros(4);
 
 impl ApplyWorker {
     pub(super) fn carry_out(&mut self, effect: ApplyEffect<Caller>) {
-        let (shared, services) = (&self.shared, &self.shared.services);
+        let (shared, handles) = (&self.shared, &self.handles);
         match effect {
-            ApplyEffect::Tell(event) => services.inbox.feedback([Input::group(shared.group, event)]),
-            ApplyEffect::TellAside(event) => services.inbox.aside(Input::group(shared.group, event)),
-            ApplyEffect::Close => services.inbox.feedback([Input::Close { group: shared.group }]),
+            ApplyEffect::Tell(event) => handles.inbox.feedback([Input::group(shared.group, event)]),
+            ApplyEffect::TellAside(event) => handles.inbox.aside(Input::group(shared.group, event)),
+            ApplyEffect::Close => handles.inbox.feedback([Input::Close { group: shared.group }]),
             ApplyEffect::Changed => self.publish(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.applied(applied),
             ApplyEffect::EventsSkipped => shared.events.skip(),
-            ApplyEffect::Answered(answers) => services.waiters.answer(answers),
+            ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
             ApplyEffect::Query { point, who: Caller::Read(ticket) } => {
                 if let Err(ObserveWork::Query { ticket, .. }) =
                     self.observers.query(ObserveWork::Query { point, ticket })
@@ -66,40 +67,47 @@ impl ApplyWorker {
                 self.observers.renew(number, ObserveWork::Renew(observer));
             }
             ApplyEffect::ReleaseObservers => self.observers.rest(),
-            ApplyEffect::Save(snapshot) => write_snapshot(shared, snapshot),
+            ApplyEffect::Save(snapshot) => write_snapshot(&handles.workers, shared, snapshot),
             ApplyEffect::Saved(info) => {
                 let index = info.header.point.index;
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
-                services.metrics.note_snapshot(info.bytes);
+                handles.metrics.note_snapshot(info.bytes);
                 let mut progress = shared.progress();
                 (progress.snapshot, progress.snapshot_failure) = (Some(info), None);
             }
             ApplyEffect::SnapshotTaken { who, taken } => who.snapshot_taken(taken),
             ApplyEffect::State { who, state } => who.state(state),
             ApplyEffect::RemoveSnapshot { index } => remove_snapshot(shared, index),
-            ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(shared, work),
+            ApplyEffect::PrepareCheckpoint(work) => prepare_checkpoint(&handles.runtime, shared, work),
             ApplyEffect::Compile(plugin) => {
-                services.control.tell(ControlInput::Blocked { group: shared.group, plugin });
+                handles.control.tell(ControlInput::Blocked { group: shared.group, plugin });
             }
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
             ApplyEffect::Attest { to, attestation } => {
                 // What is too much is lost: the next comparison shows the same.
-                let _ = services.attesting.try_send((to, attestation));
+                let _ = handles.attesting.try_send((to, attestation));
             }
-            ApplyEffect::GiveUp { replica, fault } => give_up(shared.clone(), replica, fault.to_string()),
+            ApplyEffect::GiveUp { replica, fault } => {
+                give_up(handles, shared.clone(), replica, fault.to_string());
+            }
             ApplyEffect::DiskFull(why) => {
-                services.health.fail(StorageFailure::Full(why));
+                handles.health.fail(StorageFailure::Full(why));
             }
             ApplyEffect::Notice(notice) => {
                 notices::log(shared, &notice);
                 match notice {
-                    Notice::NotCheckpointed { failure } => shared.note_snapshot_failure(failure.to_string()),
-                    Notice::NotSaved { why } => shared.note_snapshot_failure(why),
-                    Notice::Restored { .. } => services.metrics.snapshots_restored.add(1),
+                    Notice::NotCheckpointed { failure } => self.note_snapshot_failure(failure.to_string()),
+                    Notice::NotSaved { why } => self.note_snapshot_failure(why),
+                    Notice::Restored { .. } => handles.metrics.snapshots_restored.add(1),
                     _ => {}
                 }
             }
         }
+    }
+
+    fn note_snapshot_failure(&self, why: String) {
+        self.handles.metrics.snapshots_failed.add(1);
+        self.shared.note_snapshot_failure(why);
     }
 
     /// Shows what can be seen of the replica from outside of its workers.
@@ -134,11 +142,11 @@ impl ApplyWorker {
             notices::log_timers(&self.shared, &applied.result);
         }
         // Of a group one replica counts, so that the sum over all nodes is right.
-        let is_counted = self.shared.services.metrics.of_requests && !self.shared.group.is_catalog();
+        let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();
         if is_counted && self.shared.leads() {
             let tally = Tally::of(&applied.result.commands);
             let called = if is_timers { Called::Timer } else { Called::Command };
-            self.shared.services.metrics.note_calls(called, &tally);
+            self.handles.metrics.note_calls(called, &tally);
             self.shared.counted.note(&tally);
             // Repeats and signs of life as well: they all went through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
@@ -147,7 +155,7 @@ impl ApplyWorker {
                 self.shared.meter.charge_commands(commands);
             }
         }
-        let mut spans = self.shared.services.traces.apply(&applied.requests, self.began);
+        let mut spans = self.handles.traces.apply(&applied.requests, self.began);
         for span in spans.iter_mut().flatten() {
             span.note("quorate.group", &self.shared.info.name);
             span.note("quorate.index", applied.result.index);
@@ -165,7 +173,7 @@ impl ApplyWorker {
 
     /// Has the reply to a lone command written on this thread. Those of many are better written together, beside it.
     fn answer(&mut self, answers: Vec<(RequestId, Answer)>) {
-        let waiters = &self.shared.services.waiters;
+        let waiters = &self.handles.waiters;
         let is_small = matches!(
             &answers[..],
             [(_, Answer::Submitted(Submitted { outcome: Outcome::Reply(reply), .. }))] if reply.len() <= INLINE_BYTES_MAX
@@ -191,7 +199,7 @@ impl ApplyWorker {
     pub(super) fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
         // A sleep keeps no replica that is closed.
         let shared = Arc::downgrade(&self.shared);
-        let sleep = self.shared.services.runtime.spawn(async move {
+        let sleep = self.handles.runtime.spawn(async move {
             tokio::time::sleep(after).await;
             if let Some(shared) = shared.upgrade() {
                 shared.tell_apply(work);
@@ -209,10 +217,9 @@ fn remove_snapshot(shared: &ReplicaShared, index: u64) {
     }
 }
 
-fn prepare_checkpoint(shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
+fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
     let (index, shared) = (work.index(), Arc::downgrade(shared));
-    let Some(runtime) = shared.upgrade().map(|shared| shared.services.runtime.clone()) else { return };
-    drop(spawn_blocking_on(&runtime, move || {
+    drop(spawn_blocking_on(runtime, move || {
         let prepared =
             catch_unwind(AssertUnwindSafe(|| on_plugin_stack(|| work.run()))).unwrap_or_else(|panic| {
                 let fault = HostFault::because(panic_message(panic.as_ref()));
@@ -225,13 +232,14 @@ fn prepare_checkpoint(shared: &Arc<ReplicaShared>, work: BackgroundCheckpoint) {
 }
 
 /// Keeps what the replica had, and has it replaced.
-fn give_up(shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
+fn give_up(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, why: String) {
     let number = Some(shared.replica);
     let broken = BrokenReplica { group: shared.group, replica: number, why, has_evidence: true };
-    drop(spawn_blocking_on(&shared.services.runtime.clone(), move || {
+    let control = handles.control.clone();
+    drop(spawn_blocking_on(&handles.runtime, move || {
         if let Err(fault) = replica.write_evidence() {
             tracing::warn!(group = %shared.info.name, %fault, "failed to preserve the state of a discarded replica");
         }
-        shared.services.control.tell(ControlInput::GivenUp(broken));
+        control.tell(ControlInput::GivenUp(broken));
     }));
 }

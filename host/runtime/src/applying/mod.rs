@@ -1,27 +1,41 @@
 //! Owns one replica's applier, and carries out what that decides.
 
-mod callers;
 mod effects;
 mod gathering;
 mod load;
 mod notices;
 mod observe_worker;
 mod observers;
-mod pool;
-mod workers;
+mod opening;
+mod snapshot_writing;
 
-pub(crate) use callers::Caller;
-pub(crate) use observe_worker::{ObserveWork, ObserveWorker};
-pub(crate) use observers::{CloseSignal, Observers};
-pub(crate) use pool::{Mailbox, Pools, Worker, panic_message};
-pub(crate) use workers::Workers;
+#[cfg(test)]
+pub(crate) use opening::open_stored;
+pub(crate) use opening::{OpenError, ReplicaOpener};
+#[cfg(test)]
+pub(crate) use snapshot_writing::write_durably;
 
-use crate::{NodeConfig, clock, config, replicas::ReplicaShared};
+use crate::{
+    LiveConfig, NodeConfig,
+    attesting::Attesting,
+    clock, config,
+    controller::Control,
+    counters::Metrics,
+    health::StorageHealth,
+    inbox::ShardInbox,
+    pool::{Mailbox, Worker, Workers},
+    replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared},
+    thread_priority::takes_short_turns,
+    traces::Traces,
+    waiters::Waiters,
+};
 use gathering::{GATHERED_FOR, Gathering};
 use load::note_load;
+use observe_worker::{ObserveWork, ObserveWorker};
+use observers::{CloseSignal, Observers};
 use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
-use quorate_types::{CodeId, MachineKind};
+use quorate_types::MachineKind;
 use std::{
     collections::BTreeMap,
     mem,
@@ -29,31 +43,27 @@ use std::{
     time::{Instant, SystemTime},
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, oneshot, watch},
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, watch},
     task::AbortHandle,
 };
 
-/// What the worker is handed.
-#[allow(clippy::large_enum_variant)] // Nearly all are inputs, which would only be boxed to be unboxed.
-pub(crate) enum ApplyWork {
-    /// Something for the applier.
-    Input(ApplyInput<Caller>),
-    /// A plugin that the replica may wait for is compiled. Held until the replica has been told.
-    PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
-    /// The state has gathered its commits for long enough.
-    EndGathering,
-    /// The replica goes: everything that it holds is let go, and then this is told.
-    Close(oneshot::Sender<()>),
-}
-
-impl From<ApplyInput<Caller>> for ApplyWork {
-    fn from(input: ApplyInput<Caller>) -> Self {
-        Self::Input(input)
-    }
+/// The handles with which apply workers execute their effects. All replicas share one allocation.
+pub(crate) struct ApplyHandles {
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) waiters: Arc<Waiters>,
+    pub(crate) attesting: Attesting,
+    pub(crate) control: Arc<Control>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) traces: Arc<Traces>,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) runtime: Handle,
 }
 
 /// The worker.
-pub(crate) struct ApplyWorker {
+struct ApplyWorker {
+    handles: Arc<ApplyHandles>,
     shared: Arc<ReplicaShared>,
     config: watch::Receiver<Arc<NodeConfig>>,
     observers: Observers,
@@ -78,7 +88,13 @@ pub(crate) struct ApplyWorker {
 }
 
 impl ApplyWorker {
-    pub(crate) fn new(shared: Arc<ReplicaShared>, observers: Observers, replica: Replica) -> Self {
+    fn new(
+        handles: Arc<ApplyHandles>,
+        config: &LiveConfig,
+        shared: Arc<ReplicaShared>,
+        observers: Observers,
+        replica: Replica,
+    ) -> Self {
         let policy =
             ApplyPolicy { entries_between_comparisons: shared.check_entries, ..ApplyPolicy::default() };
         let applier = Applier::new(shared.place(), policy, replica);
@@ -87,7 +103,8 @@ impl ApplyWorker {
             MachineKind::Memory => Gathering::Never,
         };
         Self {
-            config: shared.services.config.subscribe(),
+            config: config.subscribe(),
+            handles,
             shared,
             observers,
             applier,
@@ -114,8 +131,8 @@ impl ApplyWorker {
         {
             self.shared.history.committed(last.index);
             note_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
-            self.begun = self.shared.services.metrics.begin();
-            if self.shared.services.traces.is_following() {
+            self.begun = self.handles.metrics.begin();
+            if self.handles.traces.is_following() {
                 self.began = SystemTime::now();
             }
             if self.gathering.begins(now.monotonic) {
@@ -134,7 +151,7 @@ impl ApplyWorker {
     }
 
     /// Whether a read is passed on without waiting for a disk: the view for it has gathered commits written first.
-    pub(crate) fn reads_at_once(&self) -> bool {
+    fn reads_at_once(&self) -> bool {
         !matches!(self.gathering, Gathering::Gathers(_))
     }
 
@@ -144,7 +161,7 @@ impl ApplyWorker {
         let (shared, is_wanted) =
             (&self.shared, self.was_alone && matches!(self.gathering, Gathering::Gathers(_)));
         if is_wanted && !shared.meter.exceeds_memory() {
-            let spares = &shared.services.workers.spares;
+            let spares = &self.handles.workers.spares;
             self.spare = self.spare.take().or_else(|| spares.clone().try_acquire_owned().ok());
             self.applier.hold_spare(self.spare.is_some());
         }
@@ -198,7 +215,7 @@ impl Worker for ApplyWorker {
         self.carry_out_all();
         if !self.is_under_way {
             self.ready = None;
-            self.shared.services.metrics.apply.end(self.begun.take());
+            self.handles.metrics.apply.end(self.begun.take());
             self.settle_spare();
         }
         true
@@ -208,5 +225,23 @@ impl Worker for ApplyWorker {
         // What was decided before the panic still counts.
         self.carry_out_all();
         self.take(ApplyInput::Panicked(message));
+    }
+}
+
+impl ApplyQueue for Mailbox<ApplyWorker> {
+    fn send(self: Arc<Self>, work: ApplyWork) {
+        self.push(work);
+    }
+
+    fn send_read(self: Arc<Self>, read: ApplyWork) {
+        self.work_here_or_push(read, |worker| takes_short_turns() && worker.reads_at_once());
+    }
+
+    fn defer(&self, work: ApplyWork) -> bool {
+        self.push_without_waking(work)
+    }
+
+    fn flush(self: Arc<Self>) {
+        self.wake();
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
             "replicas diverged and no majority agrees; cannot determine the correct state"
         ),
         Notice::Activated { plugin } => {
-            tracing::info!(%group, %plugin, "group switched to another plugin version")
+            tracing::info!(%group, %plugin, "group switched to another plugin version");
         }
         Notice::NotActivated { plugin, why } => {
             tracing::warn!(%group, %plugin, why, "upgrade failed; the group keeps its current plugin version");

@@ -1,14 +1,16 @@
 //! Runs queries and callbacks of one replica, away from the thread that applies.
 
-use super::{Caller, CloseSignal, Worker};
+use super::CloseSignal;
 use crate::{
     RequestError,
-    metrics::{Called, Tally},
-    replicas::ReplicaShared,
-    requests::{ReadFailure, ReadTicket},
+    counters::{Called, Metrics, Tally},
+    inbox::ShardInbox,
+    pool::Worker,
+    replicas::{Caller, ReplicaShared},
     view::Queried,
+    waiters::{ReadFailure, ReadTicket, Waiters},
 };
-use quorate_consensus::{Command, Input, Request};
+use quorate_consensus::{Command, Input};
 use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, applying::ApplyInput};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
@@ -43,13 +45,23 @@ pub(crate) enum ObserveWork {
 pub(crate) struct ObserveWorker {
     number: usize,
     shared: Arc<ReplicaShared>,
+    inbox: Arc<ShardInbox>,
+    waiters: Arc<Waiters>,
+    metrics: Arc<Metrics>,
     /// None once it is closed.
     driver: Option<ObserverDriver>,
 }
 
 impl ObserveWorker {
-    pub(crate) fn new(number: usize, shared: Arc<ReplicaShared>, observer: Observer) -> Self {
-        Self { number, shared, driver: Some(ObserverDriver::new(observer)) }
+    pub(crate) fn new(
+        number: usize,
+        shared: Arc<ReplicaShared>,
+        observer: Observer,
+        inbox: Arc<ShardInbox>,
+        waiters: Arc<Waiters>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        Self { number, shared, inbox, waiters, metrics, driver: Some(ObserverDriver::new(observer)) }
     }
 
     fn query(&mut self, point: &ReadPoint, ticket: ReadTicket) {
@@ -96,8 +108,8 @@ impl ObserveWorker {
 
     fn answer(&self, applied: u64, calls: Vec<Call>, ticket: ReadTicket) {
         let (shared, tally) = (&self.shared, Tally::of(&calls));
-        if shared.services.metrics.of_requests {
-            shared.services.metrics.note_calls(Called::Query, &tally);
+        if self.metrics.of_requests {
+            self.metrics.note_calls(Called::Query, &tally);
         }
         shared.meter.note(0, tally.fuel());
         let queried = calls.into_iter().map(|call| {
@@ -122,7 +134,7 @@ impl ObserveWorker {
                 ObserveEffect::Called { event, applied, callback } => {
                     self.shared.log.lines(applied, &callback.logs, None);
                     let tally = Tally::of_callback(callback.failure.as_ref());
-                    self.shared.services.metrics.note_calls(Called::Callback, &tally);
+                    self.metrics.note_calls(Called::Callback, &tally);
                     if let Some(trap) = callback.failure {
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
@@ -143,11 +155,10 @@ impl ObserveWorker {
             return;
         }
         self.shared.meter.charge_commands(1);
-        let services = &self.shared.services;
-        let request = Request::Propose(Command::new(command));
-        let propose = Input::request(self.shared.group, services.waiters.number(), request);
+        let command = Command::new(command);
+        let propose = Input::command(self.shared.group, self.waiters.number(), command);
         let name = &self.shared.info.name;
-        if services.inbox.request(name.tenant(), propose).is_err() {
+        if self.inbox.request(name.tenant(), propose).is_err() {
             tracing::warn!(group = %name, "dropped a plugin's proposal: the node is overloaded");
         }
     }

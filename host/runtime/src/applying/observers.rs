@@ -1,7 +1,7 @@
 //! The observers of a replica, as those see them who have work for them.
 
-use super::{Mailbox, ObserveWork, ObserveWorker};
-use crate::LiveConfig;
+use super::{ObserveWork, ObserveWorker};
+use crate::{LiveConfig, pool::Mailbox};
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},

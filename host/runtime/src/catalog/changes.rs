@@ -1,7 +1,7 @@
 //! Changes of the catalog: brought to whoever leads it, tried again while nobody does, and waited for here.
 
 use super::{Catalog, answer};
-use crate::{Deadline, LeaderHint, RequestError, clock, rights::current_requester};
+use crate::{Deadline, LeaderHint, RequestError, clock, requester::current_requester};
 use bytes::Bytes;
 use quorate_catalog::{At, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Who};
 use quorate_consensus::Role;

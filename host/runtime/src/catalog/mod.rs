@@ -7,10 +7,10 @@ mod own_group;
 
 use crate::{
     Deadline, RequestError,
-    nodes::{Cluster, is_majority_gone},
+    cluster::{Cluster, is_majority_gone},
     replicas::Registry,
+    requester::current_caller,
     requests::Requests,
-    rights::current_caller,
     view::{GroupView, MembersChangeView, SnapshotFailureView},
 };
 use quorate_catalog::{At, Caller, CatalogReply, CatalogState, Change, Group, Who, catalog_group};

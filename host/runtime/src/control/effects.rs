@@ -4,7 +4,7 @@ use super::{
     notices,
     task::{ANSWER_TIMEOUT, ControlTask},
 };
-use crate::{Deadline, blocking::run_blocking, clock, requests::Waiter};
+use crate::{Deadline, blocking::run_blocking, clock, waiters::Waiter};
 use quorate_catalog::Change;
 use quorate_consensus::{Input, Request};
 use quorate_node::{
@@ -68,14 +68,13 @@ impl ControlTask {
 
     /// Asks raft for something whose answer nobody waits for.
     fn request(&self, group: GroupId, request: Request) {
-        let services = &self.services;
-        services.inbox.feedback([Input::request(group, services.waiters.number(), request)]);
+        self.inbox.feedback([Input::request(group, self.waiters.number(), request)]);
     }
 
     async fn change_catalog(&self, id: ChangeId, change: Change) {
         let changed = self.catalog.change(change, Deadline::after(ANSWER_TIMEOUT)).await;
         notices::log_change(&self.cluster.catalog_state(), id, changed.as_ref().err());
-        self.services.control.tell(ControlInput::Changed { change: id, is_made: changed.is_ok() });
+        self.control.tell(ControlInput::Changed { change: id, is_made: changed.is_ok() });
     }
 
     async fn keep_cluster(&self, id: ClusterId) {
@@ -84,7 +83,7 @@ impl ControlTask {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
         }
-        self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
+        self.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
     }
 
     async fn keep_level(&self, level: Level) {
@@ -98,7 +97,7 @@ impl ControlTask {
                 tracing::warn!(%level, why, "failed to record the finalization in the data directory");
             }
         }
-        self.services.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
+        self.control.tell(ControlInput::ClusterKept { is_kept: kept.is_ok() });
     }
 
     /// Has raft make a step. Whoever asks what the change waits for is told why the step was refused.
@@ -109,11 +108,10 @@ impl ControlTask {
         members: Vec<Member>,
         replacing: Option<NodeId>,
     ) {
-        let services = &self.services;
         let (reply, answer) = oneshot::channel();
-        let waiting = services.waiters.wait(Waiter::Answer(reply));
+        let waiting = self.waiters.wait(Waiter::Answer(reply));
         let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
-        services.inbox.feedback([Input::request(group, waiting.request(), request)]);
+        self.inbox.feedback([Input::request(group, waiting.request(), request)]);
         let refused = match timeout(ANSWER_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),
             Ok(Ok(Err(Unanswered::Unknown { why }))) => Some(why.to_owned()),
@@ -121,6 +119,6 @@ impl ControlTask {
         };
         // Nothing follows from it: the next look at the members tells what came of the step.
         let answered = ControlInput::MembersAnswered { group, number, refused };
-        services.control.lock().take(clock::now().monotonic, answered);
+        self.control.lock().take(clock::now().monotonic, answered);
     }
 }

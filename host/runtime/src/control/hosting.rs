@@ -1,12 +1,12 @@
 //! Replicas created, opened and removed because the controller says so.
 
 use crate::{
-    applying::ApplyWork,
+    applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
+    controller::Control,
+    inbox::{Retirement, ShardInbox},
     plugins::{PluginCache, PluginFailure},
-    replicas::{OpenError, Registry, ReplicaOpener},
-    services::Services,
-    shard::Retirement,
+    replicas::{ApplyWork, Registry},
 };
 use quorate_catalog::Group;
 use quorate_node::{
@@ -41,7 +41,8 @@ pub(crate) struct Hosting {
     opener: Arc<ReplicaOpener>,
     plugins: Arc<PluginCache>,
     registry: Arc<Registry>,
-    services: Services,
+    control: Arc<Control>,
+    inbox: Arc<ShardInbox>,
     stopping: CancellationToken,
     openings: Semaphore,
 }
@@ -50,11 +51,13 @@ impl Hosting {
     pub(crate) fn new(
         opener: Arc<ReplicaOpener>,
         plugins: Arc<PluginCache>,
+        control: Arc<Control>,
+        inbox: Arc<ShardInbox>,
         stopping: CancellationToken,
     ) -> Self {
         let (folder, registry) = (opener.folder.clone(), opener.registry.clone());
-        let (services, openings) = (opener.services.clone(), Semaphore::new(OPENINGS_MAX));
-        Self { folder, opener, plugins, registry, services, stopping, openings }
+        let openings = Semaphore::new(OPENINGS_MAX);
+        Self { folder, opener, plugins, registry, control, inbox, stopping, openings }
     }
 
     pub(super) async fn create(&self, group: Group, replica: ReplicaId) {
@@ -73,7 +76,7 @@ impl Hosting {
             Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
         }
         let created = created.map(|()| replica);
-        self.services.control.tell(ControlInput::Created { group: group.id, created });
+        self.control.tell(ControlInput::Created { group: group.id, created });
     }
 
     pub(super) async fn open(&self, group: Group, replica: ReplicaId, plugin: Option<CodeId>) {
@@ -97,7 +100,7 @@ impl Hosting {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");
             }
         }
-        self.services.control.tell(ControlInput::Opened { group: id, opened });
+        self.control.tell(ControlInput::Opened { group: id, opened });
     }
 
     async fn open_with_plugin(&self, group: Group, code: CodeId) -> Result<(), NotOpened> {
@@ -126,7 +129,7 @@ impl Hosting {
     /// can be asked for until raft has closed it, so that whatever is committed until then is answered.
     pub(super) async fn remove(&self, group: GroupId, replica: ReplicaId) {
         let (done, removed) = oneshot::channel();
-        self.services.inbox.retire(Retirement { group, replica, done });
+        self.inbox.retire(Retirement { group, replica, done });
         // Without an answer the node shuts down, or its disk has failed: the replica is removed after the
         // next start.
         let Ok(removed) = removed.await else { return };
@@ -147,7 +150,7 @@ impl Hosting {
             Ok(()) => tracing::info!(%group, %replica, "replica removed"),
             Err(why) => tracing::warn!(%group, %replica, why, "failed to remove replica"),
         }
-        self.services.control.tell(ControlInput::Removed { group, removed });
+        self.control.tell(ControlInput::Removed { group, removed });
     }
 
     /// Keeps what a replica had that is of no use any more.
@@ -159,6 +162,6 @@ impl Hosting {
             }
             Err(error) => tracing::warn!(%group, %replica, error, "failed to preserve the replica's data"),
         }
-        self.services.control.tell(ControlInput::EvidenceKept(group));
+        self.control.tell(ControlInput::EvidenceKept(group));
     }
 }

@@ -1,11 +1,10 @@
 //! Plugins fetched, compiled, handed to replicas and removed because the controller says so.
 
 use crate::{
-    applying::ApplyWork,
     blocking::run_blocking,
+    controller::Control,
     plugins::{PluginBytes, PluginCache, PluginFailure},
-    replicas::Registry,
-    services::Services,
+    replicas::{ApplyWork, Registry},
 };
 use quorate_node::control::{ControlInput, NotCompiled};
 use quorate_replica::ports::Plugin;
@@ -22,7 +21,7 @@ pub(crate) struct HeldPlugins {
     bytes: Arc<PluginBytes>,
     cache: Arc<PluginCache>,
     registry: Arc<Registry>,
-    services: Services,
+    control: Arc<Control>,
     /// Plugins that are held although no replica runs them yet.
     compiled: Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>,
 }
@@ -32,9 +31,9 @@ impl HeldPlugins {
         bytes: Arc<PluginBytes>,
         cache: Arc<PluginCache>,
         registry: Arc<Registry>,
-        services: Services,
+        control: Arc<Control>,
     ) -> Self {
-        Self { bytes, cache, registry, services, compiled: Mutex::default() }
+        Self { bytes, cache, registry, control, compiled: Mutex::default() }
     }
 
     fn compiled(&self) -> MutexGuard<'_, BTreeMap<CodeId, Arc<dyn Plugin>>> {
@@ -43,7 +42,7 @@ impl HeldPlugins {
 
     pub(super) async fn fetch(&self, plugin: PluginDigest, from: Vec<NodeId>) {
         let is_here = self.bytes.fetch(plugin, &from).await;
-        self.services.control.tell(ControlInput::Fetched { plugin, is_here });
+        self.control.tell(ControlInput::Fetched { plugin, is_here });
     }
 
     /// Compiles a plugin, and holds it: else it would be compiled again when it is needed.
@@ -61,7 +60,7 @@ impl HeldPlugins {
                 })
             }
         };
-        self.services.control.tell(ControlInput::Compiled { plugin, compiled });
+        self.control.tell(ControlInput::Compiled { plugin, compiled });
     }
 
     /// Removes plugins from the disk to which the catalog did not refer at this time, but for those that are used all

@@ -5,10 +5,14 @@ use crate::{
     Deadline,
     catalog::Catalog,
     clock,
-    nodes::{Cluster, Joining, Standing},
+    cluster::{Cluster, Standing},
+    controller::Control,
+    health::StorageHealth,
+    inbox::ShardInbox,
+    nodes::Joining,
     replicas::Registry,
     requests::Requests,
-    services::Services,
+    waiters::Waiters,
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaStatus;
@@ -20,7 +24,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How long the catalog, or raft, may take at a time.
@@ -41,7 +45,11 @@ pub(crate) struct ControlTask {
     pub(crate) requests: Arc<Requests>,
     pub(crate) store: Arc<RaftStore>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) services: Services,
+    pub(crate) control: Arc<Control>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) waiters: Arc<Waiters>,
+    pub(crate) leading: Arc<watch::Sender<()>>,
     pub(crate) hosting: Arc<Hosting>,
     pub(crate) plugins: Arc<HeldPlugins>,
     pub(crate) stopping: CancellationToken,
@@ -67,7 +75,7 @@ impl ControlTask {
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
         let mut catalog_applied = catalog.shared.applied.subscribe();
         drop(catalog);
-        let mut leading = self.services.leading.subscribe();
+        let mut leading = self.leading.subscribe();
         let (mut refreshes, mut refreshed) = (JoinSet::new(), None);
         loop {
             let began = Instant::now();
@@ -83,7 +91,7 @@ impl ControlTask {
                 Some(refreshed) = refreshes.join_next() => Some(refreshed.unwrap_or(Refreshed::Failed)),
                 changed = catalog_applied.changed() => if changed.is_ok() { None } else { return },
                 changed = leading.changed() => if changed.is_ok() { None } else { return },
-                () = self.services.control.news.notified() => None,
+                () = self.control.notified() => None,
                 () = sleep(pause) => None,
             };
         }
@@ -93,7 +101,7 @@ impl ControlTask {
     /// the latest.
     fn look(&self, refreshed: Option<Refreshed>, refreshes: &mut JoinSet<Refreshed>) -> Duration {
         // Whatever this node would do, it takes no part until it is started again.
-        if !self.services.health.is_sound() {
+        if !self.health.is_sound() {
             return Duration::MAX;
         }
         let now = clock::now().monotonic;
@@ -101,7 +109,7 @@ impl ControlTask {
         let statuses = match refreshed {
             Some(Refreshed::Fresh(statuses)) => statuses,
             Some(Refreshed::Failed) => {
-                self.services.control.lock().take(now, ControlInput::NotRefreshed);
+                self.control.lock().take(now, ControlInput::NotRefreshed);
                 BTreeMap::new()
             }
             None => BTreeMap::new(),
@@ -121,7 +129,7 @@ impl ControlTask {
             stored_level: self.joining.opener.folder.level(),
         };
         let mut effects = Vec::new();
-        let pause = self.services.control.lock().decide(now, &view, &mut effects);
+        let pause = self.control.lock().decide(now, &view, &mut effects);
         for effect in effects {
             match effect {
                 ControlEffect::Refresh { with_statuses } => {

@@ -9,7 +9,7 @@ pub(crate) use node_choice::NodeChoice;
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    nodes::Cluster,
+    cluster::Cluster,
     plugins::Preferences,
     quotas::TenantQuotas,
     replicas::ReplicaViews,

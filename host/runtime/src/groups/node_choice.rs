@@ -1,6 +1,6 @@
 //! On which nodes a new group is placed.
 
-use crate::{Deadline, RequestError, clock, nodes::Cluster};
+use crate::{Deadline, RequestError, clock, cluster::Cluster};
 use quorate_catalog::NodeStatus;
 use quorate_placement::{NodeFacts, Wanted, place, place_witnesses, prevailing_engine};
 use quorate_types::NodeId;

@@ -33,10 +33,10 @@ impl Leadership {
             if let Some(to) = successor {
                 let transfer = Input::request(
                     shared.group,
-                    self.services.waiters.number(),
+                    self.waiters.number(),
                     Request::TransferLeader { to: Some(to.replica) },
                 );
-                self.services.inbox.feedback([transfer]);
+                self.inbox.feedback([transfer]);
             }
         }
         let handed_over = async {

@@ -7,11 +7,12 @@ mod priorities;
 use crate::{
     Deadline, NodeConfig, RequestError,
     catalog::Catalog,
-    nodes::Cluster,
+    cluster::Cluster,
+    inbox::ShardInbox,
     replicas::{LocalReplica, Registry},
-    requests::{Requests, Router, Waiter},
-    services::Services,
+    requests::{Requests, Router},
     view::LeadershipMoved,
+    waiters::{Waiter, Waiters},
 };
 use quorate_consensus::{Input, ReadMode, Refusal, Request};
 use quorate_node::{control::member_facts, requests::Unanswered};
@@ -32,7 +33,8 @@ pub struct Leadership {
     pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) services: Services,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) waiters: Arc<Waiters>,
 }
 
 impl Leadership {
@@ -56,8 +58,8 @@ impl Leadership {
         }
         let successor = self.successor(group, name, to, deadline).await?;
         let (reply, answer) = oneshot::channel();
-        let waiting = self.services.waiters.wait(Waiter::Transfer(reply));
-        self.services.inbox.feedback([Input::request(
+        let waiting = self.waiters.wait(Waiter::Transfer(reply));
+        self.inbox.feedback([Input::request(
             group,
             waiting.request(),
             Request::TransferLeader { to: Some(successor.replica) },
@@ -127,8 +129,8 @@ impl Leadership {
     /// While a group sleeps its leader does not learn how far its members are: a read, which nobody waits
     /// for, wakes it.
     fn keep_awake(&self, group: GroupId) {
-        let (request, mode) = (self.services.waiters.number(), ReadMode::Linearizable);
-        self.services.inbox.feedback([Input::request(group, request, Request::Read(mode))]);
+        let (request, mode) = (self.waiters.number(), ReadMode::Linearizable);
+        self.inbox.feedback([Input::request(group, request, Request::Read(mode))]);
     }
 
     /// Who leads in a later term, once that is known here.

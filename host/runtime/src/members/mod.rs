@@ -7,8 +7,8 @@ mod recovery;
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    control::Control,
-    nodes::Cluster,
+    cluster::Cluster,
+    controller::Control,
     replicas::Registry,
     requests::{Requests, Router},
     view::GroupView,

@@ -1,7 +1,9 @@
 //! The metrics of replicas: of all together, and of a bounded number of groups one by one.
 
-use super::{Family, Labels, NodeMetrics, family::label};
-use crate::{nodes::is_majority_gone, replicas::LocalReplica, shard::Survey, view::ReplicaState};
+use super::{Family, Labels, NodeMetrics};
+use crate::{
+    cluster::is_majority_gone, counters::label, inbox::Survey, replicas::LocalReplica, view::ReplicaState,
+};
 use quorate_consensus::ReplicaLag;
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{
@@ -81,7 +83,7 @@ impl NodeMetrics {
             survey.iter().flat_map(|(_, lags)| lags).map(|lag| (lag.group, *lag)).collect();
         let groups =
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
-        let shown: Vec<_> = groups.clone().take(self.services.config.current().metrics_groups_max).collect();
+        let shown: Vec<_> = groups.clone().take(self.config.current().metrics_groups_max).collect();
         let labels = |name: &GroupName| -> Labels {
             vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
         };

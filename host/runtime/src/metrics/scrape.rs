@@ -1,17 +1,23 @@
 //! All metrics of a node, as they are at a moment.
 
-use super::{Family, calls, family::label};
+use super::Family;
 use crate::{
-    Node, NodeConfig,
-    nodes::Cluster,
+    LiveConfig,
+    cluster::Cluster,
+    counters::{Metrics, calls, label},
+    health::StorageHealth,
+    inbox::{ShardInbox, Survey},
+    meters::Meters,
+    pool::Workers,
+    quotas::TenantQuotas,
     replicas::{Registry, ReplicaViews},
-    services::Services,
-    shard::Survey,
+    traces::Traces,
+    waiters::Waiters,
 };
 use quorate_machine::Engine;
 use quorate_proto::errors;
 use quorate_tls::Certificates;
-use quorate_transport::spawn_blocking_on;
+use quorate_transport::{Background, spawn_blocking_on};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -20,52 +26,64 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Shows what a node has counted and measured.
 pub struct NodeMetrics {
-    pub(crate) config: Arc<NodeConfig>,
     pub(crate) engine: Engine,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) services: Services,
+    pub(crate) config: LiveConfig,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) waiters: Arc<Waiters>,
+    pub(crate) traces: Arc<Traces>,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) meters: Arc<Meters>,
+    pub(crate) quotas: Arc<TenantQuotas>,
+    pub(crate) background: Arc<Background>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) views: Arc<ReplicaViews>,
 }
 
 crate::thread_safety::threads_share!(NodeMetrics {
-    config,
     engine,
     cluster,
     registry,
-    services,
+    config,
+    metrics,
+    inbox,
+    waiters,
+    traces,
+    workers,
+    health,
+    meters,
+    quotas,
+    background,
     certificates,
     views
 });
 
-impl Node {
-    /// What `write` makes of all metrics of this node; none: it panicked. With many groups that takes a core for tens
-    /// of milliseconds, so a thread does it that gives way to commands.
-    pub async fn write_metrics<T: Send + 'static>(
-        self: &Arc<Self>,
+impl NodeMetrics {
+    /// Collects all metrics and passes them to `write` on a background thread. Returns `None` if that panics.
+    pub(crate) async fn write<T: Send + 'static>(
+        self: Arc<Self>,
         write: impl FnOnce(Vec<Family>) -> T + Send + 'static,
     ) -> Option<T> {
-        let survey = timeout(SURVEY_TIMEOUT, self.metrics.services.inbox.survey()).await;
-        let (node, survey) = (self.clone(), survey.ok().and_then(Result::ok));
-        let written = spawn_blocking_on(&self.metrics.services.background.handle(), move || {
-            let mut families = node.metrics.families(survey.as_ref());
-            families.extend(node.metrics.tenants(&node.quotas));
-            families.push(node.metrics.giving_way());
+        let survey = timeout(SURVEY_TIMEOUT, self.inbox.survey()).await.ok().and_then(Result::ok);
+        let written = spawn_blocking_on(&self.background.handle(), move || {
+            let mut families = self.families(survey.as_ref());
+            families.extend(self.tenants(&self.quotas));
+            families.push(self.giving_way());
             write(families)
         });
         written.await.ok()
     }
-}
 
-impl NodeMetrics {
     /// Counts a request that was answered with an error of this reason.
     pub fn note_refusal(&self, reason: &str) {
-        self.services.metrics.note_refusal(reason);
+        self.metrics.note_refusal(reason);
     }
 
     fn families(&self, survey: Option<&Survey>) -> Vec<Family> {
-        let mut families = calls::families(&self.services.metrics.calls);
+        let mut families = calls::families(&self.metrics.calls);
         families.extend(self.requests());
         families.extend(self.replicas(survey));
         families.extend(self.system());
@@ -74,7 +92,7 @@ impl NodeMetrics {
 
     /// What became of requests, and where they spend their time.
     fn requests(&self) -> Vec<Family> {
-        let Services { metrics, inbox, waiters, traces, .. } = &self.services;
+        let Self { metrics, inbox, waiters, traces, .. } = self;
         let refusals = errors::ALL.iter().zip(&metrics.refusals).filter(|(kind, _)| kind.code.is_some());
         let hops = [
             ("inbox", inbox.waits()),
@@ -85,8 +103,8 @@ impl NodeMetrics {
         let (taken, lost) = traces.told();
         let queues = [
             ("inbox", inbox.count()),
-            ("apply", self.services.workers.apply.waiting()),
-            ("observe", self.services.workers.observe.waiting()),
+            ("apply", self.workers.apply.waiting()),
+            ("observe", self.workers.observe.waiting()),
         ];
         vec![
             Family::counters(

@@ -1,6 +1,7 @@
 //! The metrics of the process, its disk, its clock and its connections to other nodes.
 
-use super::{Family, Labels, NodeMetrics, family::label};
+use super::{Family, Labels, NodeMetrics};
+use crate::counters::label;
 use quorate_tls::{Lifetime, Role};
 use quorate_types::Level;
 use rustix::{
@@ -48,7 +49,7 @@ fn known<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {
 
 impl NodeMetrics {
     pub(super) fn system(&self) -> Vec<Family> {
-        let started = self.services.metrics.started.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let started = self.metrics.started.duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut families = vec![
             Family::counters(
                 "process_cpu_seconds_total",
@@ -85,7 +86,7 @@ impl NodeMetrics {
             Family::gauge(
                 "quorate_plugin_instances_max",
                 "Maximum number of live plugin instances.",
-                u64::from(self.config.plugin_instances_max),
+                u64::from(self.cluster.config.plugin_instances_max),
             ),
             Family::gauge(
                 "quorate_plugin_memory_bytes",
@@ -101,13 +102,13 @@ impl NodeMetrics {
 
     /// The node's disk, its clock, and whether it takes part.
     fn node(&self) -> Vec<Family> {
-        let disk = statvfs(&self.config.data_folder).ok();
+        let disk = statvfs(&self.cluster.config.data_folder).ok();
         let bytes = |blocks: fn(&rustix::fs::StatVfs) -> u64| {
             disk.as_ref().map(|disk| blocks(disk).saturating_mul(disk.f_frsize))
         };
         let ahead_ms =
             self.cluster.clocks.borrow().off_ms.get(&self.cluster.node()).copied().unwrap_or_default();
-        let takes_part = self.services.health.failure().is_none() && self.cluster.outside().is_none();
+        let takes_part = self.health.failure().is_none() && self.cluster.outside().is_none();
         vec![
             Family::gauges(
                 "quorate_disk_free_bytes",

@@ -27,12 +27,12 @@ fn quotas(
 impl NodeMetrics {
     /// Every node has this, of itself.
     pub(super) fn giving_way(&self) -> Family {
-        let tenants = self.services.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
+        let tenants = self.meters.all().into_iter().filter(|(_, meter)| meter.load().gives_way());
         Family::gauges(
             "quorate_tenant_gives_way",
             "1 for each tenant that is throttled on this node to protect a tenant with a much lighter load.",
             tenants
-                .take(self.services.config.current().metrics_groups_max)
+                .take(self.config.current().metrics_groups_max)
                 .map(|(tenant, _)| (vec![("tenant", tenant)], 1_u64)),
         )
     }
@@ -41,7 +41,7 @@ impl NodeMetrics {
         let (mut used, mut allowed) = (Vec::new(), Vec::new());
         let state = self.cluster.catalog_state();
         let shares = counted.shares(self.cluster.node(), None);
-        let shown = if shares.is_some() { self.services.config.current().metrics_groups_max } else { 0 };
+        let shown = if shares.is_some() { self.config.current().metrics_groups_max } else { 0 };
         for tenant in state.access().tenants().take(shown) {
             let share = shares.as_ref().and_then(|shares| shares.get(&tenant.name)).copied();
             let usage = state.usage(tenant.name.as_str());

@@ -1,7 +1,13 @@
 //! Whether the replicas of a restarted node have caught up, so that a rolling restart may continue with the next node.
 
-use super::{Cluster, is_majority_gone};
-use crate::{Deadline, control::Control, replicas::Registry, requests::Requests, view::ReplicaState};
+use crate::{
+    Deadline,
+    cluster::{Cluster, is_majority_gone},
+    controller::Control,
+    replicas::Registry,
+    requests::Requests,
+    view::ReplicaState,
+};
 use futures::{StreamExt, stream};
 use quorate_types::GroupId;
 use std::{

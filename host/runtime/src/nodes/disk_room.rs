@@ -1,7 +1,7 @@
 //! A disk that was full and has room again.
 
 use super::Nodes;
-use crate::shard::StorageFailure;
+use crate::health::StorageFailure;
 use rustix::fs::statvfs;
 use std::{future, path::Path, time::Duration};
 

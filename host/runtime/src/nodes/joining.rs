@@ -1,12 +1,12 @@
 //! How this node comes to belong to a cluster: it asks the other nodes that are listed, and opens its replica
 //! of the catalog once it does.
 
-use super::{Cluster, Standing};
 use crate::{
+    applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
+    cluster::{Cluster, Standing},
+    health::{StorageFailure, StorageHealth},
     peers::PeerReceiver,
-    replicas::{OpenError, ReplicaOpener},
-    shard::{StorageFailure, StorageHealth},
 };
 use futures::future::join_all;
 use quorate_node::{Answers, Bootstrap, BootstrapStep, BootstrapWait, NotMet};

@@ -1,10 +1,6 @@
 //! The nodes of the cluster: which there are, how this one is, and which are to be emptied.
 
-mod alarms;
 mod catch_up;
-mod client_addresses;
-mod clock_alarm;
-mod cluster;
 mod disk_room;
 mod finalization;
 mod joining;
@@ -12,26 +8,22 @@ mod passed_on;
 mod pods;
 mod readiness;
 mod removal;
-mod standing;
 mod troubles;
 
 pub(crate) use catch_up::CatchUp;
-pub(crate) use client_addresses::ClientAddresses;
-pub(crate) use clock_alarm::log_clocks;
-pub(crate) use cluster::{Cluster, is_majority_gone};
 pub use finalization::ClusterVersion;
 pub(crate) use joining::Joining;
-pub(crate) use standing::Standing;
-pub(crate) use troubles::{HeardTroubles, TroubleReporter};
+pub(crate) use troubles::TroubleReporter;
 
 use crate::{
     Deadline, NodeConfig, RequestError,
     catalog::Catalog,
     certificates,
-    control::Control,
+    cluster::{Cluster, Standing},
+    controller::Control,
+    health::StorageHealth,
     replicas::ReplicaViews,
     requests::Requests,
-    shard::StorageHealth,
     view::{NodeStatus, NodeView},
 };
 use quorate_catalog::{CatalogReply, Change};
@@ -55,6 +47,12 @@ pub struct Nodes {
 }
 
 impl Nodes {
+    /// Where clients reach another node, if that is not where nodes do.
+    #[must_use]
+    pub fn client_address(&self, node: NodeId) -> Option<String> {
+        self.cluster.client_addresses.get(node)
+    }
+
     /// Connections that this node can have beside its disk, of clients and other nodes together.
     #[must_use]
     pub fn connections_max(&self) -> usize {

@@ -1,7 +1,7 @@
 //! Joining with `node = "ordinal"`, where a pod that lost its volume takes a new ID at its old address.
 
 use super::{Joining, joining::ANSWER_TIMEOUT};
-use crate::{blocking::run_blocking, shard::StorageFailure};
+use crate::{blocking::run_blocking, health::StorageFailure};
 use futures::future::join_all;
 use quorate_node::{NotMet, ordinal};
 use quorate_transport::{CallError, HelloRefused};

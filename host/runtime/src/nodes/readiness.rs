@@ -1,7 +1,7 @@
 //! Whether load balancers should send requests to this node.
 
-use super::{Nodes, is_majority_gone};
-use crate::{LiveConfig, clock};
+use super::Nodes;
+use crate::{LiveConfig, clock, cluster::is_majority_gone};
 use futures::{Stream, stream};
 use quorate_node::Isolation;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::{
     Deadline, RequestError,
     blocking::run_blocking,
     clock,
-    quotas::Meters,
+    meters::Meters,
     thread_priority::{Priority, compilers, cores_of_lowest_priority},
 };
 use bytes::Bytes;

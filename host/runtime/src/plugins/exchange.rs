@@ -1,7 +1,7 @@
 //! The bytes of plugins: on this node's disk, and on their way between nodes.
 
 use super::StoredPlugins;
-use crate::{Deadline, RequestError, blocking::run_blocking, nodes::Cluster, shard::StorageFailure};
+use crate::{Deadline, RequestError, blocking::run_blocking, cluster::Cluster, health::StorageFailure};
 use bytes::Bytes;
 use quorate_transport::PluginSendError;
 use quorate_types::{NodeId, PluginDigest};

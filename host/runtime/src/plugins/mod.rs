@@ -14,7 +14,7 @@ pub(crate) use examiner::Examiner;
 pub(crate) use exchange::PluginBytes;
 pub(crate) use stored::StoredPlugins;
 
-use crate::{Deadline, RequestError, catalog::Catalog, nodes::Cluster, shard::StorageHealth};
+use crate::{Deadline, RequestError, catalog::Catalog, cluster::Cluster, health::StorageHealth};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_catalog::{CatalogReply, Change, PluginToPublish, PublishedPlugin};

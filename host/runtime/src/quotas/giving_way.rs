@@ -24,7 +24,7 @@ impl TenantQuotas {
                 let now = clock::monotonic();
                 let groups = self.groups_giving_way(now.saturating_sub(mem::replace(&mut decided, now)));
                 if groups != told {
-                    self.services.inbox.feedback([Input::GiveWay(groups.clone())]);
+                    self.inbox.feedback([Input::GiveWay(groups.clone())]);
                     told = groups;
                 }
             }
@@ -36,7 +36,7 @@ impl TenantQuotas {
 
     fn groups_giving_way(&self, elapsed: Duration) -> GivingWay {
         let (state, catalog) = (self.cluster.catalog_state(), catalog_group().name);
-        let mut meters = self.services.meters.all();
+        let mut meters = self.meters.all();
         meters.retain(|(tenant, _)| tenant != catalog.tenant());
         let loads = meters.iter().map(|(tenant, meter)| (&**meter.load(), weight(&state, tenant)));
         let any_gives_way = decide_who_gives_way(&loads.collect::<Vec<_>>(), elapsed);

@@ -1,7 +1,10 @@
 //! The look at all tenants that a node takes every second.
 
 use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
-use crate::{Deadline, applying::Caller, clock, replicas::LocalReplica};
+use crate::{
+    Deadline, clock,
+    replicas::{Caller, LocalReplica},
+};
 use quorate_catalog::{CatalogState, Tenant, catalog_group};
 use quorate_node::{
     applying::ApplyInput,
@@ -46,7 +49,7 @@ impl TenantQuotas {
     async fn look(&self, known: &mut Known, now: Duration) {
         let elapsed = now.saturating_sub(mem::replace(&mut known.looked, now));
         let state = self.cluster.catalog_state();
-        let (meters, leading) = (self.services.meters.all(), self.leading(&state));
+        let (meters, leading) = (self.meters.all(), self.leading(&state));
         let mut uses = uses(&state, &meters, &leading, elapsed);
         self.add_held(&state, &mut uses);
         self.add_full_memory(&state, &mut uses);
@@ -57,10 +60,10 @@ impl TenantQuotas {
         }
         let state = self.cluster.catalog_state();
         let weights = weights(&state);
-        self.services.workers.set_weights(&weights);
+        self.workers.set_weights(&weights);
         self.watches.set_weights(weights.clone());
         self.uploads.set_weights(weights.clone());
-        self.services.inbox.set_weights(weights);
+        self.inbox.set_weights(weights);
         limit(&state, &known.parts, now, &meters);
         fill(&state, known, now, &leading);
         self.note_remote_activity().await;

@@ -5,16 +5,15 @@ mod giving_way;
 mod held;
 mod look;
 mod management;
-mod meters;
 mod tasks;
 
 pub use held::Held;
 pub use management::ManagementPermit;
-pub(crate) use meters::Meters;
 pub use tasks::ConnectionTasks;
 
 use crate::{
-    Deadline, RequestError, catalog::Catalog, clock, nodes::Cluster, replicas::Registry, services::Services,
+    Deadline, LiveConfig, RequestError, catalog::Catalog, clock, cluster::Cluster, inbox::ShardInbox,
+    meters::Meters, pool::Workers, replicas::Registry,
 };
 use held::Holdings;
 use management::Management;
@@ -45,7 +44,10 @@ pub struct TenantQuotas {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
     registry: Arc<Registry>,
-    services: Services,
+    inbox: Arc<ShardInbox>,
+    meters: Arc<Meters>,
+    workers: Arc<Workers>,
+    background: Arc<Background>,
     /// What all nodes have said, while this one leads the catalog.
     division: Mutex<Division>,
     watches: Arc<Holdings>,
@@ -58,23 +60,29 @@ pub struct TenantQuotas {
 
 impl TenantQuotas {
     pub(crate) fn new(
-        cluster: Arc<Cluster>,
         catalog: Arc<Catalog>,
-        registry: Arc<Registry>,
-        services: Services,
+        live_config: LiveConfig,
+        inbox: Arc<ShardInbox>,
+        meters: Arc<Meters>,
+        workers: Arc<Workers>,
+        background: Arc<Background>,
     ) -> Self {
+        let (cluster, registry) = (catalog.cluster.clone(), catalog.registry.clone());
         let config = &cluster.config;
         let watches = Holdings::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
         let uploads = Holdings::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
         // How many there may be of all tenants is decided where they are accepted.
         let connections = Holdings::new("connections", "the pool of connection slots", usize::MAX);
         let (division, lowest) = (Mutex::default(), Arc::new(tasks::lowest()));
-        let management = Management::new(services.config.clone());
+        let management = Management::new(live_config);
         Self {
             cluster,
             catalog,
             registry,
-            services,
+            inbox,
+            meters,
+            workers,
+            background,
             division,
             watches,
             uploads,
@@ -112,8 +120,8 @@ impl TenantQuotas {
         let (mut runtime, mut pause) = (Handle::current(), Duration::ZERO);
         if held.place > WATCHES_SERVED_AT_ONCE {
             let steps = u32::try_from(held.place % GATHERING_STEPS).unwrap_or_default();
-            (runtime, pause) = (self.services.background.handle(), GATHERING + GATHERING_STEP * steps);
-            let meter = self.services.meters.of(tenant);
+            (runtime, pause) = (self.background.handle(), GATHERING + GATHERING_STEP * steps);
+            let meter = self.meters.of(tenant);
             connection.inspect(|connection| connection.give_way_while(move || meter.load().gives_way()));
         }
         let tasks = ConnectionTasks::on(runtime);

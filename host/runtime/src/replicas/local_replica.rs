@@ -1,14 +1,13 @@
 //! A replica on this node, as it is seen from outside of its workers.
 
-use super::{applied_index::AppliedIndex, events::Events, plugin_log::PluginLog};
+use super::{
+    ApplyQueue, ApplyWork, Caller, applied_index::AppliedIndex, events::Events, plugin_log::PluginLog,
+};
 use crate::{
-    applying::{ApplyWork, ApplyWorker, Caller, Mailbox},
     clock,
-    metrics::GroupCounters,
-    requests::ReadTicket,
-    services::Services,
-    thread_priority::takes_short_turns,
+    counters::GroupCounters,
     view::{ReplicaState, SnapshotFailureView},
+    waiters::ReadTicket,
 };
 use quorate_consensus::Role;
 use quorate_node::{
@@ -22,7 +21,7 @@ use quorate_replica::{
     ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo},
 };
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
-use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, ReplicaId};
+use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, NodeId, ReplicaId};
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
@@ -70,7 +69,7 @@ pub(crate) struct ReplicaShared {
     checkpoint_mode: Mutex<CheckpointMode>,
     /// Entries that ask something of the machine between two comparisons of the replicas.
     pub(crate) check_entries: u64,
-    pub(crate) services: Services,
+    node: NodeId,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) history: Arc<GroupHistory>,
     pub(crate) state: Arc<GroupState>,
@@ -80,7 +79,7 @@ pub(crate) struct ReplicaShared {
     /// The last entry that is applied, for those who wait for it.
     pub(crate) applied: AppliedIndex,
     /// The mailbox of apply, once there is one.
-    pub(crate) apply: OnceLock<Weak<Mailbox<ApplyWorker>>>,
+    pub(crate) apply: OnceLock<Weak<dyn ApplyQueue>>,
     /// Whether the group takes no commands, as of the last entry that is applied.
     pub(crate) frozen: AtomicBool,
     /// What the group's plugin was called for while the replica led.
@@ -101,14 +100,14 @@ impl ReplicaShared {
         limits: &GroupLimits,
         kind: MachineKind,
         check_entries: u64,
-        services: Services,
+        node: NodeId,
+        meter: Arc<Meter>,
         stores: ReplicaStores,
         log: Arc<PluginLog>,
         progress: Progress,
     ) -> Self {
         let lead = RoleChange { role: Role::Follower, term: 0, leader: None };
         let ReplicaStores { state, snapshots, history } = stores;
-        let meter = services.meters.of(info.name.tenant());
         Self {
             group: info.id,
             replica,
@@ -117,7 +116,7 @@ impl ReplicaShared {
             kind,
             checkpoint_mode: Mutex::default(),
             check_entries,
-            services,
+            node,
             snapshots,
             history,
             state,
@@ -140,8 +139,7 @@ impl ReplicaShared {
 
     /// Notes that a snapshot could not be taken.
     pub(crate) fn note_snapshot_failure(&self, why: String) {
-        self.services.metrics.snapshots_failed.add(1);
-        let (node, replica) = (self.services.node, self.replica);
+        let (node, replica) = (self.node, self.replica);
         let failure = &mut self.progress().snapshot_failure;
         let since_ms = failure.as_ref().map_or_else(|| clock::now().wall_ms, |failure| failure.since_ms);
         *failure = Some(SnapshotFailureView { node, replica, why, since_ms });
@@ -199,13 +197,13 @@ impl ReplicaShared {
 
     /// Which replica it is, and where.
     pub(crate) fn place(&self) -> ReplicaPlace {
-        ReplicaPlace { group: self.group, replica: self.replica, node: self.services.node }
+        ReplicaPlace { group: self.group, replica: self.replica, node: self.node }
     }
 
     /// Hands work to apply, unless the replica is gone.
     pub(crate) fn tell_apply(&self, work: impl Into<ApplyWork>) {
         if let Some(apply) = self.apply.get().and_then(Weak::upgrade) {
-            apply.push(work.into());
+            apply.send(work.into());
         }
     }
 
@@ -221,13 +219,13 @@ impl ReplicaShared {
 /// A replica with the mailbox of its apply worker.
 pub(crate) struct LocalReplica {
     pub(crate) shared: Arc<ReplicaShared>,
-    pub(crate) apply: Arc<Mailbox<ApplyWorker>>,
+    pub(crate) apply: Arc<dyn ApplyQueue>,
 }
 
 impl LocalReplica {
     /// Hands work to apply, behind all that waits there.
     pub(crate) fn apply(&self, work: impl Into<ApplyWork>) {
-        self.apply.push(work.into());
+        self.apply.clone().send(work.into());
     }
 
     /// Has a read answered once this index is applied. An idle apply worker would only be woken to pass it on, so the
@@ -235,6 +233,6 @@ impl LocalReplica {
     pub(crate) fn read(&self, index: u64, ticket: ReadTicket) {
         let wants_state = !ticket.requests.is_empty();
         let read = ApplyInput::Read { index, who: Caller::Read(ticket), wants_state };
-        self.apply.work_here_or_push(read.into(), |worker| takes_short_turns() && worker.reads_at_once());
+        self.apply.clone().send_read(read.into());
     }
 }

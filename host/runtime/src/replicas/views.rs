@@ -3,9 +3,9 @@
 use super::{LocalReplica, LocalWitness, Registry};
 use crate::{
     blocking::run_blocking,
-    control::Control,
-    nodes::Cluster,
-    shard::{StorageHealth, raft_failed},
+    cluster::Cluster,
+    controller::Control,
+    health::StorageHealth,
     view::{MemberView, ReplicaRole, ReplicaState, ReplicaView},
 };
 use bytes::Bytes;
@@ -233,4 +233,14 @@ fn idle_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaSta
         upgrade_waits_for: String::new(),
         poison: Poison::default(),
     }
+}
+
+/// Explains why raft cannot go on with a replica. Most often its disk has lost entries that it acknowledged.
+pub(crate) fn raft_failed(cause: &str) -> String {
+    format!(
+        "raft cannot continue from this replica's log ({cause}): if this recurs after a node restart, the \
+         data on disk is incomplete or corrupt; remove the replica with `quorate group members remove` and \
+         add a new one with `quorate group members add`; for a catalog replica, start the node with an \
+         empty data directory and a new node ID"
+    )
 }

@@ -19,7 +19,7 @@ struct WitnessState {
 }
 
 impl LocalWitness {
-    pub(super) fn new(group: GroupId, replica: ReplicaId) -> Self {
+    pub(crate) fn new(group: GroupId, replica: ReplicaId) -> Self {
         let lead = RoleChange { role: Role::Follower, term: 0, leader: None };
         Self { group, replica, state: Mutex::new(WitnessState { lead, failure: None }) }
     }

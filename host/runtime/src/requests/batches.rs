@@ -1,20 +1,22 @@
-//! Commands of many callers on their way at once: handed on together, and answered as their entries are
-//! applied.
+//! The submission path for commands: admission, metering, deadlines and tracing. A single command is a batch of one.
 
-use super::{
-    Requests, admit, inbox_error, meter, refuse_catalog,
-    waiters::{BatchAnswers, Waiting},
-};
+use super::{Requests, inbox_error, rate_exceeded, refuse_catalog};
 use crate::{
-    RequestError,
-    replicas::LocalReplica,
+    Deadline, RequestError, clock,
+    replicas::{LocalReplica, ReplicaShared},
     traces::{Followed, Span},
     view::Submitted,
+    waiters::{BatchAnswers, Waiting},
 };
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_node::requests::Unanswered;
 use quorate_types::{GroupId, TraceContext};
-use std::{collections::BTreeMap, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::Pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{
     sync::mpsc,
     time::{Instant, Sleep, sleep},
@@ -22,6 +24,8 @@ use tokio::{
 
 /// The time until the deadlines are looked at while there is none.
 const LOOK_AGAIN: Duration = Duration::from_secs(3600);
+/// Longer timeouts are shortened to this, so that adding one to the current time cannot overflow.
+const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// One command of many.
 #[derive(Debug)]
@@ -113,27 +117,64 @@ impl Batches {
     /// Hands commands on to their group, which gets them in this order, and does not wait. Returns those that
     /// are refused at once; behind one that is beyond its tenant's rate, none is taken.
     pub fn submit(&mut self, group: GroupId, commands: Vec<BatchedCommand>) -> Vec<BatchedOutcome> {
-        let replica = match refuse_catalog(group).and_then(|()| self.requests.router.replica(group)) {
-            Ok(replica) => replica,
-            Err(error) => {
-                let refused = commands.into_iter().map(|command| (command.sequence, Err(error.clone())));
-                return refused.collect();
+        match refuse_catalog(group) {
+            Ok(()) => self.enqueue(group, commands, None),
+            Err(error) => refuse_all(&commands, &error),
+        }
+    }
+
+    /// Submits a batch of one command and waits for its outcome. The group may be the catalog.
+    pub(super) async fn submit_one(
+        &mut self,
+        group: GroupId,
+        command: Command,
+        call: Deadline,
+    ) -> Result<Submitted, RequestError> {
+        let deadline = Instant::now() + call.remaining().min(TIMEOUT_MAX);
+        let command = BatchedCommand { sequence: 0, command, deadline, span: None };
+        let mut outcomes = self.enqueue(group, vec![command], Some(call));
+        loop {
+            match outcomes.pop() {
+                Some((_, outcome)) => return outcome,
+                None => outcomes = self.next().await,
             }
+        }
+    }
+
+    /// Admits, meters and traces commands, and queues them for the shard. Returns those that it refuses.
+    ///
+    /// `call` is the deadline of a unary call, which may already have spent time resolving its group. That time counts
+    /// towards the command's latency, and an expired call is refused while its outcome is still certain.
+    fn enqueue(
+        &mut self,
+        group: GroupId,
+        commands: Vec<BatchedCommand>,
+        call: Option<Deadline>,
+    ) -> Vec<BatchedOutcome> {
+        let Requests { router, inbox, waiters, metrics, traces, .. } = &*self.requests;
+        let replica = match router.replica(group) {
+            Ok(replica) => replica,
+            Err(error) => return refuse_all(&commands, &error),
         };
-        let begun = self.requests.services.metrics.begin();
-        let (taken, mut pending, mut refused) = admit_each(&replica, commands);
+        let is_timed = metrics.of_requests && !group.is_catalog();
+        let begun = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
+        let (taken, mut pending, mut refused) = admit_each(&replica, commands, call);
         if taken.is_empty() {
             return refused;
         }
-        let services = &self.requests.services;
-        let waiting = services.waiters.wait_for_all(taken.len(), self.reply.clone());
+        let waiting = waiters.wait_for_all(taken.len(), self.reply.clone());
         let first = waiting.request();
         for (request, command) in (first.0..).map(RequestId).zip(&mut pending) {
             let context = command.span.as_ref().map(Span::context).or(self.trace.as_ref()).cloned();
-            command.followed = services.traces.follow(request, context);
+            command.followed = traces.follow(request, context);
         }
+        // Session keep-alives arrive singly, and have their own capacity in the inbox.
+        let is_keep_alive = matches!(&taken[..], [command] if command.is_sign_of_life());
         let together = Input::group(group, GroupInput::Commands { first, commands: taken });
-        if let Err(error) = services.inbox.request(replica.shared.info.name.tenant(), together) {
+        let tenant = replica.shared.info.name.tenant();
+        let queued =
+            if is_keep_alive { inbox.sign_of_life(together) } else { inbox.request(tenant, together) };
+        if let Err(error) = queued {
             let error = inbox_error(error);
             refused.extend(pending.iter().map(|command| (command.sequence, Err(error.clone()))));
             return refused;
@@ -172,7 +213,7 @@ impl Batches {
 
     fn outcomes(&mut self, answers: BatchAnswers) -> Vec<BatchedOutcome> {
         let mut outcomes = Vec::with_capacity(answers.len());
-        let now = self.requests.services.metrics.begin();
+        let now = self.requests.metrics.begin();
         for (request, answer) in answers {
             let Some((first, batch)) = self.batches.range_mut(..=request).next_back() else { continue };
             let place = usize::try_from(request.0 - first.0).unwrap_or(usize::MAX);
@@ -188,7 +229,7 @@ impl Batches {
             self.unanswered_bytes -= command.bytes;
             let outcome = self.requests.submitted(group, command.bytes, answer);
             match (&outcome, took, command.span) {
-                (Ok(_), Some(took), _) => self.requests.services.metrics.commands_took.note(took),
+                (Ok(_), Some(took), _) => self.requests.metrics.commands_took.note(took),
                 (Err(error), _, Some(mut span)) => span.fail(error.reason()),
                 (Ok(_), None, _) | (Err(_), _, None) => {}
             }
@@ -219,17 +260,18 @@ impl Batches {
 fn admit_each(
     replica: &LocalReplica,
     commands: Vec<BatchedCommand>,
+    call: Option<Deadline>,
 ) -> (Vec<Command>, Vec<Pending>, Vec<BatchedOutcome>) {
     let (mut taken, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
     let (mut refused, mut rate) = (Vec::new(), Ok(()));
     for BatchedCommand { sequence, command, deadline, span } in commands {
         let admitted = admit(&replica.shared, &command).and_then(|()| {
             if rate.is_ok() {
-                rate = meter(&replica.shared, false);
+                rate = meter(&replica.shared, command.is_sign_of_life());
             }
             rate.clone()
         });
-        match admitted {
+        match admitted.and_then(|()| call.map_or(Ok(()), refuse_expired)) {
             Ok(()) => {
                 let bytes = command.size();
                 pending.push(Pending { sequence, bytes, deadline, span, followed: None });
@@ -239,4 +281,44 @@ fn admit_each(
         }
     }
     (taken, pending, refused)
+}
+
+/// Refuses what the group would not take.
+fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
+    let (group, bytes) = (replica.group, command.size());
+    let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
+    if bytes > bytes_max {
+        return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
+    }
+    // What is on its way already is refused where it stands in the log. A command of a session may have been
+    // applied before.
+    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
+        return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
+    }
+    Ok(())
+}
+
+/// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
+/// of sessions are never refused. What a replica that does not lead is given goes no further.
+fn meter(replica: &ReplicaShared, is_sign_of_life: bool) -> Result<(), RequestError> {
+    if !replica.leads() {
+        return Ok(());
+    }
+    if is_sign_of_life {
+        replica.meter.charge_commands(1);
+        return Ok(());
+    }
+    replica.meter.take_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
+}
+
+fn refuse_expired(call: Deadline) -> Result<(), RequestError> {
+    if call.remaining().is_zero() {
+        let what = "the command to be admitted".to_owned();
+        return Err(RequestError::DeadlineExceeded { what, waited: call.waited() });
+    }
+    Ok(())
+}
+
+fn refuse_all(commands: &[BatchedCommand], error: &RequestError) -> Vec<BatchedOutcome> {
+    commands.iter().map(|command| (command.sequence, Err(error.clone()))).collect()
 }

@@ -3,21 +3,18 @@
 mod batches;
 mod reads;
 mod router;
-mod waiters;
 
 pub use batches::{BatchedCommand, BatchedOutcome, Batches};
 pub(crate) use router::Router;
-pub(crate) use waiters::{ReadFailure, ReadTicket, Waiter, Waiters};
 
 use crate::{
     Deadline, NodeConfig, RequestError,
-    applying::Caller,
-    clock,
-    replicas::{EventReceiver, EventsSince, ReplicaShared},
-    services::Services,
-    shard::InboxError,
-    traces::current_trace,
+    counters::Metrics,
+    inbox::{InboxError, ShardInbox},
+    replicas::{Caller, EventReceiver, EventsSince, ReplicaShared},
+    traces::{Traces, current_trace},
     view::{SnapshotTaken, Submitted},
+    waiters::{Waiter, Waiters, answered},
 };
 use quorate_consensus::{Command, Input, ReplicaStatus, Request};
 use quorate_node::{
@@ -27,14 +24,9 @@ use quorate_node::{
     watching::{EventId, GroupEvent},
 };
 use quorate_types::GroupId;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use waiters::answered;
 
 /// The pause before a read that nobody could answer is tried again.
 const READ_RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -44,25 +36,39 @@ const READ_ATTEMPT_ELECTIONS: u32 = 2;
 /// Hands requests to the replicas on this node, and waits for what comes of them.
 pub struct Requests {
     pub(crate) router: Arc<Router>,
-    services: Services,
+    inbox: Arc<ShardInbox>,
+    waiters: Arc<Waiters>,
+    metrics: Arc<Metrics>,
+    traces: Arc<Traces>,
     attempts: ReadAttempts,
     stopping: CancellationToken,
 }
 
-crate::thread_safety::threads_share!(Requests { router, services, attempts, stopping });
+crate::thread_safety::threads_share!(Requests {
+    router,
+    inbox,
+    waiters,
+    metrics,
+    traces,
+    attempts,
+    stopping
+});
 
 impl Requests {
     pub(crate) fn new(
         config: &NodeConfig,
         router: Arc<Router>,
-        services: Services,
+        inbox: Arc<ShardInbox>,
+        waiters: Arc<Waiters>,
+        metrics: Arc<Metrics>,
+        traces: Arc<Traces>,
         stopping: CancellationToken,
     ) -> Self {
         let attempts = ReadAttempts {
             attempt_max: config.election_timeout * READ_ATTEMPT_ELECTIONS,
             pause: READ_RETRY_PAUSE,
         };
-        Self { router, services, attempts, stopping }
+        Self { router, inbox, waiters, metrics, traces, attempts, stopping }
     }
 
     /// Replicates a command and answers once it is applied, now or before. Only at the leader of the group.
@@ -73,17 +79,13 @@ impl Requests {
     /// When this did not have the command applied, or nobody can tell: [`RequestError::OutcomeUnknown`]. A command
     /// with a ticket may then be submitted again.
     pub async fn submit(
-        &self,
+        self: &Arc<Self>,
         group: GroupId,
         command: impl Into<Command>,
         deadline: Deadline,
     ) -> Result<Submitted, RequestError> {
         refuse_catalog(group)?;
-        let submitted = self.propose(group, command.into(), deadline).await?;
-        if self.services.metrics.of_requests {
-            self.services.metrics.commands_took.note(deadline.waited());
-        }
-        Ok(submitted)
+        self.propose(group, command.into(), deadline).await
     }
 
     /// Opens a session, whose ID is in the outcome.
@@ -91,7 +93,7 @@ impl Requests {
     /// # Errors
     /// Those of [`submit`](Self::submit).
     pub async fn open_session(
-        &self,
+        self: &Arc<Self>,
         group: GroupId,
         timeout_ms: u64,
         deadline: Deadline,
@@ -102,31 +104,12 @@ impl Requests {
 
     /// Replicates a command, also of the catalog. Hands it on before it first waits.
     pub(crate) async fn propose(
-        &self,
+        self: &Arc<Self>,
         group: GroupId,
         command: Command,
         deadline: Deadline,
     ) -> Result<Submitted, RequestError> {
-        let replica = self.router.replica(group)?;
-        let bytes = command.size();
-        admit(&replica.shared, &command)?;
-        let is_sign_of_life = command.is_sign_of_life();
-        meter(&replica.shared, is_sign_of_life)?;
-        if deadline.remaining().is_zero() {
-            let what = "the command to be admitted".to_owned();
-            return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
-        }
-        let (reply, answer) = oneshot::channel();
-        let waiting = self.services.waiters.wait(Waiter::Answer(reply));
-        let propose = Input::request(group, waiting.request(), Request::Propose(command));
-        let _followed = self.services.traces.follow(waiting.request(), current_trace());
-        let inbox = &self.services.inbox;
-        let tenant = replica.shared.info.name.tenant();
-        let taken =
-            if is_sign_of_life { inbox.sign_of_life(propose) } else { inbox.request(tenant, propose) };
-        drop(replica);
-        taken.map_err(inbox_error)?;
-        self.submitted(group, bytes, answered(deadline, answer).await)
+        Batches::new(self.clone()).in_trace(current_trace()).submit_one(group, command, deadline).await
     }
 
     /// What came of a command of so many bytes, for whoever has submitted it.
@@ -156,8 +139,8 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Answer, Unanswered> {
         let (reply, answer) = oneshot::channel();
-        let waiting = self.services.waiters.wait(Waiter::Answer(reply));
-        self.services.inbox.feedback([Input::request(group, waiting.request(), request)]);
+        let waiting = self.waiters.wait(Waiter::Answer(reply));
+        self.inbox.feedback([Input::request(group, waiting.request(), request)]);
         answered(deadline, answer).await
     }
 
@@ -219,17 +202,17 @@ impl Requests {
 
     /// Whether raft is driven, or was until the node was told to end.
     pub(crate) fn is_driven(&self) -> bool {
-        self.stopping.is_cancelled() || !self.services.inbox.is_stopped()
+        self.stopping.is_cancelled() || !self.inbox.is_stopped()
     }
 
     /// Waits for the shard's next step. False if the shard has stopped.
     pub(crate) async fn shard_steps(&self) -> bool {
-        self.services.inbox.survey().await.is_ok()
+        self.inbox.survey().await.is_ok()
     }
 
     /// How raft drives the replicas on this node, by group.
     pub(crate) async fn statuses(&self) -> Result<BTreeMap<GroupId, ReplicaStatus>, RequestError> {
-        let statuses = self.services.inbox.statuses().await.map_err(|_| RequestError::ShuttingDown)?;
+        let statuses = self.inbox.statuses().await.map_err(|_| RequestError::ShuttingDown)?;
         Ok(statuses.into_iter().map(|status| (status.group, status)).collect())
     }
 }
@@ -240,34 +223,6 @@ fn refuse_catalog(group: GroupId) -> Result<(), RequestError> {
         return Err(RequestError::GroupNotFound { name: group.to_string() });
     }
     Ok(())
-}
-
-/// Refuses what the group would not take.
-fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
-    let (group, bytes) = (replica.group, command.size());
-    let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
-    if bytes > bytes_max {
-        return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
-    }
-    // What is on its way already is refused where it stands in the log. A command of a session may have been
-    // applied before.
-    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
-        return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
-    }
-    Ok(())
-}
-
-/// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
-/// of sessions are never refused. What a replica that does not lead is given goes no further.
-fn meter(replica: &ReplicaShared, is_sign_of_life: bool) -> Result<(), RequestError> {
-    if !replica.leads() {
-        return Ok(());
-    }
-    if is_sign_of_life {
-        replica.meter.charge_commands(1);
-        return Ok(());
-    }
-    replica.meter.take_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
 }
 
 fn rate_exceeded(replica: &ReplicaShared, exceeded: RateExceeded) -> RequestError {

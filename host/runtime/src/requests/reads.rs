@@ -1,13 +1,11 @@
 //! Queries on their way: how new the state must be that answers them, and who finds that out.
 
-use super::{
-    Requests, inbox_error, rate_exceeded, refuse_catalog,
-    waiters::{ReadFailure, ReadTicket, Waiter, Waiting},
-};
+use super::{Requests, inbox_error, rate_exceeded, refuse_catalog};
 use crate::{
     Deadline, RequestError, clock,
     traces::current_trace,
     view::{Consistency, Queried},
+    waiters::{ReadFailure, ReadTicket, Waiter, Waiting},
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
@@ -72,9 +70,9 @@ impl Requests {
             None => requests,
         };
         let answered = self.read(group, fitting, consistency, deadline).await?;
-        if self.services.metrics.of_requests {
+        if self.metrics.of_requests {
             let took = deadline.waited();
-            answered.iter().for_each(|_| self.services.metrics.queries_took.note(took));
+            answered.iter().for_each(|_| self.metrics.queries_took.note(took));
         }
         Ok(answered)
     }
@@ -136,9 +134,9 @@ impl Requests {
             replica.read(0, ticket);
             return Ok(Attempt { answer, is_confirmed, _waiting: None });
         };
-        let waiting = self.services.waiters.wait(Waiter::Read(ticket));
+        let waiting = self.waiters.wait(Waiter::Read(ticket));
         let read = Input::request(group, waiting.request(), Request::Read(mode));
-        self.services.inbox.request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
+        self.inbox.request(replica.shared.info.name.tenant(), read).map_err(inbox_error)?;
         Ok(Attempt { answer, is_confirmed, _waiting: Some(waiting) })
     }
 

@@ -2,10 +2,10 @@
 
 use crate::{
     Deadline, RequestError,
-    control::Control,
-    nodes::{Cluster, Standing},
+    cluster::{Cluster, Standing},
+    controller::Control,
+    health::StorageHealth,
     replicas::{LocalReplica, LocalWitness, Registry},
-    shard::StorageHealth,
 };
 use quorate_consensus::Refusal;
 use quorate_node::requests::Unanswered;

@@ -7,17 +7,14 @@ mod confirmed;
 mod fresh;
 mod pauses;
 mod refusals;
-mod requester;
 mod strangers;
 mod tenants;
 
 pub use refusals::{ActNote, RefusalTrail};
-pub use requester::on_behalf_of;
-pub(crate) use requester::{current_caller, current_requester};
 pub use strangers::Stranger;
 pub use tenants::{Tenants, TokenToMake};
 
-use crate::{Deadline, RequestError, catalog::Catalog, clock, nodes::Cluster};
+use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
 use confirmed::{CONFIRM_WAIT_MAX, Confirmed};
 use quorate_catalog::{Act, Allowed, Anything, At, Caller, CatalogState, Denied, Named, Token, Who};
 use quorate_storage::DataFolder;

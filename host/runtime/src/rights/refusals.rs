@@ -2,7 +2,7 @@
 //! entry of the catalog. Nobody waits for that: while the disk takes nothing more than a few are lost, and
 //! counted.
 
-use crate::{RequestError, blocking::run_blocking, clock, metrics::Metrics};
+use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
 use quorate_catalog::{Act, Caller, CatalogState, Denied, Of, Who};
 use quorate_node::Refusals;
 use quorate_proto::reason;

@@ -4,7 +4,7 @@
 //! that nobody watches lie in its mailbox for a moment. Whatever else comes for the replica, such as a query, has them
 //! applied first.
 
-use crate::{applying::Caller, replicas::LocalReplica};
+use crate::replicas::{Caller, LocalReplica};
 use quorate_node::applying::ApplyInput;
 use std::{
     sync::{Arc, Weak},
@@ -28,7 +28,7 @@ impl DeferredApply {
         if replica.shared.is_waited_for() {
             return replica.apply(entries);
         }
-        if replica.apply.push_without_waking(entries.into()) {
+        if replica.apply.defer(entries.into()) {
             if self.replicas.is_empty() {
                 self.due = now + DEFERRED_FOR;
             }
@@ -40,7 +40,7 @@ impl DeferredApply {
     pub(super) fn wake_due(&mut self, now: Duration) {
         if now >= self.due {
             let replicas = std::mem::take(&mut self.replicas);
-            replicas.iter().filter_map(Weak::upgrade).for_each(|replica| replica.apply.wake());
+            replicas.iter().filter_map(Weak::upgrade).for_each(|replica| replica.apply.clone().flush());
         }
     }
 }

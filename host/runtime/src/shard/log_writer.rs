@@ -1,7 +1,13 @@
 //! The thread that writes to the log's disk.
 
-use super::{StorageFailure, log_turns::LogTurns};
-use crate::{replicas::Registry, services::Services, thread_priority::take_short_turns};
+use super::log_turns::LogTurns;
+use crate::{
+    counters::Metrics,
+    health::{StorageFailure, StorageHealth},
+    inbox::ShardInbox,
+    replicas::Registry,
+    thread_priority::take_short_turns,
+};
 use quorate_node::{LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
 use quorate_storage::{RaftBatch, RaftStore, StorageError};
 use quorate_types::GroupId;
@@ -22,12 +28,14 @@ pub(crate) type LogWork = quorate_node::LogWork<oneshot::Sender<Result<(), Stora
 /// Starts the thread. It ends when the sender is dropped and everything is written.
 pub(crate) fn start(
     store: Arc<RaftStore>,
-    services: Services,
+    inbox: Arc<ShardInbox>,
+    health: Arc<StorageHealth>,
+    metrics: Arc<Metrics>,
     registry: Arc<Registry>,
 ) -> io::Result<(mpsc::Sender<LogWork>, JoinHandle<()>)> {
     // The queue has no bound of its own: raft bounds what is not yet persisted of each group.
     let (sender, receiver) = mpsc::channel();
-    let mut writer = LogThread { writer: LogWriter::default(), store, services, registry };
+    let mut writer = LogThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
     let run = move || {
         take_short_turns();
         if catch_unwind(AssertUnwindSafe(|| writer.run(&receiver))).is_err() {
@@ -41,7 +49,9 @@ pub(crate) fn start(
 struct LogThread {
     writer: LogWriter,
     store: Arc<RaftStore>,
-    services: Services,
+    inbox: Arc<ShardInbox>,
+    health: Arc<StorageHealth>,
+    metrics: Arc<Metrics>,
     registry: Arc<Registry>,
 }
 
@@ -56,7 +66,7 @@ impl LogThread {
             }
             came.extend(waiting.try_iter().take(WORK_MAX - came.len()));
             let work = turns.next(came, |group| self.owner(group));
-            if !self.services.health.is_sound() {
+            if !self.health.is_sound() {
                 // Another folder may be the one that holds what this node promised.
                 self.writer.stop();
             }
@@ -79,14 +89,14 @@ impl LogThread {
                 }
             }
         }
-        let begun = self.services.metrics.begin();
+        let begun = self.metrics.begin();
         let written = self.store.write_by_group(batch);
-        self.services.metrics.disk.end(begun);
+        self.metrics.disk.end(begun);
         match written {
             Ok(refused) => {
                 let refused = refused.into_iter().map(|(group, error)| (group, refusal(group, &error)));
                 let WriteOutcome { inputs, stopped } = self.writer.written(refused);
-                self.services.inbox.written(inputs);
+                self.inbox.written(inputs);
                 stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
                 for who in removed {
                     let _ = who.send(Ok(()));
@@ -100,7 +110,7 @@ impl LogThread {
     fn owner(&self, group: GroupId) -> (String, u32) {
         let replica = self.registry.get(group);
         let tenant = replica.map(|replica| replica.shared.info.name.tenant().to_owned()).unwrap_or_default();
-        let weight = self.services.inbox.weight(&tenant);
+        let weight = self.inbox.weight(&tenant);
         (tenant, weight)
     }
 
@@ -114,8 +124,8 @@ impl LogThread {
 
     fn fail(&mut self, failure: StorageFailure) {
         tracing::error!(?failure, "failed to write the Raft log; this node is unavailable");
-        self.services.health.fail(failure);
-        self.services.inbox.feedback(self.writer.failed(self.registry.groups()));
+        self.health.fail(failure);
+        self.inbox.feedback(self.writer.failed(self.registry.groups()));
     }
 }
 
@@ -131,14 +141,7 @@ fn refusal(group: GroupId, error: &StorageError) -> RefusedWrite {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        NodeConfig,
-        applying::Workers,
-        metrics::Metrics,
-        requests::Waiters,
-        shard::inbox::{ShardInbox, ShardItem},
-        traces::Traces,
-    };
+    use crate::inbox::ShardItem;
     use quorate_consensus::{Configuration, GroupInput, HardState, Input, LogEntry, LogPoint, Persist};
     use quorate_storage::{DataFolder, NewReplica, NodeIdentity};
     use quorate_types::{NodeId, ReplicaId};
@@ -162,29 +165,11 @@ mod tests {
             batch.create(NewReplica::bootstrap(group, ReplicaId(1), Vec::new()));
         }
         store.write(batch).expect("written");
-        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let config = NodeConfig::new("test", NodeId(1), disk.path().join("unused"), Vec::new());
         let inbox = Arc::new(ShardInbox::new(1));
-        let services = Services {
-            node: NodeId(1),
-            config: crate::LiveConfig::new(Arc::new(config.clone())),
-            inbox: inbox.clone(),
-            waiters: Arc::<Waiters>::default(),
-            attesting: tokio::sync::mpsc::channel(1).0,
-            leading: Arc::default(),
-            clocks: Arc::default(),
-            control: Arc::new(crate::control::Control::for_tests()),
-            runtime: runtime.handle().clone(),
-            background: Arc::default(),
-            health: Arc::default(),
-            metrics: Arc::new(Metrics::new(true)),
-            traces: Arc::new(Traces::new(None, 0)),
-            meters: Arc::default(),
-            workers: Arc::new(Workers::start(&config).expect("started")),
-        };
-        let health = services.health.clone();
+        let (health, metrics) = (Arc::<StorageHealth>::default(), Arc::new(Metrics::new(true)));
         let (writer, registry) = (LogWriter::default(), Arc::default());
-        LogThread { writer, store, services, registry }.write(work);
+        LogThread { writer, store, inbox: inbox.clone(), health: health.clone(), metrics, registry }
+            .write(work);
         let mut items = Vec::new();
         inbox.take(&mut items);
         let inputs = items.into_iter().filter_map(|item| match item {

@@ -1,18 +1,24 @@
 //! The thread that drives consensus, and those that do while it sleeps. They compute and hand on, and wait for nothing.
 
-use super::{commit_time::CommitTime, deferred_apply::DeferredApply, inbox::ShardItem, log_writer::LogWork};
+use super::{Outbound, commit_time::CommitTime, deferred_apply::DeferredApply, log_writer::LogWork};
 use crate::{
-    NodeConfig, applying::Caller, clock, config, nodes::log_clocks, peers::Outbound, replicas::Registry,
-    services::Services, thread_priority::take_short_turns,
+    NodeConfig, clock,
+    cluster::log_clocks,
+    config,
+    counters::Metrics,
+    health::StorageHealth,
+    inbox::{Retirement, ShardInbox, ShardItem},
+    replicas::{Caller, Registry, raft_failed},
+    thread_priority::take_short_turns,
+    waiters::Waiters,
 };
-use quorate_consensus::{Effect, Input, Refusal, Role, Shard};
+use quorate_consensus::{ClockReport, Effect, Input, Refusal, Role, Shard};
 use quorate_node::{
     RoleChange,
     applying::{ApplyInput, Wake},
     requests_of,
 };
-use quorate_storage::StorageError;
-use quorate_types::{GroupId, ReplicaId};
+use quorate_types::GroupId;
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -20,7 +26,7 @@ use std::{
     thread::{self, JoinHandle},
     time::Duration,
 };
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 /// Effects, or inputs, of one step for which memory is kept.
 const EFFECTS_KEPT: usize = 256;
@@ -30,17 +36,15 @@ pub(crate) struct ShardThread {
     pub(crate) shard: Shard,
     pub(crate) tick: Duration,
     pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
-    pub(crate) services: Services,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) waiters: Arc<Waiters>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) leading: Arc<watch::Sender<()>>,
+    pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) log: mpsc::Sender<LogWork>,
     pub(crate) outbound: Outbound,
-}
-
-/// A replica that is to leave this node for ever: closed first, and removed behind all it still had to write.
-pub(crate) struct Retirement {
-    pub(crate) group: GroupId,
-    pub(crate) replica: ReplicaId,
-    pub(crate) done: oneshot::Sender<Result<(), StorageError>>,
 }
 
 /// The shard with what is kept from step to step.
@@ -62,7 +66,7 @@ struct Stepped {
 impl ShardThread {
     /// Starts the thread. It ends when its inbox is stopped.
     pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
-        let (inbox, tick) = (self.services.inbox.clone(), self.tick);
+        let (inbox, tick) = (self.inbox.clone(), self.tick);
         let shard = Arc::new(Mutex::new(Stepped {
             thread: self,
             items: Vec::new(),
@@ -83,7 +87,7 @@ impl ShardThread {
             // Ticks have work for all groups, which may be thousands.
             let is_taken = clock::now().monotonic < shard.next_tick && shard.go_on();
             if shard.next_step() < shard.wakes_at {
-                shard.thread.services.inbox.feedback([]);
+                shard.thread.inbox.feedback([]);
             }
             is_taken
         });
@@ -128,10 +132,10 @@ impl ShardThread {
                 self.outbound.fetch(group, first, last, bytes_max);
             }
             Effect::Refused { request, reason, .. } => {
-                self.services.waiters.refuse(request, reason);
+                self.waiters.refuse(request, reason);
             }
             Effect::ReadReady { group, request, index } => {
-                if let Some(ticket) = self.services.waiters.read(request) {
+                if let Some(ticket) = self.waiters.read(request) {
                     ticket.is_confirmed.store(true, Ordering::Relaxed);
                     match self.registry.get(group) {
                         Some(replica) => {
@@ -145,16 +149,16 @@ impl ShardThread {
                 }
             }
             Effect::LeaderTransferred { request, leader, .. } => {
-                self.services.waiters.transferred(request, leader);
+                self.waiters.transferred(request, leader);
             }
             Effect::RoleChanged { group, role, term, leader } => {
-                self.services.metrics.note_role(role);
+                self.metrics.note_role(role);
                 let change = RoleChange { role, term, leader };
                 if let Some(replica) = self.registry.get(group) {
                     replica.shared.set_lead(change);
                     replica.apply(ApplyInput::Role(change));
                     if role == Role::Leader {
-                        self.services.leading.send_replace(());
+                        self.leading.send_replace(());
                     }
                 } else if let Some(witness) = self.registry.witness(group) {
                     witness.set_lead(change);
@@ -174,10 +178,10 @@ impl ShardThread {
             Effect::SnapshotWanted { group, index_min } => {
                 self.apply(group, ApplyInput::SnapshotWanted { index_min });
             }
-            Effect::DiskStalled(is_stalled) => self.services.health.set_stalled(is_stalled),
+            Effect::DiskStalled(is_stalled) => self.health.set_stalled(is_stalled),
             Effect::ClocksJudged(report) => {
                 log_clocks(&report);
-                self.services.clocks.send_replace(report);
+                self.clocks.send_replace(report);
             }
             Effect::ReplicaFailed { group, cause } => match self.registry.witness(group) {
                 Some(witness) => witness.fail(raft_failed(&cause)),
@@ -205,7 +209,7 @@ impl ShardThread {
     /// Tells those who wait for work of a replica that is gone.
     fn refuse(&self, work: ApplyInput<Caller>) {
         for request in requests_of(work) {
-            self.services.waiters.refuse(request, Refusal::Lost);
+            self.waiters.refuse(request, Refusal::Lost);
         }
     }
 
@@ -236,7 +240,7 @@ impl Stepped {
             // Panics of single replicas are caught within the shard: this is a defect of the node's own.
             tracing::error!("shard panicked; this node is unavailable until it is restarted");
             self.has_panicked = true;
-            self.thread.services.inbox.stop();
+            self.thread.inbox.stop();
             self.thread.registry.all().iter().for_each(|replica| replica.shared.events.set_stalled(true));
             false
         })
@@ -244,7 +248,7 @@ impl Stepped {
 
     fn step(&mut self) -> bool {
         let Self { thread, items, inputs, effects, .. } = self;
-        if !thread.services.inbox.take(items) {
+        if !thread.inbox.take(items) {
             return false;
         }
         if let Some(config) = config::changed(&mut thread.config) {
@@ -276,10 +280,10 @@ impl Stepped {
         thread.shard.step(now, inputs, effects);
         inputs.shrink_to(EFFECTS_KEPT);
         let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.leads());
-        if thread.services.metrics.of_requests
+        if thread.metrics.of_requests
             && let Some(took) = self.commits.watch(effects, now.monotonic, leads)
         {
-            thread.services.metrics.majority.note(took);
+            thread.metrics.majority.note(took);
         }
         // Writes first, since to send takes this thread a while: a leader applies nothing that its own disk lacks.
         let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CutLog { .. });
@@ -308,14 +312,4 @@ impl Stepped {
         }
         true
     }
-}
-
-/// Explains why raft cannot go on with a replica. Most often its disk has lost entries that it acknowledged.
-pub(crate) fn raft_failed(cause: &str) -> String {
-    format!(
-        "raft cannot continue from this replica's log ({cause}): if this recurs after a node restart, the \
-         data on disk is incomplete or corrupt; remove the replica with `quorate group members remove` and \
-         add a new one with `quorate group members add`; for a catalog replica, start the node with an \
-         empty data directory and a new node ID"
-    )
 }

@@ -10,12 +10,20 @@ mod settings;
 mod shared;
 
 use crate::{
-    NodeConfig, NodeHandle, certificates,
+    LiveConfig, NodeConfig, NodeHandle,
+    applying::OpenError,
+    attesting::{ATTESTATIONS_WAITING_MAX, attest},
+    certificates,
+    controller::Control,
+    counters::Metrics,
+    inbox::ShardInbox,
+    meters::Meters,
     nodes::TroubleReporter,
-    peers::{ATTESTATIONS_WAITING_MAX, Inbound, Outbound, attest},
+    peers::Inbound,
     plugins::PluginLoader,
-    replicas::{OpenError, run_schedule},
-    shard::{ShardThread, log_writer},
+    pool::Workers,
+    replicas::run_schedule,
+    shard::{Outbound, ShardThread, log_writer},
     thread_priority::{Priority, compilers},
     traces::{Exporter, Traces},
 };
@@ -27,9 +35,10 @@ use quorate_consensus::Shard;
 use quorate_machine::{Engine, EngineError};
 use quorate_node::applying::ApplyInput;
 use quorate_storage::StorageError;
+use quorate_tls::Certificates;
 use quorate_transport::{AddressError, PeerServer, Peers, check_address};
 use settings::{peer_identity, peers_config, shard_config, start_engine};
-use shared::{Shared, cluster, services};
+use shared::{Shared, cluster, controller};
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -118,7 +127,8 @@ impl RunningNode {
         let node = started
             .await
             .map_err(|error| StartError::Config { why: format!("the startup task failed: {error}") })??;
-        let Shared { registry, engine, cluster, services, stopping, tasks, .. } = &node.shared;
+        let shared = &node.shared;
+        let Shared { registry, engine, cluster, stopping, tasks, .. } = shared;
         let joining = node.parts.joining.clone();
         if cluster.config.is_ordinal {
             tasks.spawn(stopping.clone().run_until_cancelled_owned(joining.clone().find_replacements()));
@@ -134,7 +144,8 @@ impl RunningNode {
         let reporter = TroubleReporter {
             cluster: cluster.clone(),
             registry: registry.clone(),
-            services: services.clone(),
+            health: shared.health.clone(),
+            inbox: shared.inbox.clone(),
             stopping: stopping.clone(),
             tasks: tasks.clone(),
         };
@@ -147,7 +158,7 @@ impl RunningNode {
         tasks.spawn(node.parts.node.quotas.clone().keep(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
-        tasks.spawn(run_schedule(services.config.clone(), registry.clone(), stopping.clone()));
+        tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }
@@ -168,7 +179,7 @@ impl RunningNode {
         let files = OpenFiles::raise();
         let folder = Arc::new(open_folder(&mut config, files.table_files_max)?);
         let security = folder.security()?;
-        let certificates = certificates::load(&config)?;
+        let certificates = load_certificates(&config)?;
         let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
         resources::log(&config, machine);
         let config = Arc::new(config);
@@ -183,7 +194,8 @@ impl RunningNode {
         let (outgoing, exporter) = exporter.transpose()?.unzip();
         let traces = Traces::new(outgoing, config.traces_begun_per_million);
         let (attesting, noted) = mpsc::channel(ATTESTATIONS_WAITING_MAX);
-        let services = services(&config, &folder, &engine, traces, attesting)?;
+        let control = Control::new(controller(&config, &folder, &engine)?);
+        let workers = Workers::start(&config).map_err(StartError::Thread)?;
 
         let inbound = Inbound::default();
         let identity = peer_identity(&config, &folder);
@@ -191,9 +203,21 @@ impl RunningNode {
         // It speaks to nobody before it belongs to a cluster.
         let peers = Peers::start(identity.clone(), peers_config.clone(), [], Arc::new(inbound.clone()))?;
         let shared = Shared {
-            cluster: Arc::new(cluster(config.clone(), &services, peers.clone(), &identity)),
+            cluster: Arc::new(cluster(config.clone(), peers.clone(), &identity)),
             peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
-            services,
+            live_config: LiveConfig::new(config.clone()),
+            inbox: Arc::new(ShardInbox::new(config.shard_inbox_max).measuring(config.metrics_of_requests)),
+            waiters: Arc::default(),
+            attesting,
+            leading: Arc::default(),
+            control: Arc::new(control),
+            health: Arc::default(),
+            metrics: Arc::new(Metrics::new(config.metrics_of_requests)),
+            traces: Arc::new(traces),
+            meters: Arc::new(Meters::new(engine.memory_by_tenant().clone())),
+            workers: Arc::new(workers),
+            runtime: tokio::runtime::Handle::current(),
+            background: Arc::default(),
             registry: Arc::default(),
             connections_max: files.connections_max,
             security,
@@ -249,12 +273,12 @@ impl RunningNode {
         shared.stopping.cancel();
         shared.peer_server.shutdown().await;
         shared.cluster.peers.shutdown().await;
-        shared.services.inbox.stop();
+        shared.inbox.stop();
         shared.tasks.close();
         if timeout(DRAIN_TIMEOUT, shared.tasks.wait()).await.is_err() {
             tracing::warn!("timed out waiting for a task during shutdown; abandoning it");
         }
-        let workers = shared.services.workers.clone();
+        let workers = shared.workers.clone();
         let drain = tokio::task::spawn_blocking(move || {
             // In this order: the shard feeds the others.
             let _ = shard.join();
@@ -288,24 +312,43 @@ impl RunningNode {
 
 /// Starts the thread that drives consensus, and the one that writes its logs.
 fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, JoinHandle<()>)> {
-    let Shared { config, folder, cluster, services, registry, .. } = shared;
+    let Shared { config, folder, cluster, registry, .. } = shared;
     let store = folder.raft();
-    let (log, log_writer) = log_writer::start(store.clone(), services.clone(), registry.clone())?;
+    let (log, log_writer) = log_writer::start(
+        store.clone(),
+        shared.inbox.clone(),
+        shared.health.clone(),
+        shared.metrics.clone(),
+        registry.clone(),
+    )?;
     let thread = ShardThread {
         shard,
         tick: config.heartbeat_interval,
-        config: services.config.subscribe(),
-        services: services.clone(),
+        config: shared.live_config.subscribe(),
+        inbox: shared.inbox.clone(),
+        waiters: shared.waiters.clone(),
+        health: shared.health.clone(),
+        metrics: shared.metrics.clone(),
+        leading: shared.leading.clone(),
+        clocks: cluster.clocks.clone(),
         registry: registry.clone(),
         log,
         outbound: Outbound {
-            services: services.clone(),
+            inbox: shared.inbox.clone(),
+            runtime: shared.runtime.clone(),
             peers: cluster.peers.clone(),
             store,
             transfers: Arc::default(),
         },
     };
     Ok((thread.start()?, log_writer))
+}
+
+/// The certificates of a node that is told to speak TLS.
+fn load_certificates(config: &NodeConfig) -> Result<Option<Arc<Certificates>>, StartError> {
+    let loaded = config.tls.clone().map(|settings| Certificates::load(settings, config.node));
+    let loaded = loaded.transpose().map_err(|error| StartError::Config { why: error.to_string() })?;
+    Ok(loaded.map(Arc::new))
 }
 
 async fn tick_engine(engine: Engine, stopping: CancellationToken) {

@@ -3,6 +3,7 @@
 use super::shared::Shared;
 use crate::{
     NodeHandle,
+    applying::{ApplyHandles, ReplicaOpener},
     catalog::Catalog,
     clock,
     control::{ControlTask, HeldPlugins, Hosting},
@@ -16,7 +17,7 @@ use crate::{
     plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
     reload::{ReloadTargets, Reloader},
-    replicas::{ReplicaOpener, ReplicaViews},
+    replicas::ReplicaViews,
     requests::{Requests, Router},
     rights::{RefusalTrail, Rights, Tenants},
     versions::{Trials, Versions},
@@ -34,8 +35,8 @@ pub(super) struct Parts {
 impl Shared {
     /// Makes all parts. Plugins are loaded by the engine, if by nothing else.
     pub(super) fn parts(&self, loader: Option<Arc<dyn PluginLoader>>) -> Parts {
-        let Self { config, folder, engine, cluster, services, registry, stopping, tasks, .. } = self;
-        let (store, control, health) = (folder.raft(), &services.control, &services.health);
+        let Self { config, folder, engine, cluster, registry, stopping, tasks, .. } = self;
+        let (store, control, health) = (folder.raft(), &self.control, &self.health);
         let router = Arc::new(Router {
             cluster: cluster.clone(),
             registry: registry.clone(),
@@ -43,7 +44,15 @@ impl Shared {
             control: control.clone(),
             stopping: stopping.clone(),
         });
-        let requests = Arc::new(Requests::new(config, router.clone(), services.clone(), stopping.clone()));
+        let requests = Arc::new(Requests::new(
+            config,
+            router.clone(),
+            self.inbox.clone(),
+            self.waiters.clone(),
+            self.metrics.clone(),
+            self.traces.clone(),
+            stopping.clone(),
+        ));
         let catalog = Arc::new(Catalog {
             cluster: cluster.clone(),
             requests: requests.clone(),
@@ -60,11 +69,30 @@ impl Shared {
         let opener = Arc::new(ReplicaOpener {
             config: config.clone(),
             folder: folder.clone(),
-            services: services.clone(),
+            live_config: self.live_config.clone(),
+            meters: self.meters.clone(),
+            handles: Arc::new(ApplyHandles {
+                inbox: self.inbox.clone(),
+                waiters: self.waiters.clone(),
+                attesting: self.attesting.clone(),
+                control: self.control.clone(),
+                health: self.health.clone(),
+                metrics: self.metrics.clone(),
+                traces: self.traces.clone(),
+                workers: self.workers.clone(),
+                runtime: self.runtime.clone(),
+            }),
             registry: registry.clone(),
         });
-        let held = HeldPlugins::new(bytes.clone(), plugins.clone(), registry.clone(), services.clone());
-        let quotas = TenantQuotas::new(cluster.clone(), catalog.clone(), registry.clone(), services.clone());
+        let held = HeldPlugins::new(bytes.clone(), plugins.clone(), registry.clone(), self.control.clone());
+        let quotas = TenantQuotas::new(
+            catalog.clone(),
+            self.live_config.clone(),
+            self.inbox.clone(),
+            self.meters.clone(),
+            self.workers.clone(),
+            self.background.clone(),
+        );
         let quotas = Arc::new(quotas);
         let receiver = Arc::new(PeerReceiver {
             cluster: cluster.clone(),
@@ -73,7 +101,11 @@ impl Shared {
             plugins: bytes.clone(),
             engine: engine.clone(),
             registry: registry.clone(),
-            services: services.clone(),
+            control: self.control.clone(),
+            health: self.health.clone(),
+            inbox: self.inbox.clone(),
+            runtime: self.runtime.clone(),
+            background: self.background.clone(),
         });
         let joining = Arc::new(Joining {
             cluster: cluster.clone(),
@@ -90,13 +122,23 @@ impl Shared {
             requests: requests.clone(),
             store,
             registry: registry.clone(),
-            services: services.clone(),
-            hosting: Arc::new(Hosting::new(opener, plugins.clone(), stopping.clone())),
+            control: self.control.clone(),
+            health: self.health.clone(),
+            inbox: self.inbox.clone(),
+            waiters: self.waiters.clone(),
+            leading: self.leading.clone(),
+            hosting: Arc::new(Hosting::new(
+                opener,
+                plugins.clone(),
+                self.control.clone(),
+                self.inbox.clone(),
+                stopping.clone(),
+            )),
             plugins: Arc::new(held),
             stopping: stopping.clone(),
             tasks: tasks.clone(),
         };
-        let node = self.node(&router, &requests, &catalog, &plugins, &bytes, quotas);
+        let node = self.node(&router, &requests, &catalog, &plugins, &bytes, &quotas);
         Parts { node: Arc::new(node), joining, control, receiver }
     }
 
@@ -108,10 +150,10 @@ impl Shared {
         catalog: &Arc<Catalog>,
         plugins: &Arc<PluginCache>,
         bytes: &Arc<PluginBytes>,
-        quotas: Arc<TenantQuotas>,
+        quotas: &Arc<TenantQuotas>,
     ) -> Node {
-        let Self { config, folder, engine, cluster, services, registry, stopping, tasks, .. } = self;
-        let (control, health) = (&services.control, &services.health);
+        let Self { config, folder, engine, cluster, registry, stopping, tasks, .. } = self;
+        let (control, health) = (&self.control, &self.health);
         let views = Arc::new(ReplicaViews {
             cluster: cluster.clone(),
             registry: registry.clone(),
@@ -119,12 +161,14 @@ impl Shared {
             folder: folder.clone(),
             health: health.clone(),
         });
-        let refusals = Arc::new(RefusalTrail::new(folder.clone(), services.metrics.clone()));
+        let refusals = Arc::new(RefusalTrail::new(folder.clone(), self.metrics.clone()));
         let rights = Rights::new(cluster.clone(), catalog.clone(), folder.clone(), refusals, self.security);
         Node {
-            config: services.config.clone(),
+            config: self.live_config.clone(),
             reloader: Reloader::new(ReloadTargets {
-                services: services.clone(),
+                config: self.live_config.clone(),
+                inbox: self.inbox.clone(),
+                control: self.control.clone(),
                 quotas: quotas.clone(),
                 folder: folder.clone(),
                 peers: cluster.peers.clone(),
@@ -133,7 +177,7 @@ impl Shared {
             rights: Arc::new(rights),
             tenants: Tenants { catalog: catalog.clone() },
             certificates: self.certificates.clone(),
-            traces: services.traces.clone(),
+            traces: self.traces.clone(),
             quotas: quotas.clone(),
             requests: requests.clone(),
             groups: Groups {
@@ -148,7 +192,7 @@ impl Shared {
                     plugins: plugins.clone(),
                     bytes: bytes.clone(),
                 },
-                quotas,
+                quotas: quotas.clone(),
                 has_caught_up: AtomicBool::new(false),
             },
             members: Members {
@@ -166,7 +210,8 @@ impl Shared {
                 requests: requests.clone(),
                 router: router.clone(),
                 registry: registry.clone(),
-                services: services.clone(),
+                inbox: self.inbox.clone(),
+                waiters: self.waiters.clone(),
             },
             versions: Versions {
                 cluster: cluster.clone(),
@@ -176,7 +221,7 @@ impl Shared {
                 plugins: plugins.clone(),
                 checkpoints: config.checkpoints(),
                 trials: Arc::new(Trials::new()),
-                background: services.background.clone(),
+                background: self.background.clone(),
                 stopping: stopping.clone(),
                 tasks: tasks.clone(),
             },
@@ -184,7 +229,7 @@ impl Shared {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
                 bytes: bytes.clone(),
-                examiner: Examiner::new(engine, services.meters.clone()),
+                examiner: Examiner::new(engine, self.meters.clone()),
                 health: health.clone(),
                 tasks: tasks.clone(),
             },
@@ -208,15 +253,23 @@ impl Shared {
                     tasks.clone(),
                 )),
             },
-            metrics: NodeMetrics {
-                config: config.clone(),
+            metrics: Arc::new(NodeMetrics {
                 engine: engine.clone(),
                 cluster: cluster.clone(),
                 registry: registry.clone(),
-                services: services.clone(),
+                config: self.live_config.clone(),
+                metrics: self.metrics.clone(),
+                inbox: self.inbox.clone(),
+                waiters: self.waiters.clone(),
+                traces: self.traces.clone(),
+                workers: self.workers.clone(),
+                health: self.health.clone(),
+                meters: self.meters.clone(),
+                quotas: quotas.clone(),
+                background: self.background.clone(),
                 certificates: self.certificates.clone(),
                 views,
-            },
+            }),
         }
     }
 }

@@ -1,38 +1,51 @@
 //! What the parts of a node share.
 
-use super::{StartError, disk::take_stock};
+use super::disk::take_stock;
 use crate::{
     LiveConfig, NodeConfig,
-    applying::Workers,
-    control::Control,
-    metrics::Metrics,
-    nodes::{ClientAddresses, Cluster, HeardTroubles, Standing},
-    peers::Attesting,
-    quotas::Meters,
+    attesting::Attesting,
+    cluster::{ClientAddresses, Cluster, HeardTroubles, Standing},
+    controller::Control,
+    counters::Metrics,
+    health::StorageHealth,
+    inbox::ShardInbox,
+    meters::Meters,
+    pool::Workers,
     replicas::Registry,
-    services::Services,
-    shard::ShardInbox,
     traces::Traces,
+    waiters::Waiters,
 };
 use quorate_catalog::CatalogHandle;
 use quorate_machine::Engine;
 use quorate_node::control::{ControlPolicy, Controller, NodeIdentity};
 use quorate_storage::{DataFolder, StorageError};
 use quorate_tls::Certificates;
-use quorate_transport::{PeerIdentity, PeerServer, PeersHandle};
+use quorate_transport::{Background, PeerIdentity, PeerServer, PeersHandle};
 use quorate_types::Security;
 use std::sync::Arc;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// What the parts are made of.
+/// The handles from which the parts are built. Only `start` sees all of them: each part gets those that it uses.
 pub(super) struct Shared {
     pub(super) config: Arc<NodeConfig>,
     pub(super) folder: Arc<DataFolder>,
     pub(super) engine: Engine,
     pub(super) cluster: Arc<Cluster>,
     pub(super) peer_server: PeerServer,
-    pub(super) services: Services,
+    pub(super) live_config: LiveConfig,
+    pub(super) inbox: Arc<ShardInbox>,
+    pub(super) waiters: Arc<Waiters>,
+    pub(super) attesting: Attesting,
+    pub(super) leading: Arc<watch::Sender<()>>,
+    pub(super) control: Arc<Control>,
+    pub(super) health: Arc<StorageHealth>,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) traces: Arc<Traces>,
+    pub(super) meters: Arc<Meters>,
+    pub(super) workers: Arc<Workers>,
+    pub(super) runtime: Handle,
+    pub(super) background: Arc<Background>,
     pub(super) registry: Arc<Registry>,
     /// Connections that there may be of clients and other nodes.
     pub(super) connections_max: usize,
@@ -44,35 +57,12 @@ pub(super) struct Shared {
     pub(super) tasks: TaskTracker,
 }
 
-/// Starts the threads of the workers, and makes what these share.
-pub(super) fn services(
-    config: &Arc<NodeConfig>,
+/// The node's controller, with what it finds on the disk.
+pub(super) fn controller(
+    config: &NodeConfig,
     folder: &DataFolder,
     engine: &Engine,
-    traces: Traces,
-    attesting: Attesting,
-) -> Result<Services, StartError> {
-    Ok(Services {
-        node: config.node,
-        config: LiveConfig::new(config.clone()),
-        inbox: Arc::new(ShardInbox::new(config.shard_inbox_max).measuring(config.metrics_of_requests)),
-        waiters: Arc::default(),
-        attesting,
-        leading: Arc::default(),
-        clocks: Arc::default(),
-        control: Arc::new(Control::new(controller(config, folder, engine)?)),
-        runtime: Handle::current(),
-        background: Arc::default(),
-        health: Arc::default(),
-        metrics: Arc::new(Metrics::new(config.metrics_of_requests)),
-        traces: Arc::new(traces),
-        meters: Arc::new(Meters::new(engine.memory_by_tenant().clone())),
-        workers: Arc::new(Workers::start(config).map_err(StartError::Thread)?),
-    })
-}
-
-/// The node's controller, with what it finds on the disk.
-fn controller(config: &NodeConfig, folder: &DataFolder, engine: &Engine) -> Result<Controller, StorageError> {
+) -> Result<Controller, StorageError> {
     let identity = NodeIdentity {
         node: config.node,
         address: config.address.clone(),
@@ -87,17 +77,12 @@ fn controller(config: &NodeConfig, folder: &DataFolder, engine: &Engine) -> Resu
 }
 
 /// The cluster as a node knows it that has just started, and says so of itself.
-pub(super) fn cluster(
-    config: Arc<NodeConfig>,
-    services: &Services,
-    peers: PeersHandle,
-    identity: &PeerIdentity,
-) -> Cluster {
+pub(super) fn cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity: &PeerIdentity) -> Cluster {
     Cluster {
         config,
         catalog: CatalogHandle::default(),
         peers,
-        clocks: services.clocks.clone(),
+        clocks: Arc::default(),
         heard: HeardTroubles::default(),
         client_addresses: ClientAddresses::default(),
         runs: Default::default(),

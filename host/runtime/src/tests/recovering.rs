@@ -1,6 +1,9 @@
 //! A replica's way back from its disk, wherever the process ended.
 
-use crate::replicas::{OpenError, ReplicaStores, open_stored, write_durably};
+use crate::{
+    applying::{OpenError, open_stored, write_durably},
+    replicas::ReplicaStores,
+};
 use bytes::Bytes;
 use quorate_consensus::{
     Configuration, Effect, HardState, Input, LogEntry, LogPoint, Now, Shard, ShardConfig,

@@ -8,7 +8,7 @@ pub(crate) use trials::Trials;
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    nodes::Cluster,
+    cluster::Cluster,
     plugins::{PluginBytes, PluginCache},
     requests::Router,
     view::GroupView,

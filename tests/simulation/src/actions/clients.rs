@@ -2,7 +2,7 @@
 
 use crate::{cluster::Simulation, faults::FaultKind};
 use bytes::Bytes;
-use quorate_consensus::{Command, GroupInput, Input, Request, RequestId};
+use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_types::{GroupId, NodeId};
 
 /// So many operations go to the same few keys, then others are used: so that a key's history stays short.
@@ -57,7 +57,7 @@ impl Simulation {
     /// A client adds something.
     pub(crate) fn submit(&mut self, node: NodeId, group: GroupId) {
         let (request, command) = self.addition(node, group);
-        self.tell(node, [Input::request(group, request, Request::Propose(command))]);
+        self.tell(node, [Input::command(group, request, command)]);
     }
 
     /// A command that adds something, and its request.

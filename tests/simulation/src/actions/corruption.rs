@@ -191,7 +191,7 @@ impl Simulation {
         if looks.is_multiple_of(16) {
             let request = self.request(leader);
             let command = Bytes::from(format!("add {PROBE} 1"));
-            self.tell(leader, [Input::request(group, request, Request::Propose(Command::new(command)))]);
+            self.tell(leader, [Input::command(group, request, Command::new(command))]);
         }
         if looks.is_multiple_of(4) {
             for id in self.plan.node_ids() {

@@ -6,7 +6,7 @@ use crate::{
     history::OperationId,
 };
 use bytes::Bytes;
-use quorate_consensus::{Command, Input, Request, RequestId, Ticket};
+use quorate_consensus::{Command, Input, RequestId, Ticket};
 use quorate_node::{
     applying::{Answer, Submitted},
     requests::open_session,
@@ -161,7 +161,7 @@ impl Simulation {
 
     pub(super) fn tell_about(&mut self, node: NodeId, group: GroupId, command: Command) -> RequestId {
         let request = self.request(node);
-        self.tell(node, [Input::request(group, request, Request::Propose(command))]);
+        self.tell(node, [Input::command(group, request, command)]);
         request
     }
 

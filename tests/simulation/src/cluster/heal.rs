@@ -6,7 +6,7 @@ use crate::{
     faults::{FaultKind, Faults},
     node::Local,
 };
-use quorate_consensus::{Command, Configuration, Input, Request};
+use quorate_consensus::{Command, Configuration, Input};
 use quorate_types::{GroupId, MemberRole, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -125,7 +125,7 @@ impl Simulation {
         if !group.is_catalog() && recovery.looks.is_multiple_of(16) {
             // Again, should it be lost: what keeps the machine from being saved keeps others from joining.
             let request = self.request(leader);
-            self.tell(leader, [Input::request(group, request, Request::Propose(Command::new("mend")))]);
+            self.tell(leader, [Input::command(group, request, Command::new("mend"))]);
         }
         recovery.looks += 1;
         if let Some(why) = self.hurt(group, leader, recovery.looks) {

@@ -44,10 +44,7 @@ impl Simulation {
         let leader = self.leader_of(GroupId::CATALOG)?;
         let command = CatalogCommand { actor: "simulation".into(), change, requester: None }.encode();
         let request = self.request(leader);
-        self.tell(
-            leader,
-            [Input::request(GroupId::CATALOG, request, Request::Propose(Command::new(command)))],
-        );
+        self.tell(leader, [Input::command(GroupId::CATALOG, request, Command::new(command))]);
         Some(request)
     }
 

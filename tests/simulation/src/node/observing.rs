@@ -11,7 +11,7 @@ use crate::{
     planted::Bug,
 };
 use bytes::Bytes;
-use quorate_consensus::{Command, Input, Request, RequestId, Role};
+use quorate_consensus::{Command, Input, RequestId, Role};
 use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
@@ -197,8 +197,8 @@ impl Simulation {
                     self.check_told(id, group, &event);
                     for command in callback.proposals.into_iter().filter(|_| leads) {
                         let request = self.request(id);
-                        let propose = Request::Propose(Command::new(command));
-                        self.tell(id, [Input::request(group, request, propose)]);
+                        let command = Command::new(command);
+                        self.tell(id, [Input::command(group, request, command)]);
                     }
                 }
                 ObserveEffect::MomentMissed => self.work(id, group, ApplyInput::MomentMissed),

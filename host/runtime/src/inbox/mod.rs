@@ -3,13 +3,13 @@
 //! Whoever brings something while the shard's thread sleeps has the shard take it at once, on the thread that it is
 //! on: a command that is alone would spend more time waiting for threads to wake than on anything else.
 
-use super::{
-    Retirement,
-    awaited::{Awaited, Locked},
-};
-use crate::metrics::Durations;
+mod awaited;
+
+use crate::counters::Durations;
+use awaited::{Awaited, Locked};
 use quorate_consensus::{GroupInput, Input, ReplicaLag, ReplicaStatus, ShardWork};
-use quorate_types::shares::SharedRoom;
+use quorate_storage::StorageError;
+use quorate_types::{GroupId, ReplicaId, shares::SharedRoom};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -24,6 +24,13 @@ use tokio::sync::oneshot;
 const MESSAGES_MAX: usize = 16 * 1024;
 /// Bytes of entries in them.
 const MESSAGES_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A replica that is to leave this node for ever: closed first, and removed behind all it still had to write.
+pub(crate) struct Retirement {
+    pub(crate) group: GroupId,
+    pub(crate) replica: ReplicaId,
+    pub(crate) done: oneshot::Sender<Result<(), StorageError>>,
+}
 
 /// An item for the shard thread.
 #[allow(clippy::large_enum_variant)] // Nearly all are inputs, which would only be boxed to be unboxed.
@@ -66,6 +73,8 @@ pub(crate) struct ShardInbox {
     /// Whether that is measured.
     measures: bool,
 }
+
+crate::thread_safety::threads_share!(ShardInbox { waiting, requests_max, waits, measures });
 
 /// The reason why the inbox takes no more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,7 +179,7 @@ impl ShardInbox {
     }
 
     /// Hands in what the log's disk has done. Whoever does holds no lock that the shard needs.
-    pub(super) fn written(&self, inputs: Vec<Input>) {
+    pub(crate) fn written(&self, inputs: Vec<Input>) {
         self.waiting.wake_or_drive(self.with_news(inputs));
     }
 
@@ -251,17 +260,17 @@ impl ShardInbox {
     }
 
     /// Has the shard take what is brought while its thread sleeps.
-    pub(super) fn when_asleep(&self, drive: impl Fn() -> bool + Send + Sync + 'static) {
+    pub(crate) fn when_asleep(&self, drive: impl Fn() -> bool + Send + Sync + 'static) {
         self.waiting.drive_by(drive);
     }
 
     /// The shard's thread waits for something to take, at most so long.
-    pub(super) fn wait(&self, wait: Duration) {
+    pub(crate) fn wait(&self, wait: Duration) {
         self.waiting.wait(wait);
     }
 
     /// Moves everything that waits to `items`. False when it was stopped and nothing is left.
-    pub(super) fn take(&self, items: &mut Vec<ShardItem>) -> bool {
+    pub(crate) fn take(&self, items: &mut Vec<ShardItem>) -> bool {
         let mut waiting = self.waiting.lock();
         // The thread of a stopped inbox never sleeps again.
         waiting.has_news = waiting.stopped;

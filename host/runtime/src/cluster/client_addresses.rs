@@ -1,6 +1,5 @@
 //! Where clients reach the other nodes, of those that nodes reach elsewhere.
 
-use super::Nodes;
 use quorate_types::NodeId;
 use std::{
     collections::BTreeMap,
@@ -16,6 +15,11 @@ impl ClientAddresses {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The client address of a node, if it differs from its peer address.
+    pub(crate) fn get(&self, node: NodeId) -> Option<String> {
+        self.lock().get(&node).cloned()
+    }
+
     /// A node says where clients reach it; empty: where nodes do. It does with each call.
     pub(crate) fn note(&self, node: NodeId, address: &str) {
         let mut known = self.lock();
@@ -27,13 +31,5 @@ impl ClientAddresses {
         } else {
             known.insert(node, address.to_owned());
         }
-    }
-}
-
-impl Nodes {
-    /// Where clients reach another node, if that is not where nodes do.
-    #[must_use]
-    pub fn client_address(&self, node: NodeId) -> Option<String> {
-        self.cluster.client_addresses.lock().get(&node).cloned()
     }
 }

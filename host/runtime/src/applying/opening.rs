@@ -1,14 +1,13 @@
 //! Brings the replicas on this node's disk to work.
 
-use super::{
-    LocalReplica, LocalWitness, Registry, ReplicaShared, ReplicaStores, local_replica::Progress,
-    plugin_log::PluginLog,
-};
+use super::{ApplyHandles, ApplyWorker, ObserveWorker, Observers};
 use crate::{
-    NodeConfig,
-    applying::{ApplyWorker, ObserveWorker, Observers},
-    services::Services,
-    shard::StorageFailure,
+    LiveConfig, NodeConfig,
+    health::StorageFailure,
+    meters::Meters,
+    replicas::{
+        ApplyQueue, LocalReplica, LocalWitness, PluginLog, Progress, Registry, ReplicaShared, ReplicaStores,
+    },
     view::ReplicaState,
 };
 use quorate_catalog::{CatalogHandle, CatalogPlugin, Group, catalog_digest, catalog_group};
@@ -106,7 +105,9 @@ pub(crate) fn open_stored(
 pub(crate) struct ReplicaOpener {
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) folder: Arc<DataFolder>,
-    pub(crate) services: Services,
+    pub(crate) live_config: LiveConfig,
+    pub(crate) meters: Arc<Meters>,
+    pub(crate) handles: Arc<ApplyHandles>,
     pub(crate) registry: Arc<Registry>,
 }
 
@@ -115,7 +116,7 @@ impl ReplicaOpener {
     pub(crate) fn open(&self, spec: ReplicaSpec) -> Result<(), OpenError> {
         let info = spec.info.clone();
         let (kind, checkpoint_mode) = (spec.plugin.kind(), spec.checkpoint_mode);
-        let log = Arc::new(PluginLog::new(info.clone(), self.services.config.clone()));
+        let log = Arc::new(PluginLog::new(info.clone(), self.live_config.clone()));
         let (number, stores, opened) =
             open_stored(&self.folder, spec, self.config.checkpoints(), log.clone())?;
         let OpenedReplica { replica, inputs, foreign } = opened;
@@ -135,26 +136,34 @@ impl ReplicaOpener {
             timer_traps: replica.timer_traps().clone(),
             leaders_seen: Vec::new(),
         };
+        let meter = self.meters.of(info.name.tenant());
         let shared = Arc::new(ReplicaShared::new(
             number,
             info,
             replica.limits(),
             kind,
             self.config.check_entries,
-            self.services.clone(),
+            self.config.node,
+            meter,
             stores,
             log,
             progress,
         ));
         let observers = self.observers(&shared, &replica);
-        let worker = ApplyWorker::new(shared.clone(), observers.clone(), replica);
-        let apply =
-            self.services.workers.apply.mailbox(shared.info.name.tenant(), shared.meter.load(), worker);
+        let worker = ApplyWorker::new(
+            self.handles.clone(),
+            &self.live_config,
+            shared.clone(),
+            observers.clone(),
+            replica,
+        );
+        let apply: Arc<dyn ApplyQueue> =
+            self.handles.workers.apply.mailbox(shared.info.name.tenant(), shared.meter.load(), worker);
         // The mailbox is set once, here.
         let _ = shared.apply.set(Arc::downgrade(&apply));
         shared.set_checkpoint_mode(checkpoint_mode);
         self.registry.insert(Arc::new(LocalReplica { shared, apply }));
-        self.services.inbox.feedback(inputs);
+        self.handles.inbox.feedback(inputs);
         Ok(())
     }
 
@@ -165,12 +174,22 @@ impl ReplicaOpener {
             MachineKind::Memory => 1,
             MachineKind::Store => self.config.observer_threads.max(1),
         };
-        let worker = |number| ObserveWorker::new(number, shared.clone(), replica.observer());
+        let ApplyHandles { inbox, waiters, metrics, .. } = &*self.handles;
+        let worker = |number| {
+            ObserveWorker::new(
+                number,
+                shared.clone(),
+                replica.observer(),
+                inbox.clone(),
+                waiters.clone(),
+                metrics.clone(),
+            )
+        };
         let tenant = shared.info.name.tenant();
         let mailbox =
-            |number| self.services.workers.observe.mailbox(tenant, shared.meter.load(), worker(number));
+            |number| self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(number));
         let mailboxes = (0..count).map(mailbox).collect();
-        Observers::new(mailboxes, self.services.config.clone())
+        Observers::new(mailboxes, self.live_config.clone())
     }
 
     /// Opens a witness.
@@ -178,7 +197,7 @@ impl ReplicaOpener {
         let stored = self.folder.raft().load_replica(group.id)?;
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
         self.registry.insert_witness(Arc::new(LocalWitness::new(group.id, stored.replica)));
-        self.services.inbox.feedback([open_witness(stored.into_raft_state())]);
+        self.handles.inbox.feedback([open_witness(stored.into_raft_state())]);
         Ok(())
     }
 

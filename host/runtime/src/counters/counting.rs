@@ -53,7 +53,7 @@ impl Durations {
         }
     }
 
-    pub(super) fn read(&self) -> Distribution {
+    pub(crate) fn read(&self) -> Distribution {
         let bounds = BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROSECONDS).chain([f64::INFINITY]);
         let counts = self.buckets.iter().map(|count| count.load(Ordering::Relaxed));
         Distribution {

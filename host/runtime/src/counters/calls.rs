@@ -13,7 +13,7 @@ pub(crate) enum Called {
 }
 
 impl Called {
-    pub(super) const ALL: [Self; 4] = [Self::Command, Self::Timer, Self::Query, Self::Callback];
+    pub(crate) const ALL: [Self; 4] = [Self::Command, Self::Timer, Self::Query, Self::Callback];
 
     fn name(self) -> &'static str {
         match self {
@@ -91,7 +91,7 @@ impl Tally {
 
 /// What came of all calls of one kind.
 #[derive(Debug, Default)]
-pub(super) struct Calls {
+pub(crate) struct Calls {
     replies: Counter,
     rejections: Counter,
     traps: [Counter; CAUSES.len()],
@@ -99,7 +99,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    pub(super) fn note(&self, tally: &Tally) {
+    pub(crate) fn note(&self, tally: &Tally) {
         self.replies.add(tally.replies);
         self.rejections.add(tally.rejections);
         self.traps.iter().zip(tally.traps).for_each(|(counter, count)| counter.add(count));
@@ -115,7 +115,7 @@ impl Calls {
 }
 
 /// The metrics of calls, in the order of [`Called::ALL`].
-pub(super) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
+pub(crate) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
     let [commands, timers, queries, callbacks] = calls;
     let each = || Called::ALL.into_iter().zip(calls);
     let traps = each().flat_map(|(called, calls)| {
@@ -139,9 +139,9 @@ pub(super) fn families(calls: &[Calls; Called::ALL.len()]) -> Vec<Family> {
 /// What a group's plugin was called for while the replica on this node led.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCounters {
-    pub(super) commands: Counter,
-    pub(super) traps: Counter,
-    pub(super) fuel: Counter,
+    pub(crate) commands: Counter,
+    pub(crate) traps: Counter,
+    pub(crate) fuel: Counter,
 }
 
 impl GroupCounters {

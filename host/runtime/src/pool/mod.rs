@@ -8,9 +8,11 @@
 mod long_turns;
 mod mailbox;
 mod pools;
+mod workers;
 
 pub(crate) use mailbox::{Mailbox, Worker, panic_message};
 pub(crate) use pools::Pools;
+pub(crate) use workers::Workers;
 
 use crate::{
     clock,

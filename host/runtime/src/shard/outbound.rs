@@ -1,8 +1,12 @@
 //! The way out of the shard thread to the network and to the disk's readers. Nothing here makes the shard
 //! wait.
 
-use super::snapshot_source::{StateSource, StoredSource};
-use crate::{applying::Caller, blocking::run_blocking, replicas::LocalReplica, services::Services};
+use crate::{
+    blocking::run_blocking,
+    inbox::ShardInbox,
+    replicas::{Caller, LocalReplica},
+    snapshot_source::{StateSource, StoredSource},
+};
 use quorate_consensus::{
     GroupInput, Input, Lane, LogPoint, RaftMessage, SnapshotTransferId, lane, standing_at,
 };
@@ -15,11 +19,12 @@ use std::{
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use tokio::sync::oneshot;
+use tokio::{runtime::Handle, sync::oneshot};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) struct Outbound {
-    pub(crate) services: Services,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) runtime: Handle,
     pub(crate) peers: PeersHandle,
     pub(crate) store: Arc<RaftStore>,
     pub(crate) transfers: Arc<Transfers>,
@@ -54,13 +59,13 @@ impl Outbound {
 
     /// Reads entries back from disk, away from the shard thread.
     pub(crate) fn fetch(&self, group: GroupId, first: u64, last: u64, bytes_max: usize) {
-        let (store, services) = (self.store.clone(), self.services.clone());
-        self.services.runtime.spawn_blocking(move || {
+        let (store, inbox) = (self.store.clone(), self.inbox.clone());
+        self.runtime.spawn_blocking(move || {
             let entries = store.entries(group, first, last, bytes_max).unwrap_or_else(|error| {
                 tracing::warn!(%group, first, last, %error, "failed to read log entries");
                 Vec::new()
             });
-            services.inbox.feedback([Input::group(group, GroupInput::Fetched { first, entries })]);
+            inbox.feedback([Input::group(group, GroupInput::Fetched { first, entries })]);
         });
     }
 
@@ -72,13 +77,13 @@ impl Outbound {
         node: NodeId,
         message: RaftMessage,
     ) {
-        let (services, peers) = (self.services.clone(), self.peers.clone());
+        let (inbox, peers) = (self.inbox.clone(), self.peers.clone());
         let SnapshotTransferId { group, to, .. } = id;
         let (transfers, cancelled) = (self.transfers.clone(), CancellationToken::new());
         transfers.lock().insert(id, cancelled.clone());
-        self.services.runtime.spawn(async move {
+        self.runtime.spawn(async move {
             // Raft is told also when the task is cut off by the end of the runtime, or panics.
-            let mut report = Report { services, transfers, id, delivered: false };
+            let mut report = Report { inbox, transfers, id, delivered: false };
             // The replica may go while the transfer waits for its turn.
             let Some(replica) = replica.map(|replica| Arc::downgrade(&replica)) else { return };
             let transfer = async move {
@@ -132,7 +137,7 @@ async fn state_now(replica: &LocalReplica, message: RaftMessage) -> Result<Opene
 
 /// Tells raft what became of a snapshot, however the sending ended.
 struct Report {
-    services: Services,
+    inbox: Arc<ShardInbox>,
     transfers: Arc<Transfers>,
     id: SnapshotTransferId,
     delivered: bool,
@@ -143,6 +148,6 @@ impl Drop for Report {
         let (id, delivered) = (self.id, self.delivered);
         // First, because the report may start another transfer with this ID.
         self.transfers.lock().remove(&id);
-        self.services.inbox.feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
+        self.inbox.feedback([Input::group(id.group, GroupInput::SnapshotSent { id, delivered })]);
     }
 }

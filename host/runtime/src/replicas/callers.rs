@@ -2,8 +2,8 @@
 
 use crate::{
     RequestError,
-    requests::{ReadFailure, ReadTicket},
     view::SnapshotTaken,
+    waiters::{ReadFailure, ReadTicket},
 };
 use quorate_consensus::Refusal;
 use quorate_node::applying::NotServed;
@@ -23,7 +23,7 @@ pub(crate) enum Caller {
 
 impl Caller {
     /// Says why there is no answer. Whoever asked may have gone.
-    pub(super) fn refuse(self, group: GroupId, why: NotServed) {
+    pub(crate) fn refuse(self, group: GroupId, why: NotServed) {
         match self {
             Self::Read(ticket) => match why {
                 NotServed::Closed => ticket.refuse(Refusal::NotHere),
@@ -38,20 +38,20 @@ impl Caller {
     }
 
     /// The state is as new as it was waited for.
-    pub(super) fn reached(self) {
+    pub(crate) fn reached(self) {
         if let Self::Read(ticket) = self {
             let _ = ticket.reply.send(Ok(Vec::new()));
         }
     }
 
-    pub(super) fn snapshot_taken(self, taken: SnapshotTaken) {
+    pub(crate) fn snapshot_taken(self, taken: SnapshotTaken) {
         if let Self::Snapshot(reply) = self {
             let _ = reply.send(Ok(taken));
         }
     }
 
     /// The transfer may have been given up meanwhile.
-    pub(super) fn state(self, state: StoreSnapshot) {
+    pub(crate) fn state(self, state: StoreSnapshot) {
         if let Self::State(reply) = self {
             drop(reply.send(state));
         }

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 /// Waits for what came of a request that may be in the log by now.
-pub(super) async fn answered(
+pub(crate) async fn answered(
     deadline: Deadline,
     answer: oneshot::Receiver<Result<Answer, Unanswered>>,
 ) -> Result<Answer, Unanswered> {
@@ -93,7 +93,7 @@ impl Waiter {
 }
 
 /// What came of requests of one batch.
-pub(super) type BatchAnswers = Vec<(RequestId, Result<Answer, Unanswered>)>;
+pub(crate) type BatchAnswers = Vec<(RequestId, Result<Answer, Unanswered>)>;
 
 #[derive(Default)]
 struct Pending {
@@ -107,6 +107,8 @@ pub(crate) struct Waiters {
     next: AtomicU64,
     pending: Mutex<Pending>,
 }
+
+crate::thread_safety::threads_share!(Waiters { next, pending });
 
 impl Waiters {
     fn lock(&self) -> MutexGuard<'_, Pending> {
@@ -139,7 +141,7 @@ impl Waiters {
 
     /// Has one wait for so many requests, whose numbers follow each other. All of them are forgotten when
     /// what is returned is dropped.
-    pub(super) fn wait_for_all(
+    pub(crate) fn wait_for_all(
         self: &Arc<Self>,
         count: usize,
         reply: mpsc::UnboundedSender<BatchAnswers>,

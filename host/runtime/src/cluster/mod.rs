@@ -1,6 +1,17 @@
 //! The nodes of the cluster, as this one knows them.
 
-use super::{ClientAddresses, HeardTroubles, Standing};
+mod alarms;
+mod client_addresses;
+mod clock_alarm;
+mod execution;
+mod standing;
+mod troubles;
+
+pub(crate) use client_addresses::ClientAddresses;
+pub(crate) use clock_alarm::log_clocks;
+pub(crate) use standing::Standing;
+pub(crate) use troubles::HeardTroubles;
+
 use crate::{LeaderHint, NodeConfig, RequestError, clock};
 use quorate_catalog::{CatalogHandle, CatalogState};
 use quorate_consensus::ClockReport;

@@ -1,7 +1,9 @@
 //! Writes the snapshot of a store machine while its group goes on.
 
-use super::ReplicaShared;
-use crate::applying::panic_message;
+use crate::{
+    pool::{Workers, panic_message},
+    replicas::ReplicaShared,
+};
 use quorate_node::applying::ApplyInput;
 use quorate_replica::{StoreSnapshot, ports::SnapshotInfo};
 use quorate_storage::GroupState;
@@ -43,17 +45,18 @@ impl Pace {
 }
 
 /// Has a snapshot written, and tells apply when it is done.
-pub(crate) fn write_snapshot(shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
-    let (pools, tenant) = (&shared.services.workers.write, shared.info.name.tenant());
-    let (load, shared) = (shared.meter.load(), shared.clone());
+pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
+    let (pools, tenant) = (&workers.write, shared.info.name.tenant());
+    let (load, workers, shared) = (shared.meter.load(), workers.clone(), shared.clone());
     pools.spawn(tenant, load, move || {
         let begun = Instant::now();
-        let written =
-            catch_unwind(AssertUnwindSafe(|| write_durably(snapshot, &shared.state, pausing(&shared))))
-                .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
+        let written = catch_unwind(AssertUnwindSafe(|| {
+            write_durably(snapshot, &shared.state, pausing(&workers, &shared))
+        }))
+        .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
         shared.tell_apply(ApplyInput::SnapshotWritten(written.map(Box::new)));
         let gives_way = shared.meter.load().gives_way();
-        drop(shared);
+        drop((workers, shared));
         if gives_way {
             thread::sleep((begun.elapsed() * SNAPSHOT_PAUSE_TIMES).min(SNAPSHOT_PAUSE_MAX));
         }
@@ -61,12 +64,12 @@ pub(crate) fn write_snapshot(shared: &Arc<ReplicaShared>, snapshot: StoreSnapsho
 }
 
 /// Pauses behind the pieces of this replica's snapshot.
-fn pausing(shared: &ReplicaShared) -> impl FnMut(u64) {
+fn pausing(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     let (mut pace, mut begun) = (Pace::default(), Instant::now());
     move |bytes| {
         let pause = pace.pause(begun.elapsed(), bytes, shared.progress().bytes_since);
         // The logs of groups whose snapshots wait for this thread grow meanwhile.
-        if !pause.is_zero() && shared.services.workers.write.waiting() == 0 {
+        if !pause.is_zero() && workers.write.waiting() == 0 {
             thread::sleep(pause);
         }
         begun = Instant::now();

@@ -24,6 +24,8 @@ pub(crate) struct Workers {
     pub(crate) spares: Arc<Semaphore>,
 }
 
+crate::thread_safety::threads_share!(Workers { apply, observe, write, spares });
+
 impl Workers {
     /// Starts their threads.
     pub(crate) fn start(config: &NodeConfig) -> io::Result<Self> {

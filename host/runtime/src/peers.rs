@@ -1,17 +1,24 @@
 //! Everything that other nodes bring: raft messages, snapshots, plugins, changes of the catalog.
 
-use super::snapshot_source::{NeedlessReceiver, StateReceiver, StoredReceiver};
 use crate::{
-    Deadline, RequestError, catalog::Catalog, nodes::Cluster, plugins::PluginBytes, quotas::TenantQuotas,
-    replicas::Registry, services::Services, shard::StorageFailure,
+    Deadline, RequestError,
+    catalog::Catalog,
+    cluster::Cluster,
+    controller::Control,
+    health::{StorageFailure, StorageHealth},
+    inbox::ShardInbox,
+    plugins::PluginBytes,
+    quotas::TenantQuotas,
+    replicas::Registry,
+    snapshot_source::{NeedlessReceiver, StateReceiver, StoredReceiver},
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, RaftMessage};
 use quorate_machine::Engine;
 use quorate_node::{Delivery, HeldReplicas, Receipt, applying::ApplyInput, deliver, receive_snapshot};
 use quorate_transport::{
-    CatalogAnswer, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
-    Troubles, UploadRefusal,
+    Background, CatalogAnswer, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver,
+    SnapshotRefusal, Troubles, UploadRefusal,
 };
 use quorate_types::{
     Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, PluginDigest, ReplicaId,
@@ -21,6 +28,7 @@ use std::{
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
+use tokio::runtime::Handle;
 
 /// Takes what other nodes bring, and hands it to the parts of this one.
 pub(crate) struct PeerReceiver {
@@ -30,7 +38,11 @@ pub(crate) struct PeerReceiver {
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) engine: Engine,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) services: Services,
+    pub(crate) control: Arc<Control>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) inbox: Arc<ShardInbox>,
+    pub(crate) runtime: Handle,
+    pub(crate) background: Arc<Background>,
 }
 
 /// The node as the peer streams see it. They are started before the node is whole and may outlive it by a
@@ -59,9 +71,9 @@ impl HeldReplicas for PeerReceiver {
 
     fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
         if !self.is_open(group, replica) {
-            return self.services.control.lock().hosting().has_stopped(group, replica);
+            return self.control.lock().hosting().has_stopped(group, replica);
         }
-        !self.services.health.is_sound() || self.registry.failure(group).is_some()
+        !self.health.is_sound() || self.registry.failure(group).is_some()
     }
 
     fn applied(&self, group: GroupId, replica: ReplicaId) -> Option<u64> {
@@ -78,7 +90,7 @@ impl PeerReceiver {
             match deliver(message, self) {
                 Delivery::Shard { message, snapshot: None } => for_shard.push(Input::Message(message)),
                 Delivery::Shard { message, snapshot: Some(index) } => {
-                    if self.services.inbox.messages([Input::Message(message)]) > 0
+                    if self.inbox.messages([Input::Message(message)]) > 0
                         && let Some(replica) = self.registry.get(group)
                     {
                         replica.apply(ApplyInput::SnapshotUnused { index });
@@ -93,7 +105,7 @@ impl PeerReceiver {
         if for_shard.is_empty() {
             return;
         }
-        let dropped = self.services.inbox.messages(for_shard);
+        let dropped = self.inbox.messages(for_shard);
         if dropped > 0 {
             tracing::debug!(%from, dropped, "dropped peer messages: the shard is busy");
         }
@@ -109,16 +121,16 @@ impl PeerReceiver {
             Admission::RunsTwice => RequestError::FolderRunsTwice { node, by },
             _ => RequestError::FolderLost { node, by },
         };
-        if !self.services.health.fail(StorageFailure::Disowned(error.clone())) {
+        if !self.health.fail(StorageFailure::Disowned(error.clone())) {
             return;
         }
         tracing::error!(reason = error.reason(), remedy = error.remedy(), "{error}");
         let groups = self.registry.groups().into_iter();
-        self.services.inbox.feedback(groups.map(|group| Input::Close { group }));
+        self.inbox.feedback(groups.map(|group| Input::Close { group }));
         if why == Admission::RunsTwice {
             // A node that starts later would take this one for the one that it is a copy of.
             let peers = self.cluster.peers.clone();
-            self.services.runtime.spawn(async move { peers.shutdown().await });
+            self.runtime.spawn(async move { peers.shutdown().await });
         }
         // Whoever waits for the node to belong to a cluster waits in vain.
         self.cluster.standing.send_modify(|_| {});
@@ -157,7 +169,7 @@ impl PeerInbound for Inbound {
 
     fn unreachable(&self, node: NodeId) {
         if let Some(receiver) = self.receiver() {
-            receiver.services.inbox.messages([Input::Unreachable { node }]);
+            receiver.inbox.messages([Input::Unreachable { node }]);
         }
     }
 
@@ -222,8 +234,7 @@ impl PeerInbound for Inbound {
         let starting = || UploadRefusal::Storage("the node is starting or shutting down".to_owned());
         let receiver = self.receiver().ok_or_else(starting)?;
         let (engine, bytes) = (receiver.engine.clone(), plugin.bytes.clone());
-        let checked =
-            receiver.services.background.handle().spawn_blocking(move || engine.check(&bytes)).await;
+        let checked = receiver.background.handle().spawn_blocking(move || engine.check(&bytes)).await;
         match checked {
             Ok(Ok(_)) => {}
             Ok(Err(refusal)) => return Err(UploadRefusal::Invalid(refusal.to_string())),

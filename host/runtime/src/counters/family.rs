@@ -116,7 +116,7 @@ impl Family {
     }
 
     /// One that tells sizes.
-    pub(super) fn histograms(
+    pub(crate) fn histograms(
         name: &'static str,
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, Distribution)>,
@@ -127,6 +127,6 @@ impl Family {
 }
 
 /// The labels of a series that one label tells from the others.
-pub(super) fn label(name: &'static str, value: impl Into<String>) -> Labels {
+pub(crate) fn label(name: &'static str, value: impl Into<String>) -> Labels {
     vec![(name, value.into())]
 }

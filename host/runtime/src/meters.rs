@@ -1,3 +1,5 @@
+//! The usage meters of the tenants on this node.
+
 use quorate_machine::MemoryByTenant;
 use quorate_node::quotas::Meter;
 use std::{

@@ -1,0 +1,27 @@
+//! The execution versions that the cluster may use.
+
+use super::Cluster;
+use crate::Deadline;
+use quorate_types::{ExecutionVersion, Level};
+use std::time::Duration;
+
+/// The longest wait for a cluster that was just bootstrapped to raise its level.
+const BOOTSTRAP_WAIT_MAX: Duration = Duration::from_secs(3);
+
+impl Cluster {
+    /// The newest execution version that the cluster may use, as far as this node knows.
+    pub(crate) async fn newest_execution(&self, deadline: Deadline) -> ExecutionVersion {
+        // Otherwise the version of a new cluster's first groups would depend on timing.
+        let is_about_to_rise = || {
+            let is_new = self.id().is_some() && self.catalog_state().cluster().is_none();
+            is_new && self.known_nodes().iter().all(|node| self.is_connected(*node))
+        };
+        let patience = deadline.at_most(BOOTSTRAP_WAIT_MAX);
+        while is_about_to_rise() && patience.allows_another_look().await {}
+        if self.catalog_state().level() >= Level::EXECUTION {
+            ExecutionVersion::LATEST
+        } else {
+            ExecutionVersion::V1
+        }
+    }
+}
