@@ -15,11 +15,11 @@ const FOLDERS: [(&str, &str); 12] = [
     ("plugins/kv", "kv"),
     ("plugins/lock", "lock"),
     ("plugins/queue", "queue"),
-    ("plugins/faulty", "faulty"),
-    ("plugins/tally-memory", "tally-memory"),
-    ("plugins/tally-store", "tally-store"),
-    ("plugins/second-counter", "second-counter"),
-    ("plugins/second-kv", "second-kv"),
+    ("tests/plugins/faulty", "faulty"),
+    ("tests/plugins/tally-memory", "tally-memory"),
+    ("tests/plugins/tally-store", "tally-store"),
+    ("tests/plugins/second-counter", "second-counter"),
+    ("tests/plugins/second-kv", "second-kv"),
     ("examples/plugins/greeter", "greeter"),
 ];
 

@@ -11,8 +11,12 @@ use std::process::Command;
 /// The product's own.
 pub(crate) const MAIN: &str = "Cargo.toml";
 /// Those of plugins.
-pub(crate) const OF_PLUGINS: [&str; 3] =
-    ["plugins/Cargo.toml", "examples/plugins/greeter/Cargo.toml", "examples/plugins/rust/Cargo.toml"];
+pub(crate) const OF_PLUGINS: [&str; 4] = [
+    "plugins/Cargo.toml",
+    "tests/plugins/Cargo.toml",
+    "examples/plugins/greeter/Cargo.toml",
+    "examples/plugins/rust/Cargo.toml",
+];
 
 /// That of the program that holds Quorate against other replicated logs.
 pub(crate) const PEERS: &str = "tests/peers/Cargo.toml";

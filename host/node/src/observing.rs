@@ -149,7 +149,8 @@ impl ObserverDriver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits, testing::NativePlugin};
+    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits};
+    use quorate_replica_testing::NativePlugin;
     use quorate_types::{MachineKind, PluginDigest};
     use std::sync::Arc;
 

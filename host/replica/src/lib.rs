@@ -3,6 +3,9 @@
 //! [`Replica`] applies the entries of one group in order and says what came of each. An [`Observer`] answers
 //! queries and runs lifecycle callbacks, on instances of its own. [`ports`] says what both need from outside.
 
+#[cfg(test)]
+extern crate self as quorate_replica;
+
 mod attestations;
 mod bounds;
 mod checkpoint_policy;
@@ -25,6 +28,9 @@ pub mod shadow;
 mod snapshot_source;
 mod store_snapshot;
 mod tail;
+// A dev-dependency would link a second copy of this crate, whose types differ from those under test.
+#[cfg(test)]
+#[path = "../../../tests/replica-testing/src/lib.rs"]
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -43,13 +43,16 @@ fn declared(drawn: &Arrows) -> Arrows {
         // Those that only tests name have a kind.
         let named =
             dependencies.filter(|named| named["kind"].is_null()).filter_map(|named| short(&named["name"]));
-        Some((short(&package["name"])?, named.collect()))
+        let name = short(&package["name"])?;
+        (drawn.contains_key(&name) || is_under("host", package)).then(|| (name, named.collect()))
     });
-    arrows.filter(|(name, _)| drawn.contains_key(name) || is_of_the_host(name)).collect()
+    arrows.collect()
 }
 
-fn is_of_the_host(name: &str) -> bool {
-    checkout().join("host").join(name).join("Cargo.toml").exists()
+/// Whether the manifest of a package is below this directory of the repository.
+fn is_under(directory: &str, package: &Value) -> bool {
+    let manifest = package["manifest_path"].as_str().expect("a package has a manifest");
+    Path::new(manifest).starts_with(checkout().join(directory))
 }
 
 #[test]
@@ -58,13 +61,60 @@ fn the_picture_of_the_crates_is_what_their_manifests_say() {
     assert_eq!(drawn, declared(&drawn), "left: ARCHITECTURE.md, right: the manifests");
 }
 
+#[test]
+fn the_server_links_nothing_under_tests() {
+    let output = Command::new(env!("CARGO"))
+        .args([
+            "tree",
+            "--locked",
+            "--offline",
+            "--prefix=none",
+            "--edges=normal,build",
+            "--package=quorate-server",
+        ])
+        .current_dir(checkout())
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).expect("the output is UTF-8");
+    let linked = |directory: &str| -> BTreeSet<&str> {
+        let prefix = format!("({}/", checkout().join(directory).display());
+        tree.lines().filter(|line| line.contains(&prefix)).collect()
+    };
+    assert!(!linked("host").is_empty(), "cargo tree shows no local paths: {tree}");
+    assert_eq!(linked("tests"), BTreeSet::new());
+}
+
+/// The guest SDK is exempt: its test harness is a released interface for plugin authors.
+#[test]
+fn product_crates_export_no_test_support() {
+    for package in packages() {
+        if is_under("tests", &package) || package["name"] == "quorate-guest" {
+            continue;
+        }
+        let manifest = Path::new(package["manifest_path"].as_str().expect("a package has a manifest"));
+        for path in sources(&manifest.with_file_name("src")) {
+            let source = read(&path);
+            for declaration in ["pub mod test", "pub mod fuzz", "pub mod fake", "pub mod mock"] {
+                for (start, _) in source.match_indices(declaration) {
+                    let mut attributes =
+                        source[..start].lines().rev().take_while(|line| line.starts_with("#["));
+                    let is_gated =
+                        attributes.any(|line| ["#[cfg(test)]", "#[cfg(any(test, fuzzing))]"].contains(&line));
+                    assert!(is_gated, "{} exports test support: move it under tests/", path.display());
+                }
+            }
+        }
+    }
+}
+
 /// Libraries, and the crates of the host that may name each.
 const WALLS: [(&str, &[&str]); 6] = [
     ("raft", &["consensus"]),
     ("rocksdb", &["storage"]),
     ("wasmtime", &["machine"]),
     ("tokio-rustls", &["tls"]),
-    ("tokio", &["api", "runtime", "server", "tls", "transport"]),
+    ("tokio", &["api", "cluster", "demo", "runtime", "server", "tls", "transport"]),
     ("tonic", &["api", "runtime", "server", "transport"]),
 ];
 
@@ -77,7 +127,7 @@ fn each_library_is_named_only_behind_its_wall() {
         for dependency in dependencies.filter(|named| named["kind"].is_null()) {
             let wall = WALLS.iter().find(|(library, _)| dependency["name"] == *library);
             let may = wall.is_none_or(|(_, may)| may.contains(&name));
-            assert!(may || !is_of_the_host(name), "{name} names {}", dependency["name"]);
+            assert!(may || !is_under("host", &package), "{name} names {}", dependency["name"]);
         }
     }
 }

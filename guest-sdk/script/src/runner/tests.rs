@@ -1,6 +1,6 @@
 use super::*;
 use quorate_replica::ports::{Callback, GroupInfo, Instance, LifecycleEvent, StoreView};
-use quorate_replica::testing::NativePlugin;
+use quorate_replica_testing::NativePlugin;
 use std::io::{Read, Write};
 
 /// A memory machine that counts its commands, and saves nothing.

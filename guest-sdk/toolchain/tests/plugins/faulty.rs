@@ -4,7 +4,7 @@ use crate::replica::{Running, rejection, reply, trap};
 use quorate_replica::CheckpointResult;
 use quorate_replica::ports::{GroupLimits, LifecycleEvent, LogLevel, TrapKind};
 
-const FAULTY: &str = "plugins/faulty";
+const FAULTY: &str = "tests/plugins/faulty";
 
 #[test]
 fn the_words_of_a_panic_are_in_the_log() {

@@ -66,7 +66,7 @@ fn plugin(folder: &str) -> Plugin {
 fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
     for (folder, kind, has_lifecycle, has_timers) in [
         ("plugins/counter", MachineKind::Memory, true, false),
-        ("plugins/faulty", MachineKind::Memory, true, true),
+        ("tests/plugins/faulty", MachineKind::Memory, true, true),
         ("plugins/kv", MachineKind::Store, true, false),
         ("plugins/lock", MachineKind::Store, false, true),
         ("plugins/queue", MachineKind::Store, false, true),
@@ -85,8 +85,10 @@ fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
 fn plugins_are_small_and_name_no_folder_of_this_machine() {
     let home = env::var("HOME").unwrap();
     let repository = repository().canonicalize().unwrap();
-    let plugins = ["counter", "faulty", "kv", "lock", "queue"].map(|name| format!("plugins/{name}"));
-    for folder in plugins.iter().map(String::as_str).chain(["examples/plugins/greeter"]) {
+    let plugins = ["counter", "kv", "lock", "queue"].map(|name| format!("plugins/{name}"));
+    for folder in
+        plugins.iter().map(String::as_str).chain(["tests/plugins/faulty", "examples/plugins/greeter"])
+    {
         let bytes = plugin(folder).bytes;
         assert!(bytes.len() < 100_000, "{folder} has {} bytes", bytes.len());
         let text = String::from_utf8_lossy(&bytes);

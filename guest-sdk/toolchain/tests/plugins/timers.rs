@@ -87,7 +87,7 @@ fn as_many_leases_as_may_end_at_once_fit_the_default_limits() {
 
 #[test]
 fn a_memory_machine_fires_the_same_again_after_a_restart_and_a_checkpoint() {
-    let mut faulty = Running::start("plugins/faulty");
+    let mut faulty = Running::start("tests/plugins/faulty");
     faulty.entry(["set-timer 1 100", "set-timer 2 200", "set-timer 3 300"]);
     assert_eq!(faulty.pass(100)[0].events[0].payload, "1");
     faulty.apply("set-and x trap");
@@ -108,7 +108,7 @@ fn a_timer_that_misbehaves_is_answered_as_a_command_is() {
         ("allocate 2000000000", TrapKind::OutOfMemory),
         ("huge-rejection 5000000", TrapKind::LimitExceeded),
     ] {
-        let mut faulty = Running::start_with("plugins/faulty", limits.clone());
+        let mut faulty = Running::start_with("tests/plugins/faulty", limits.clone());
         faulty.apply(format!("on-timer {fault}"));
         faulty.apply("set-timer 1 100");
         let calls = faulty.pass(100);
@@ -118,7 +118,7 @@ fn a_timer_that_misbehaves_is_answered_as_a_command_is() {
         assert_eq!(reply(&faulty.apply("set after")), "ok", "{fault}");
         let _ = faulty.restart();
     }
-    let mut faulty = Running::start("plugins/faulty");
+    let mut faulty = Running::start("tests/plugins/faulty");
     faulty.entry(["on-timer reject no", "set-timer 1 100"]);
     assert_eq!(rejection(&faulty.pass(100)[0]), "no");
 }
@@ -126,7 +126,7 @@ fn a_timer_that_misbehaves_is_answered_as_a_command_is() {
 #[test]
 fn a_command_past_the_timers_of_its_group_traps() {
     let limits = GroupLimits { timers_max: 1, ..GroupLimits::default() };
-    let mut faulty = Running::start_with("plugins/faulty", limits);
+    let mut faulty = Running::start_with("tests/plugins/faulty", limits);
     let calls = faulty.entry(["set-timer 1 100", "set-timer 2 100", "cancel-timer 1", "set-timer 2 100"]);
     assert_eq!(trap(&calls[1]).kind, TrapKind::LimitExceeded);
     assert_eq!(reply(&calls[3]), "ok");

@@ -218,7 +218,8 @@ fn proposal(mode: CheckpointMode) -> GroupInput {
 mod tests {
     use super::*;
     use quorate_consensus::Command;
-    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits, testing::NativePlugin};
+    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits};
+    use quorate_replica_testing::NativePlugin;
     use quorate_types::PluginDigest;
     use std::sync::Arc;
 

@@ -15,6 +15,7 @@ mod previous_version;
 #[cfg(test)]
 mod tests;
 
+pub use crate::random::Random;
 pub use commands::derived_commands;
 pub use difference::{Conditions, Difference};
 

@@ -195,7 +195,7 @@ impl PluginCache {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use quorate_replica::testing::NativePlugin;
+    use quorate_replica_testing::NativePlugin;
     use quorate_storage::{DataFolder, NodeIdentity};
     use quorate_types::{MachineKind, NodeId};
 

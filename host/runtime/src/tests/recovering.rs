@@ -12,8 +12,8 @@ use quorate_node::opening::{NotOpened, OpenedReplica, ReplicaSpec};
 use quorate_replica::{
     CheckpointPolicy, CommittedEntry, EntryBody, Replica, ReplicaFault,
     ports::{GroupInfo, NoLogSink, Outcome, Snapshots, StateStore},
-    testing::NativePlugin,
 };
+use quorate_replica_testing::NativePlugin;
 use quorate_storage::{DataFolder, IncomingSnapshot, NewReplica, NodeIdentity, RaftBatch};
 use quorate_types::{
     CheckpointMode, GroupId, MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId,

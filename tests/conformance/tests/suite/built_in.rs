@@ -2,10 +2,8 @@
 
 use crate::components::{compiled, component};
 use bytes::Bytes;
-use quorate_replica::{
-    ports::{Call, LifecycleEvent, Outcome},
-    testing::Random,
-};
+use quorate_replica::ports::{Call, LifecycleEvent, Outcome};
+use quorate_replica_testing::Random;
 use quorate_script::{ScriptReplica, Subject};
 use std::path::Path;
 

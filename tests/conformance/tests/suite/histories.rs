@@ -8,8 +8,8 @@ use quorate_guests::Guest;
 use quorate_replica::{
     CheckpointResult,
     ports::{GroupLimits, Outcome},
-    testing::{Random, fuzz::Fuzz},
 };
+use quorate_replica_testing::{Random, fuzz::Fuzz};
 use quorate_script::Subject;
 use std::collections::BTreeMap;
 

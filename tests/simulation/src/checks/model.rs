@@ -108,7 +108,7 @@ impl Model {
                 let held = self.numbers.len();
                 self.command(command, time_ms, call)?;
                 // A memory machine may reuse the memory that it had when it became full.
-                let memory_bytes = quorate_replica::testing::NativePlugin::memory_bytes(self.numbers.len());
+                let memory_bytes = quorate_replica_testing::NativePlugin::memory_bytes(self.numbers.len());
                 if point.full.is_some_and(|full| memory_bytes > full.bytes) && self.numbers.len() > held {
                     return Err(format!("{command:?} has filled a group that is full"));
                 }

@@ -14,8 +14,8 @@ use quorate_replica::{
         Call, CallFailure, Callback, EmptyView, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent,
         Outcome, Plugin, StoreView, Trap, TrapKind,
     },
-    testing::NativePlugin,
 };
+use quorate_replica_testing::NativePlugin;
 use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},

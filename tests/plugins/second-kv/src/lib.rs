@@ -1,14 +1,14 @@
 //! The next version of `kv`, which keeps one key more: for tests of upgrades. It does what `kv` does.
 
-#[path = "../../kv/src/apply.rs"]
+#[path = "../../../../plugins/kv/src/apply.rs"]
 mod apply;
-#[path = "../../kv/src/command.rs"]
+#[path = "../../../../plugins/kv/src/command.rs"]
 mod command;
-#[path = "../../kv/src/keys.rs"]
+#[path = "../../../../plugins/kv/src/keys.rs"]
 mod keys;
-#[path = "../../kv/src/leaders.rs"]
+#[path = "../../../../plugins/kv/src/leaders.rs"]
 mod leaders;
-#[path = "../../kv/src/query.rs"]
+#[path = "../../../../plugins/kv/src/query.rs"]
 mod query;
 
 use command::Command;

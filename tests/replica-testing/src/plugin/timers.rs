@@ -1,8 +1,8 @@
 //! The timers of the native plugin.
 
 use super::{End, Numbers, Running, parse, trap};
-use crate::ports::{Event, TrapKind};
 use bytes::Bytes;
+use quorate_replica::ports::{Event, TrapKind};
 use quorate_types::Position;
 
 /// After which a timer that sets itself again is due.

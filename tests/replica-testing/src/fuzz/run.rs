@@ -3,8 +3,8 @@ use super::{
     reference::Reference,
     replica::{FuzzedReplica, configuration},
 };
-use crate::{CommittedEntry, EntryBody, ReplicaFault, ports::LifecycleEvent, random::Random};
 use bytes::Bytes;
+use quorate_replica::{CommittedEntry, EntryBody, ReplicaFault, determinism::Random, ports::LifecycleEvent};
 use quorate_types::ReplicaId;
 use std::collections::BTreeMap;
 

@@ -9,12 +9,12 @@ mod reference;
 mod replica;
 mod run;
 
-use crate::{
-    EntryResult,
-    ports::{GroupLimits, Plugin},
-    random::Random,
-};
 use bytes::Bytes;
+use quorate_replica::{
+    EntryResult,
+    determinism::Random,
+    ports::{GroupLimits, Plugin},
+};
 use quorate_types::PluginDigest;
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,4 @@
-use crate::{BackgroundCheckpoint, PreparedCheckpoint, Replica, ReplicaFault};
+use quorate_replica::{BackgroundCheckpoint, PreparedCheckpoint, Replica, ReplicaFault};
 
 /// What one replica's other thread is at.
 #[derive(Default)]

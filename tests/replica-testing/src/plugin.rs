@@ -1,13 +1,13 @@
 mod timers;
 
-use crate::{
+use bytes::Bytes;
+use quorate_replica::{
     Overlay, StoreError,
     ports::{
         Call, CallFailure, Callback, Event, GroupInfo, GroupLimits, HostFault, Instance, KeyRange,
         LifecycleEvent, LogLevel, LogLine, Outcome, Plugin, StoreView, TimerChanges, Trap, TrapKind,
     },
 };
-use bytes::Bytes;
 use quorate_types::{ExecutionVersion, MachineKind, Position};
 use std::{
     collections::BTreeMap,
@@ -355,7 +355,7 @@ impl NativeInstance {
         if self.kind == MachineKind::Memory {
             return Ok(self.numbers.clone());
         }
-        let pairs = store.scan(&crate::ports::ScanRange::everything())?;
+        let pairs = store.scan(&quorate_replica::ports::ScanRange::everything())?;
         let pairs = pairs.into_iter().map(|(key, value)| {
             let value = number(Some(&value)).map_err(|_| HostFault::because("the store holds no number"))?;
             Ok((String::from_utf8_lossy(&key).into_owned(), value))
@@ -481,7 +481,7 @@ impl Instance for NativeInstance {
         self.log("migrating");
         let mut numbers = BTreeMap::new();
         let pairs = store
-            .scan(&crate::ports::ScanRange::everything())
+            .scan(&quorate_replica::ports::ScanRange::everything())
             .map_err(|error| HostFault::because(format!("the store cannot be scanned: {error}")))?;
         for (key, value) in pairs {
             let value = number(Some(&value)).map_err(|_| HostFault::because("the store holds no number"))?;

@@ -1,9 +1,9 @@
 //! The next version of `counter`, which saves its state otherwise: for tests of upgrades. It does what
 //! `counter` does, and knows whence it came.
 
-#[path = "../../counter/src/command.rs"]
+#[path = "../../../../plugins/counter/src/command.rs"]
 mod command;
-#[path = "../../counter/src/state.rs"]
+#[path = "../../../../plugins/counter/src/state.rs"]
 mod state;
 
 use command::{Command, Query};

@@ -1,5 +1,5 @@
 use super::{Fuzz, background::Background, misplaced_queries::MisplacedQueries};
-use crate::{
+use quorate_replica::{
     CheckpointResult, CommittedEntry, Configuration, EntryResult, ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk},
     interception::InterceptedPlugin,

@@ -1,8 +1,8 @@
-use crate::{
+use bytes::Bytes;
+use quorate_replica::{
     interception::{Interceptor, Request},
     ports::{EmptyView, HostFault, Instance},
 };
-use bytes::Bytes;
 use quorate_types::Position;
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,4 +1,4 @@
-use crate::{EntryResult, ports::AppliedPoint};
+use quorate_replica::{EntryResult, ports::AppliedPoint};
 use std::collections::BTreeMap;
 
 /// What the first replica that applied an entry made of it: so must all others, and the same one when it
