@@ -133,7 +133,7 @@ impl Watch {
                 let begun = ready!(Pin::new(anew).poll(context));
                 self.anew = None;
                 let stopped =
-                    |_| Err(ClientError::unreachable("the watched node", "the client's runtime has stopped"));
+                    |_| Err(ClientError::unreachable(&self.open.address, "the client's runtime has stopped"));
                 self.open = begun.unwrap_or_else(stopped)?;
                 if self.seen.is_none() {
                     // The node cannot know from where on something was missed.
@@ -143,7 +143,7 @@ impl Watch {
             let message = match ready!(Pin::new(&mut self.open.messages).poll_next(context)) {
                 Some(Ok(WatchResponse { message })) => message,
                 Some(Err(status)) => {
-                    let error = Failed::of("the watched node", &status).error();
+                    let error = Failed::of(&self.open.address, &status).error();
                     if error.reason != reason::TOKEN_INVALID {
                         return Poll::Ready(Err(error));
                     }
@@ -151,7 +151,7 @@ impl Watch {
                     continue;
                 }
                 None => {
-                    let error = ClientError::unreachable("the watched node", "the node closed the watch");
+                    let error = ClientError::unreachable(&self.open.address, "the node closed the watch");
                     return Poll::Ready(Err(error));
                 }
             };

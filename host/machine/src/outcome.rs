@@ -27,7 +27,7 @@ pub(crate) fn with_words(trap: Trap, logs: &[LogLine]) -> Trap {
     if trap.kind != TrapKind::Instruction || said.is_empty() {
         return trap;
     }
-    Trap { message: format!("{}; the plugin said: {}", trap.message, both_ends(said)), ..trap }
+    Trap { message: format!("{}; the plugin logged: {}", trap.message, both_ends(said)), ..trap }
 }
 
 /// A long text without its middle. What a plugin says is an error with the calls that led to it: JavaScript and Go name
@@ -70,10 +70,10 @@ pub(crate) fn classify(
     let trap = |kind, message: String| Ok(Trap { kind, message });
     match error.downcast_ref::<wasmtime::Trap>() {
         Some(wasmtime::Trap::OutOfFuel) => {
-            trap(TrapKind::OutOfFuel, "it burnt all the fuel the group gives a call".into())
+            trap(TrapKind::OutOfFuel, "the call exceeded the group's fuel limit".into())
         }
         Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(&error) => {
-            trap(TrapKind::StackOverflow, "it exceeded the maximum call depth".into())
+            trap(TrapKind::StackOverflow, "the call exceeded the maximum call depth".into())
         }
         // The size of native frames depends on the node, so it must not decide a replicated outcome.
         Some(wasmtime::Trap::StackOverflow)
@@ -84,10 +84,10 @@ pub(crate) fn classify(
             ))
         }
         Some(wasmtime::Trap::StackOverflow) => {
-            trap(TrapKind::StackOverflow, "it recursed deeper than the stack allows".into())
+            trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }
         Some(wasmtime::Trap::Interrupt) => match watchdog {
-            Watchdog::IsTrap => trap(TrapKind::Watchdog, "it took longer than this node allows".into()),
+            Watchdog::IsTrap => trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into()),
             Watchdog::IsFault => Err(HostFault::because(
                 "the watchdog interrupted a plugin call that still had fuel: this node is too slow or overloaded",
             )),
@@ -95,7 +95,7 @@ pub(crate) fn classify(
         _ if state.memory.refused => trap(
             TrapKind::OutOfMemory,
             format!(
-                "it trapped after its memory was not let grow past the {} bytes the group allows",
+                "the plugin tried to grow its memory beyond the group's limit of {} bytes",
                 state.limits.memory_bytes_max
             ),
         ),
@@ -109,15 +109,16 @@ pub(crate) fn classify(
                 return trap(
                     TrapKind::LimitExceeded,
                     format!(
-                        "one call copied more out of the plugin's memory than the {max} bytes the group allows"
+                        "a single call copied more data out of the plugin's memory than the group's limit \
+                         of {max} bytes"
                     ),
                 );
             }
             if let Some(name) = cause.strip_prefix(NOT_OFFERED) {
                 let name = name.split('`').next().unwrap_or(name);
-                return trap(TrapKind::NotAllowed, format!("this host does not offer {}", shown(name)));
+                return trap(TrapKind::NotAllowed, format!("this host does not provide {}", shown(name)));
             }
-            trap(TrapKind::Instruction, format!("it broke the component ABI: {}", shown(&cause)))
+            trap(TrapKind::Instruction, format!("the plugin violated the component ABI: {}", shown(&cause)))
         }
     }
 }
@@ -137,9 +138,9 @@ mod tests {
             .collect();
         let trap = || Trap { kind: TrapKind::Instruction, message: "unreachable".to_owned() };
         let long = with_words(trap(), &logs).message;
-        assert!(long.starts_with("unreachable; the plugin said: TypeError: no / at é0 / "), "{long}");
+        assert!(long.starts_with("unreachable; the plugin logged: TypeError: no / at é0 / "), "{long}");
         assert!(long.ends_with(" / at é199 / ValueError: no") && long.len() < WORDS_BYTES_MAX + 50, "{long}");
         let short = with_words(trap(), &logs[..2]).message;
-        assert_eq!(short, "unreachable; the plugin said: TypeError: no / at é0");
+        assert_eq!(short, "unreachable; the plugin logged: TypeError: no / at é0");
     }
 }

@@ -45,7 +45,7 @@ pub(crate) enum MigratedState {
 impl Phase {
     fn name(self) -> &'static str {
         match self {
-            Self::Start => "the start of an instance",
+            Self::Start => "instance initialization",
             Self::Apply => "apply",
             Self::Query => "query",
             Self::Save => "save",
@@ -180,7 +180,7 @@ impl State {
         if found <= max {
             return Ok(());
         }
-        let message = format!("{what} has {found} bytes, and the group allows {max}");
+        let message = format!("{what} is {found} bytes, but the group's limit is {max}");
         Err(self.trap(TrapKind::LimitExceeded, message))
     }
 

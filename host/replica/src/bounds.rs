@@ -11,7 +11,7 @@ pub(crate) fn oversized(command: &Bytes, limits: &GroupLimits, budget: u64) -> O
     let bytes = length(command.len());
     let max = limits.command_bytes_max;
     (bytes > max).then(|| {
-        let outcome = exceeded(format!("the command has {bytes} bytes, and the group allows {max}"));
+        let outcome = exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}"));
         Call { fuel: budget, ..Call::of(outcome) }
     })
 }
@@ -42,9 +42,9 @@ pub(crate) fn timers_trap(
     let changed = length(changes.len());
     let after = length(pending.count_after(changes));
     let message = if changed > max {
-        format!("{changed} timers were set or cancelled, and the group allows {max}")
+        format!("{changed} timers were set or canceled, but the group's limit is {max}")
     } else if after > max {
-        format!("{after} timers would be pending, and the group allows {max}")
+        format!("{after} timers would be pending, but the group's limit is {max}")
     } else {
         return None;
     };
@@ -57,10 +57,10 @@ pub(crate) fn enforce_callback(mut callback: Callback, limits: &GroupLimits) -> 
     let max = limits.proposals_per_callback_max;
     let largest = callback.proposals.iter().map(|proposal| length(proposal.len())).max().unwrap_or(0);
     let message = if proposals > max {
-        Some(format!("the callback proposed {proposals} commands, and the group allows {max}"))
+        Some(format!("the callback proposed {proposals} commands, but the group's limit is {max}"))
     } else if largest > limits.command_bytes_max {
         let max = limits.command_bytes_max;
-        Some(format!("the callback proposed a command of {largest} bytes, and the group allows {max}"))
+        Some(format!("the callback proposed a command of {largest} bytes, but the group's limit is {max}"))
     } else {
         None
     };
@@ -79,16 +79,16 @@ fn passed(call: &Call, limits: &GroupLimits) -> Option<String> {
     let bytes = length(answer.len());
     let max = limits.reply_bytes_max;
     if bytes > max {
-        return Some(format!("the answer has {bytes} bytes, and the group allows {max}"));
+        return Some(format!("the response is {bytes} bytes, but the group's limit is {max}"));
     }
     let events = length(call.events.len());
     let max = limits.events_per_command_max;
     if events > max {
-        return Some(format!("{events} events were emitted, and the group allows {max}"));
+        return Some(format!("{events} events were emitted, but the group's limit is {max}"));
     }
     let max = limits.event_bytes_max;
     let largest = call.events.iter().map(|event| length(event.topic.len() + event.payload.len())).max()?;
-    (largest > max).then(|| format!("an event has {largest} bytes, and the group allows {max}"))
+    (largest > max).then(|| format!("an event is {largest} bytes, but the group's limit is {max}"))
 }
 
 fn enforce_logs(logs: &mut Vec<LogLine>, limits: &GroupLimits) {

@@ -9,7 +9,7 @@ pub struct ClusterId([u8; 16]);
 
 /// Something that is no id of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not the id of a cluster: expected 32 hexadecimal digits (16 bytes)")]
+#[error("invalid cluster ID: expected 32 hexadecimal digits (16 bytes)")]
 pub struct ClusterIdError;
 
 impl ClusterId {

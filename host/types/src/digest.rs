@@ -8,7 +8,7 @@ pub struct PluginDigest([u8; 32]);
 
 /// A text or byte string that is no digest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a SHA-256 digest: expected 64 hexadecimal digits (32 bytes)")]
+#[error("invalid SHA-256 digest: expected 64 hexadecimal digits (32 bytes)")]
 pub struct PluginDigestError;
 
 impl PluginDigest {

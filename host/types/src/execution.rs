@@ -17,7 +17,10 @@ pub enum ExecutionVersion {
 
 /// A number that is not an execution version of this release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no execution version {0}: this release supports versions 1 to {latest}", latest = ExecutionVersion::LATEST)]
+#[error(
+    "unknown execution version {0}: this release supports versions 1 to {latest}",
+    latest = ExecutionVersion::LATEST
+)]
 pub struct UnknownExecutionVersion(pub u32);
 
 impl ExecutionVersion {

@@ -21,7 +21,7 @@ pub struct SettingsEdit {
 
 /// A name that is not a field of [`GroupLimits`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no limit {0:?}")]
+#[error("unknown limit {0:?}")]
 pub struct UnknownLimit(pub String);
 
 impl SettingsEdit {

@@ -77,23 +77,24 @@ pub(crate) async fn run(arguments: &Arguments) {
     groups::create(&client, &format!("test/{}@1", machine.plugin()), names).await;
     let created = begun.elapsed();
     let all = usize::try_from(arguments.groups).expect("fewer groups than memory");
-    let running = until(&client, &cluster, "replicas run", |counts| counts.running >= all).await;
+    let running = until(&client, &cluster, "replicas are running", |counts| counts.running >= all).await;
     let ready = begun.elapsed();
     let spent: Vec<String> =
         cpu().iter().zip(&cpu_before).map(|(now, then)| cores(*now - *then, ready)).collect();
     line(&format!(
-        "creating {} groups: {:.1} s until the last was answered, {:.1} s until all their replicas ran; cores used: {}",
+        "creating {} groups: {:.1} s until the last response, {:.1} s until all replicas were running; \
+         cores used: {}",
         arguments.groups,
         created.as_secs_f64(),
         ready.as_secs_f64(),
         spent.join(", ")
     ));
     if !running {
-        return line("the replicas did not all come to run: nothing else is measured");
+        return line("not all replicas started; skipping the remaining measurements");
     }
-    let asleep = until(&client, &cluster, "replicas sleep", |counts| counts.asleep >= all).await;
+    let asleep = until(&client, &cluster, "replicas are hibernating", |counts| counts.asleep >= all).await;
     if !asleep {
-        line("not all replicas fell asleep: what follows counts those that are awake");
+        line("not all replicas are hibernating; the following results include active ones");
     }
 
     let (watched, cpu_before) = (Instant::now(), cpu());
@@ -101,13 +102,13 @@ pub(crate) async fn run(arguments: &Arguments) {
     let watched = watched.elapsed();
     let idle: Vec<String> =
         cpu().iter().zip(&cpu_before).map(|(now, then)| cores(*now - *then, watched)).collect();
-    line(&format!("cores used by each node while all sleeps: {} (goal: 0.020)", idle.join(", ")));
+    line(&format!("cores used per node while all groups hibernate: {} (goal: 0.020)", idle.join(", ")));
     let held: Vec<String> = resident()
         .iter()
         .zip(&empty)
         .map(|(now, then)| format!("{:.1}", now.saturating_sub(*then) as f64 / 1024.0 / all as f64))
         .collect();
-    line(&format!("memory of a sleeping replica on each node, in KiB: {} (goal: 16)", held.join(", ")));
+    line(&format!("memory per hibernating replica on each node, in KiB: {} (goal: 16)", held.join(", ")));
     replies(&client, machine, arguments.groups).await;
 }
 
@@ -138,7 +139,7 @@ async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(
         if is_done(&counts) {
             return true;
         }
-        say(&format!("waiting until all {what}: {} run, {} sleep", counts.running, counts.asleep));
+        say(&format!("waiting until all {what}: {} running, {} hibernating", counts.running, counts.asleep));
         if begun.elapsed() > SLEEP_PATIENCE {
             return false;
         }
@@ -159,7 +160,8 @@ async fn replies(client: &Client, machine: Machine, groups: u64) {
     }
     let [p50, p99] = [50, 99].map(|percent| percentile(&first, percent));
     line(&format!(
-        "first reply of {} sleeping groups: p50 {:.1} ms, p99 {:.1} ms (goal: 20); {:.2} and {:.2} times the next reply",
+        "latency of the first request to {} hibernating groups: p50 {:.1} ms, p99 {:.1} ms (goal: 20); \
+         {:.2} and {:.2} times that of the second",
         first.len(),
         milliseconds(p50),
         milliseconds(p99),

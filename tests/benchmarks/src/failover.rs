@@ -19,7 +19,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let mut round = 0;
     let kills = kills::rounds(arguments.rounds, arguments.seed, |kill| {
         round += 1;
-        let role = if kill.led { "which leads" } else { "which follows" };
+        let role = if kill.led { "leader" } else { "follower" };
         let times = ratio(kill.pause, ELECTION_TIMEOUT);
         say(&format!(
             "{round} of {}: node {}, {role}: {times:.2} election timeouts",
@@ -28,14 +28,15 @@ pub(crate) async fn run(arguments: &Arguments) {
     })
     .await;
     line(&format!(
-        "{} kills; {} commands acknowledged, none lost; {} of unknown outcome; replicas equal; every node came back by itself",
+        "{} kills; {} commands acknowledged, none lost; {} with unknown outcome; replicas identical; all \
+         nodes recovered",
         kills.kills.len(),
         kills.acknowledged,
         kills.unknown
     ));
-    line("from a kill to the next acknowledged command, in election timeouts:");
-    report("the leader killed", &kills.kills, true);
-    report("a follower killed", &kills.kills, false);
+    line("time from a kill to the next acknowledged command, in election timeouts:");
+    report("leader killed", &kills.kills, true);
+    report("follower killed", &kills.kills, false);
 }
 
 fn report(name: &str, kills: &[Kill], led: bool) {

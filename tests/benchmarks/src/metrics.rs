@@ -73,7 +73,7 @@ async fn commands(arguments: &Arguments) {
         added.push((used[0] / used[1] - 1.0) * 100.0);
     }
     line(&format!(
-        "processor time of a command in µs, medians, least to most: with metrics {}, without {}",
+        "CPU time per command in µs, median (min to max): with metrics {}, without {}",
         spread(&with, 1),
         spread(&without, 1)
     ));
@@ -105,7 +105,7 @@ async fn scrapes(groups: usize) {
         "a scrape of a node with {groups} groups: {median:.1} ms, at most {most:.1} ms (goal: 100), {bytes} bytes"
     ));
     let [beside, alone] = [beside, alone].map(|replies| milliseconds(percentile(&replies, 99)));
-    line(&format!("p99 of a command meanwhile: {beside:.1} ms; without scrapes {alone:.1} ms"));
+    line(&format!("p99 command latency: {beside:.1} ms during scrapes, {alone:.1} ms without"));
 }
 
 /// How long the commands of one caller take while something is done.

@@ -47,7 +47,7 @@ fn address(text: &str) -> Result<(String, u16), String> {
     let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
     parts
         .filter(|(_, port)| *port < u16::MAX - 1000)
-        .ok_or_else(|| format!("{text:?} is not like 127.0.0.1:8848"))
+        .ok_or_else(|| format!("invalid address {text:?}: expected a value such as 127.0.0.1:8848"))
 }
 
 /// When each measured instance was registered, and after how long subscribers heard of it.
@@ -131,7 +131,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     }
 
     let registrations = rate * seconds;
-    say(&format!("registering {rate} instances a second for {seconds} s"));
+    say(&format!("registering {rate} instances per second for {seconds} s"));
     let newcomer = Arc::new(connect().await);
     let mut ticks = interval(Duration::from_secs(1) / rate);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);

@@ -72,9 +72,7 @@ pub(crate) async fn run(arguments: &Arguments) {
             }
         }
     }
-    line(
-        "the second tenant's part of what both burn, over the part that is its due; medians, least to most:",
-    );
+    line("the second tenant's fuel usage relative to its fair share; median (min to max):");
     for weight in &arguments.weights {
         say(&format!("weights {WEIGHT} and {weight}, {} rounds", arguments.rounds));
         let quotas = Quotas { weight: Some(*weight), ..Quotas::default() };

@@ -45,7 +45,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.create_on("pairs", "kv", &[1, 2, 3]).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::lazy(cluster.addresses(), config).expect("addresses");
-    say(&format!("making a state of {} MiB", arguments.mebibytes));
+    say(&format!("creating a state of {} MiB", arguments.mebibytes));
     let state_bytes = arguments.mebibytes * MEBIBYTE;
     large_state::make(&client, "test/pairs", state_bytes).await;
 
@@ -73,7 +73,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     let added = cluster.quorate(&["group", "members", "add", "test/pairs", "--node", &node, "--no-wait"]);
     assert_eq!(added.code, 0, "{added:?}");
     let ordered = begun.elapsed();
-    wait::until("the new replica is there", || cluster.replica(NEWCOMER, "pairs")).await;
+    wait::until("the new replica exists", || cluster.replica(NEWCOMER, "pairs")).await;
     let made = begun.elapsed();
     let bytes = wait::until("the new replica has the state", || async {
         let replica = cluster.replica(NEWCOMER, "pairs").await?;
@@ -95,13 +95,15 @@ pub(crate) async fn run(arguments: &Arguments) {
         copied.as_secs_f64()
     ));
     line(&format!(
-        "of that until the catalog had it: {:.2} s, until the replica was made: {:.2} s more, until it had the state: {:.2} s more",
+        "breakdown: {:.2} s to update the catalog, {:.2} s to create the replica, {:.2} s to transfer the \
+         state",
         ordered.as_secs_f64(),
         (made - ordered).as_secs_f64(),
         (took - made).as_secs_f64()
     ));
     line(&format!(
-        "p99 of commands meanwhile: {:.1} times that before it (goal: 2); while the same bytes were copied: {:.1} times",
+        "p99 command latency relative to the baseline: {:.1} during the transfer (goal: 2), {:.1} during \
+         a plain file copy",
         ratio(during.p99(), before.p99()),
         ratio(while_copying.p99(), before.p99())
     ));
@@ -116,7 +118,9 @@ fn print(when: &str, measured: &Measured) {
     let [sync_p50, sync_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.syncs, percent)));
     let [late_p50, late_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.late, percent)));
     line(&format!(
-        "{when}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; a small synced write beside them: p50 {sync_p50:.1} ms, p99 {sync_p99:.1} ms; a thread woke late by p50 {late_p50:.1} ms, p99 {late_p99:.1} ms; cores used by each node: {}",
+        "{when}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; concurrent small \
+         write with fsync: p50 {sync_p50:.1} ms, p99 {sync_p99:.1} ms; thread wake-up delay: p50 \
+         {late_p50:.1} ms, p99 {late_p99:.1} ms; cores used per node: {}",
         measured.commands.len(),
         measured.cores.join(", ")
     ));

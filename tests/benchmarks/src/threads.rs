@@ -65,11 +65,11 @@ fn report(measured: &Measured) {
     let commands = measured.replies.len().max(1) as f64;
     let [median, slow] = [50, 99].map(|percent| milliseconds(percentile(&measured.replies, percent)));
     line(&format!(
-        "  {:.0} commands a second, p50 {median:.2} ms, p99 {slow:.2} ms; {:.1} commands an entry",
+        "  {:.0} commands/s, p50 {median:.2} ms, p99 {slow:.2} ms; {:.1} commands per entry",
         measured.per_second(),
         commands / measured.entries.max(1) as f64
     ));
-    line("  for each command: µs of processor time, and context switches");
+    line("  per command: CPU time in µs, and context switches");
     let (mut cpu, mut switches) = (0.0, 0.0);
     for (name, used) in &measured.threads {
         let (time, count) = (used.cpu.as_secs_f64() * 1e6 / commands, used.switches as f64 / commands);

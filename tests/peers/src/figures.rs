@@ -36,8 +36,8 @@ impl FromStr for Figures {
 
     fn from_str(line: &str) -> Result<Self, Error> {
         let figures: Result<Vec<u64>, _> = line.split_whitespace().map(str::parse).collect();
-        let figures = figures.with_context(|| format!("these are no figures: {line:?}"))?;
-        ensure!(figures.len() == 4, "these are not four figures: {line:?}");
+        let figures = figures.with_context(|| format!("invalid result line: {line:?}"))?;
+        ensure!(figures.len() == 4, "expected four numbers, found {line:?}");
         Ok(Self { per_second: figures[0], p50_us: figures[1], p99_us: figures[2], failed: figures[3] })
     }
 }

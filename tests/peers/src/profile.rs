@@ -49,23 +49,19 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     check_perf().await?;
     let mut started = System::Quorate.start(&arguments.shape).await?;
-    let Nodes::Quorate(quorate) = &started.nodes else { bail!("Quorate has other nodes") };
+    let Nodes::Quorate(quorate) = &started.nodes else { bail!("the started nodes are not Quorate nodes") };
     let leader = quorate.leader().await?;
-    let folder = tempfile::tempdir().context("cannot make a temporary folder")?;
+    let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
     let samples = folder.path().join("samples");
     let timed = Timed { load: arguments.load, seconds: arguments.seconds };
     let mut generator = started.generator()?;
     generator.run(WARM_UP).await?;
-    say(&format!("watching the leader for {} s: {}", arguments.seconds, arguments.load.title()));
+    say(&format!("profiling the leader for {} s: {}", arguments.seconds, arguments.load.title()));
     let (figures, ()) = tokio::try_join!(generator.run(timed), record(leader, arguments.seconds, &samples))?;
     drop(generator);
     drop(started);
     draw(&samples, folder.path(), arguments).await?;
-    say(&format!(
-        "{} operations a second; the flame graph is {}",
-        figures.per_second,
-        arguments.output.display()
-    ));
+    say(&format!("{} ops/s; wrote the flame graph to {}", figures.per_second, arguments.output.display()));
     Ok(())
 }
 
@@ -81,7 +77,8 @@ async fn check_perf() -> Result<()> {
     let is_root = rustix::process::geteuid().is_root();
     match level.trim().parse::<i32>() {
         Ok(level) if level > PARANOID_MAX && !is_root => bail!(
-            "this system lets only root look at processes; run: sudo sysctl kernel.perf_event_paranoid={PARANOID_MAX}"
+            "only root can profile processes on this system; run: sudo sysctl \
+             kernel.perf_event_paranoid={PARANOID_MAX}"
         ),
         _ => Ok(()),
     }
@@ -99,7 +96,7 @@ async fn end(perf: &mut Command) -> Result<()> {
     let running = perf.stderr(Stdio::piped()).spawn().context("cannot start perf")?;
     let ended = running.wait_with_output().await?;
     if !ended.status.success() {
-        bail!("perf ended with {}: {}", ended.status, String::from_utf8_lossy(&ended.stderr).trim());
+        bail!("perf failed with {}: {}", ended.status, String::from_utf8_lossy(&ended.stderr).trim());
     }
     Ok(())
 }
@@ -114,7 +111,7 @@ async fn draw(samples: &Path, folder: &Path, arguments: &Arguments) -> Result<()
     let mut threads = Folder::from(FolderOptions::default());
     threads.collapse(BufReader::new(File::open(&stacks)?), BufWriter::new(File::create(&folded)?))?;
     let mut options = Options::default();
-    options.title = format!("A node of Quorate that leads: {}", arguments.load.title());
+    options.title = format!("Quorate leader: {}", arguments.load.title());
     let output = &arguments.output;
     let picture = File::create(output).with_context(|| format!("cannot write {}", output.display()))?;
     flamegraph::from_reader(&mut options, BufReader::new(File::open(&folded)?), BufWriter::new(picture))?;

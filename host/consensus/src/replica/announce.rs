@@ -61,7 +61,7 @@ impl Replica {
             assert_eq!(
                 now.outward_role,
                 Role::Leader,
-                "its term and vote are not on disk, and it is to lead"
+                "the replica is becoming the leader before its term and vote are on disk"
             );
             self.tell_time(peers, effects);
             effects.push(Effect::LeaderEstablished { group: self.group, term: now.term });

@@ -102,7 +102,10 @@ impl Disk {
         let last = self.written;
         let is_next = next.term > last.term
             || (next.term == last.term && (last.vote.is_none() || next.vote == last.vote));
-        assert!(is_next && next.commit >= last.commit, "its hard state was {last:?}, and is to be {next:?}");
+        assert!(
+            is_next && next.commit >= last.commit,
+            "invalid hard state transition from {last:?} to {next:?}"
+        );
     }
 
     /// raft made a ready. With nothing to wait for, all up to it count as persisted.

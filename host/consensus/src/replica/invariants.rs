@@ -16,7 +16,7 @@ impl Replica {
     pub(super) fn check_commit(&mut self) {
         let committed = self.raw.raft.raft_log.committed;
         let before = self.checked_commit;
-        assert!(committed >= before, "its log was committed up to {before}, and is up to {committed} only");
+        assert!(committed >= before, "the commit index moved back from {before} to {committed}");
         // Entries of earlier terms may have been learned to be committed before this replica was elected.
         let is_own = || self.raw.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw.raft.term);
         if committed > before && self.is_leader() && is_own() {

@@ -105,7 +105,7 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
     context.data_mut().at_most("an event", length(bytes), event_bytes_max)?;
     if length(context.data().events.len()) >= events_per_command_max {
         let message =
-            format!("the command emits more than the {events_per_command_max} events the group allows");
+            format!("the command emitted more events than the group's limit of {events_per_command_max}");
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
     }
     let payload = copied_for_entry(&context, payload);
@@ -130,7 +130,9 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     match context.data().phase {
         Phase::Lifecycle { leads: true } => {}
         Phase::Lifecycle { leads: false } => {
-            return Err(context.data_mut().not_allowed("host.propose", "of a replica that does not lead"));
+            return Err(context
+                .data_mut()
+                .not_allowed("host.propose", "because this replica is not the leader"));
         }
         _ => return Err(context.data_mut().not_allowed("host.propose", "only in a lifecycle callback")),
     }
@@ -139,7 +141,7 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     context.data_mut().at_most("a proposed command", length(command.len()), limits.command_bytes_max)?;
     if length(context.data().proposals.len()) >= limits.proposals_per_callback_max {
         let message = format!(
-            "the callback proposes more than the {} commands the group allows",
+            "the callback proposed more commands than the group's limit of {}",
             limits.proposals_per_callback_max
         );
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
@@ -159,7 +161,7 @@ fn change_timer(mut context: Context<'_>, what: &str, id: u64, at_ms: Option<u64
     context.data_mut().timers.insert(id, at_ms);
     let (changed, max) = (length(context.data().timers.len()), context.data().limits.timers_max);
     if changed > max {
-        let message = format!("the command sets or cancels more than the {max} timers the group allows");
+        let message = format!("the command set or canceled more timers than the group's limit of {max}");
         return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
     }
     Ok(())

@@ -103,14 +103,14 @@ fn write(
 ) -> Result<()> {
     let state = context.data_mut();
     if !matches!(state.phase, Phase::Apply | Phase::Migrate(MigratedState::Store)) {
-        return Err(state.not_allowed(what, "which never changes state"));
+        return Err(state.not_allowed(what, "which cannot modify the store"));
     }
     let Some(store) = state.store.as_mut() else { return Err(no_store(&mut context, what)) };
     change(store).map_err(|error| stopped(&mut context, error))
 }
 
 fn no_store(context: &mut Context<'_>, what: &str) -> wasmtime::Error {
-    context.data_mut().not_allowed(what, "where there is no store")
+    context.data_mut().not_allowed(what, "where the store is not available")
 }
 
 // By value, as `map_err` hands it over.

@@ -188,7 +188,8 @@ impl WasmInstance {
         let (outcome, fuel) = match ended {
             Ok(((Ok(answer) | Err(answer),), _)) if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max => {
                 self.spent = true;
-                let message = format!("the answer has {} bytes, and the group allows {max}", answer.len());
+                let message =
+                    format!("the response is {} bytes, but the group's limit is {max}", answer.len());
                 (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), terms.fuel)
             }
             Ok(((Ok(reply),), fuel)) => (Outcome::Reply(reply.into()), fuel),

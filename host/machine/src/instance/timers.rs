@@ -28,7 +28,8 @@ impl WasmInstance {
         let (outcome, fuel) = match ended {
             Ok(((Err(answer),), _)) if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max => {
                 self.spent = true;
-                let message = format!("the rejection has {} bytes, and the group allows {max}", answer.len());
+                let message =
+                    format!("the rejection is {} bytes, but the group's limit is {max}", answer.len());
                 (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), terms.fuel)
             }
             Ok(((Ok(()),), fuel)) => (Outcome::Reply(Bytes::new()), fuel),

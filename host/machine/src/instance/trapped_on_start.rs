@@ -19,7 +19,7 @@ pub(crate) struct TrappedOnStart {
 
 impl TrappedOnStart {
     pub(crate) fn new(Trap { kind, message }: Trap) -> Self {
-        Self { trap: Trap { kind, message: format!("it does not start in this group: {message}") } }
+        Self { trap: Trap { kind, message: format!("the plugin failed to start in this group: {message}") } }
     }
 
     fn call(&self) -> Call {

@@ -79,7 +79,7 @@ fn a_plugin_that_begins_with_more_memory_than_groups_allow_is_refused() {
     let call = apply(Guest::store().pages(2).start_with(&limits).as_mut(), b"");
     let (kind, message) = trapped(&call);
     assert_eq!(kind, TrapKind::OutOfMemory, "it needs two pages");
-    assert!(message.contains("does not start in this group"), "{message}");
+    assert!(message.contains("failed to start in this group"), "{message}");
 }
 
 #[test]

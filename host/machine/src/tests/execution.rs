@@ -18,7 +18,7 @@ fn endless_recursion() -> Guest {
 
 #[test]
 fn endless_recursion_traps_on_a_thread_with_a_tiny_stack() {
-    for (version, message) in [(V1, "deeper than the stack"), (V2, "maximum call depth")] {
+    for (version, message) in [(V1, "maximum stack size"), (V2, "maximum call depth")] {
         let plugin = engine().load(&endless_recursion().bytes(), version).expect("it compiles");
         let run =
             move || apply(plugin.start(&group(), &GroupLimits::default()).expect("it starts").as_mut(), b"");

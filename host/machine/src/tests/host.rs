@@ -60,7 +60,7 @@ fn a_trap_keeps_the_log() {
         .module(&data(512, "about to break"))
         .apply("(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable");
     let call = apply(guest.start().as_mut(), b"");
-    assert!(trapped(&call).1.ends_with("the plugin said: about to break"), "{call:?}");
+    assert!(trapped(&call).1.ends_with("the plugin logged: about to break"), "{call:?}");
     assert_eq!(call.logs[0].message, "about to break");
 }
 
@@ -106,7 +106,7 @@ fn an_event_over_the_limit_traps() {
     let call = apply(emitter().start_with(&limits).as_mut(), b"+++");
     assert_eq!(call.events.len(), 1, "5 bytes of topic and 3 of payload");
     let call = apply(emitter().start_with(&limits).as_mut(), b"++++");
-    assert_eq!(trapped(&call), (TrapKind::LimitExceeded, "an event has 9 bytes, and the group allows 8"));
+    assert_eq!(trapped(&call), (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8"));
 }
 
 #[test]

@@ -115,7 +115,7 @@ fn a_trap_while_saving_or_loading_is_the_plugins_doing_and_keeps_its_words() {
     let told = |ended: Result<(), CallFailure>| {
         let CallFailure::Trapped(trap) = ended.expect_err("it trapped") else { panic!("it refused") };
         assert_eq!(trap.kind, TrapKind::Instruction);
-        assert!(trap.message.ends_with("the plugin said: about to break"), "{trap:?}");
+        assert!(trap.message.ends_with("the plugin logged: about to break"), "{trap:?}");
     };
     let mut instance = guest.start();
     told(instance.save(at(20), Box::new(Sink::default())).expect("no fault"));
@@ -148,7 +148,7 @@ fn a_chunk_over_a_mebibyte_traps() {
     let failure =
         guest.start().save(at(20), Box::new(Sink::default())).expect("no fault").expect_err("too long");
     let CallFailure::Trapped(trap) = failure else { panic!("{failure}") };
-    assert_eq!(trap.message, "a chunk of a snapshot has 1048577 bytes, and the group allows 1048576");
+    assert_eq!(trap.message, "a snapshot chunk is 1048577 bytes, but the group's limit is 1048576");
 }
 
 #[test]

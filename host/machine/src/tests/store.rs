@@ -146,7 +146,7 @@ fn a_query_cannot_write() {
     for (name, write) in writes {
         let guest = Guest::store().query(&format!("{write} (call $ok (i32.const 0) (i32.const 0))"));
         let call = query(guest.start().as_mut(), b"");
-        let expected = format!("{name} may not be called in query, which never changes state");
+        let expected = format!("{name} may not be called in query, which cannot modify the store");
         assert_eq!(trapped(&call), (TrapKind::NotAllowed, expected.as_str()));
     }
 }
@@ -208,7 +208,7 @@ fn keys_and_values_and_their_sum_over_the_limits_trap() {
     };
     reply(outcome(&[10, 15]));
     for (command, what) in
-        [(&[11, 1], "a key"), (&[1, 21], "a value"), (&[10, 16], "what the command changes")]
+        [(&[11, 1], "a key"), (&[1, 21], "a value"), (&[10, 16], "the command's write set")]
     {
         let call = outcome(command);
         let (kind, message) = trapped(&call);

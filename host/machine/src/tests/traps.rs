@@ -44,7 +44,7 @@ fn an_instruction_that_traps_is_named() {
 #[test]
 fn an_endless_loop_runs_out_of_fuel() {
     let call = apply(Guest::store().apply("(loop $again (br $again)) unreachable").start().as_mut(), b"");
-    assert_eq!(trapped(&call), (TrapKind::OutOfFuel, "it burnt all the fuel the group gives a call"));
+    assert_eq!(trapped(&call), (TrapKind::OutOfFuel, "the call exceeded the group's fuel limit"));
     assert_eq!(call.fuel, GroupLimits::default().fuel_per_command);
 }
 
@@ -90,7 +90,10 @@ fn a_reply_over_the_limit_traps() {
     assert_eq!(reply(apply(Guest::store().start_with(&limits).as_mut(), b"1234")), "1234");
     let mut instance = Guest::store().start_with(&limits);
     let call = apply(instance.as_mut(), b"12345");
-    assert_eq!(trapped(&call), (TrapKind::LimitExceeded, "the answer has 5 bytes, and the group allows 4"));
+    assert_eq!(
+        trapped(&call),
+        (TrapKind::LimitExceeded, "the response is 5 bytes, but the group's limit is 4")
+    );
     assert_eq!(call.fuel, limits.fuel_per_command);
     assert!(instance.apply(at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is spent");
     let rejecting = Guest::store().query("(call $err (local.get $ptr) (local.get $len))");
@@ -195,7 +198,7 @@ fn the_watchdog_ends_a_query_as_a_trap() {
             let mut instance = plugin.start(&group(), &limits).expect("starts");
             query(instance.as_mut(), b"")
         });
-        assert_eq!(trapped(&call), (TrapKind::Watchdog, "it took longer than this node allows"));
+        assert_eq!(trapped(&call), (TrapKind::Watchdog, "the call exceeded this node's time limit"));
     }
 }
 

@@ -142,7 +142,7 @@ fn exit_and_what_is_not_offered_trap() {
     let call = run("(call $exit (i32.const 1)) unreachable");
     assert_eq!(
         trapped(&call),
-        (TrapKind::Instruction, "it ended itself with failure, and a plugin never ends")
+        (TrapKind::Instruction, "the plugin exited with failure, but plugins must not exit")
     );
     let call = run("(call $splice (call $get-stdout) (i64.const 1)) unreachable");
     let (kind, message) = trapped(&call);

@@ -23,8 +23,10 @@ impl fmt::Display for BlockedOn {
             Self::Plugin(code) => {
                 write!(formatter, "waiting for plugin {code} to be fetched and compiled")
             }
-            Self::Room => formatter
-                .write_str("waiting for a free plugin instance: this node has reached plugin_instances_max"),
+            Self::Room => formatter.write_str(
+                "waiting for a free plugin instance: this node has reached \
+                 plugin_instances_max or plugin_memory_bytes_max",
+            ),
             Self::Preparation(index) => {
                 write!(formatter, "waiting for the checkpoint at entry {index} to be prepared")
             }

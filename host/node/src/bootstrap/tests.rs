@@ -70,7 +70,7 @@ fn nobody_founds_while_one_is_missing_older_or_lists_others() {
     };
     assert_eq!(bootstrap.hear(&answers([(2, Ok(new(2))), (3, Ok(new(3)))])), BootstrapStep::AskAgain);
     let wait = waits(&mut bootstrap, silent());
-    assert!(wait.to_string().ends_with("lists: it is down"), "{wait}");
+    assert!(wait.to_string().ends_with("are reachable: it is down"), "{wait}");
     assert_eq!(waits(&mut bootstrap, Err(NotMet::Older)), BootstrapWait::Older(vec![NodeId(3)]));
     let other = Met { listed: nodes(&[1, 3]), ..new(3) };
     let wait = waits(&mut bootstrap, Ok(other));

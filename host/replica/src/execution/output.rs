@@ -37,8 +37,8 @@ impl EntryOutput {
     /// What is answered to a command that is not run. It burns nothing.
     pub(crate) fn refusal(&self) -> Call {
         let message = format!(
-            "the commands before it in the same entry of the log gave back {} bytes, and the group allows \
-            {}: it was not run, and may be sent again",
+            "earlier commands in the same log entry returned {} bytes, and the group's limit is {}: this \
+             command was not run, and can be retried",
             self.bytes, self.max
         );
         Call::of(Outcome::Trapped(Trap { kind: TrapKind::EntryFull, message }))
@@ -69,6 +69,6 @@ mod tests {
         output.add(&Call::of(Outcome::Reply(Bytes::from_static(b"m"))), 0);
         assert!(output.is_full());
         let Outcome::Trapped(trap) = output.refusal().outcome else { panic!("not a trap") };
-        assert!(trap.message.contains("gave back 20 bytes"), "{trap}");
+        assert!(trap.message.contains("returned 20 bytes"), "{trap}");
     }
 }

@@ -139,6 +139,6 @@ impl<'a> Task<'a> {
 }
 
 fn no_timers() -> Trap {
-    let message = "the plugin does not export `timers`, so it has none".to_owned();
+    let message = "the plugin cannot use timers because it does not export `timers`".to_owned();
     Trap { kind: TrapKind::NotAllowed, message }
 }

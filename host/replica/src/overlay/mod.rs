@@ -19,7 +19,7 @@ use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The plugin passed a limit of its group: it traps with `LimitExceeded` and this message.
-    #[error("{what} has {bytes} bytes, and the group allows {max}")]
+    #[error("{what} is {bytes} bytes, but the group's limit is {max}")]
     Limit {
         /// What is too large.
         what: &'static str,
@@ -223,7 +223,7 @@ impl Overlay {
         let bytes = self.0.command_bytes.saturating_add(bytes);
         let max = self.0.limits.changed_bytes_max;
         if bytes > max {
-            return Err(StoreError::Limit { what: "what the command changes in the store", bytes, max });
+            return Err(StoreError::Limit { what: "the command's write set", bytes, max });
         }
         self.0.command_bytes = bytes;
         Ok(())

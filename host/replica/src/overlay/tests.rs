@@ -163,7 +163,7 @@ fn what_passes_a_limit_is_refused() {
     // 4 + 8 + 4 + 4 is as much as one command may change.
     assert_eq!(limit_of(&overlay.put(key("1234"), key("12345678"))), None);
     assert_eq!(limit_of(&overlay.delete_range(range("1234", Some("5678")))), None);
-    let full = Some(("what the command changes in the store", 21, 20));
+    let full = Some(("the command's write set", 21, 20));
     assert_eq!(limit_of(&overlay.delete(key("1"))), full);
     // The next command has all of it again, after a reply and after a rejection.
     overlay.keep_command();

@@ -308,8 +308,7 @@ impl Successor {
         if replay.entry(entry, None)?.is_err() {
             // Not a fault: it fits less into its memory, or burns more, than the apply instance did; so on
             // every replica.
-            let why =
-                format!("a command of entry {} traps on the machine made from what was saved", entry.index);
+            let why = format!("a command of entry {} trapped when replayed on the saved state", entry.index);
             return Ok(Err(CallFailure::Refused(why)));
         }
         let written = tail::write(self.writer.as_mut(), entry, skipped);

@@ -113,8 +113,9 @@ async fn finalize(client: &Client, timeout: Duration) -> Result<(), Failure> {
     let nodes = ask_all(client).await?;
     let Some(address) = newest(&nodes)? else {
         let (kind, nodes) = (errors::FINALIZATION_BLOCKED, list(nodes.iter()));
-        let message =
-            format!("the upgrade cannot be finalized: node {nodes} run an older release or are unreachable");
+        let message = format!(
+            "the upgrade cannot be finalized: these nodes run an older release or are unreachable: {nodes}"
+        );
         return Err(Failure::new(kind.reason, message).cause(kind.cause).cure(kind.remedy));
     };
     let format = client.finalize_cluster_at(address).await?.data_format;

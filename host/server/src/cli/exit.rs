@@ -31,8 +31,9 @@ With submit --lines, the most severe code is returned, in this order: 4, 1, 5, 3
 `quorate help errors CODE` explains an error.
 
 Environment:
-  QUORATE_SERVER  comma-separated node addresses; overridden by --server
-  QUORATE_TOKEN   the authentication token, if the cluster requires one; overridden by --token-file";
+  QUORATE_SERVER       comma-separated node addresses; overridden by --server
+  QUORATE_TOKEN        the authentication token, if the cluster requires one; overridden by --token-file
+  QUORATE_AUTHORITIES  a file of trusted CA certificates, which enables TLS; overridden by --authorities";
 
 impl Exit {
     /// The same, or a failure if all was done.

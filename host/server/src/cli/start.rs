@@ -219,7 +219,7 @@ async fn run(
 
 /// Starts this node again after a pause. Whoever makes room on its disk need not think of the node.
 async fn begin_once_there_is_room(error: &StorageError, stop: &CancellationToken) -> Result<(), Failure> {
-    tracing::error!("{error}: free space on that disk; retrying every {FULL_DISK_PAUSE:?}");
+    tracing::error!("{error}: free up space on that disk; retrying every {FULL_DISK_PAUSE:?}");
     match stop.run_until_cancelled(tokio::time::sleep(FULL_DISK_PAUSE)).await {
         Some(()) => Err(started_again()),
         None => Ok(()),

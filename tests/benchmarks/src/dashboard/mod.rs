@@ -26,14 +26,14 @@ pub(crate) async fn run() {
     let mut cluster = Cluster::start().await;
     let _callers = load::start(&cluster).await;
     let prometheus = Prometheus::start(&cluster);
-    wait::until("Prometheus has asked every node", async || {
+    wait::until("Prometheus has scraped every node", async || {
         let up = prometheus.query("up == 1", now() - 1, now())?;
         if up.len() == cluster.nodes().len() { Ok(()) } else { Err(format!("{up:?}")) }
     })
     .await;
 
     let begun = now();
-    say(&format!("node {KILLED} will be killed, and started again: {} s", 3 * PART.as_secs()));
+    say(&format!("node {KILLED} will be killed and restarted; running for {} s", 3 * PART.as_secs()));
     sleep(PART).await;
     cluster.node_mut(KILLED).kill();
     sleep(PART).await;
@@ -45,7 +45,7 @@ pub(crate) async fn run() {
         series.unwrap_or_else(|error| panic!("{expression}: {error}"))
     });
     fs::write(repository.join(PICTURE), svg).expect("the picture can be written");
-    line(&format!("{PICTURE} shows {DASHBOARD}"));
+    line(&format!("wrote {PICTURE} from {DASHBOARD}"));
 }
 
 /// Seconds since the Unix epoch.

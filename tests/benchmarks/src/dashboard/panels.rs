@@ -31,7 +31,7 @@ pub(super) fn draw(dashboard: &[u8], begun: u64, ended: u64, ask: impl Fn(&str) 
 }
 
 fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
 fn place(panel: &Value) -> Place {
@@ -54,7 +54,7 @@ fn unit(panel: &Value) -> Unit {
         "s" => Unit::Seconds,
         "bytes" => Unit::Bytes,
         "percentunit" => Unit::Share,
-        other => panic!("nobody has said how {other} is written"),
+        other => panic!("unsupported unit {other}"),
     }
 }
 

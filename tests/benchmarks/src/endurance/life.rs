@@ -89,7 +89,7 @@ async fn live(name: &str, life: Life, blocks: u64) -> Lived {
     let mut new = LongLife::start(life, "").await;
     for _ in 0..compared {
         lived.last.push(work_off(&mut group, name).await);
-        lived.first.push(work_off(&mut new, "a new one").await);
+        lived.first.push(work_off(&mut new, "a new group").await);
     }
     group.restart().await;
     lived.stored_bytes[1] = group.stored_bytes();
@@ -101,7 +101,7 @@ async fn work_off(group: &mut LongLife, name: &str) -> Block {
     group.work_off(BLOCK).await;
     let block = Block { processor: cpu_time(group.process()) - before, clock: begun.elapsed() };
     say(&format!(
-        "{name}, {} rounds: {:.1} s, of the node's processor time {:.1} s; {:.1} MiB on disk",
+        "{name}, {} rounds: {:.1} s elapsed, {:.1} s of node CPU time; {:.1} MiB on disk",
         group.rounds(),
         block.clock.as_secs_f64(),
         block.processor.as_secs_f64(),
@@ -127,10 +127,12 @@ fn judge(name: &str, lived: &Lived) -> bool {
     let folder = if *early == 0 { 1.0 } else { after / before };
     line(&format!("{name}, {rounds} rounds:"));
     line(&format!(
-        "  the last blocks of {BLOCK} took {processor:.2} times the processor time of the first of a new group (at most {TIME_MAX}), and {clock:.2} times the clock's"
+        "  last blocks of {BLOCK} rounds, relative to a new group's first: CPU time {processor:.2} \
+         (limit: {TIME_MAX}), elapsed time {clock:.2}"
     ));
     line(&format!(
-        "  the node, started again, keeps {:.1} MiB, and {:.1} after {} rounds: {folder:.2} times what counts (at most {FOLDER_MAX})",
+        "  disk usage after a restart: {:.1} MiB, compared with {:.1} MiB after {} rounds; adjusted ratio \
+         {folder:.2} (limit: {FOLDER_MAX})",
         mebibytes(*late),
         mebibytes(*early),
         COMPARED * BLOCK

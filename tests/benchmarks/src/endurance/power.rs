@@ -23,21 +23,22 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
         let begun = Instant::now();
         let heard = |cut: u64| {
             if cut.is_multiple_of(CUTS_PER_LINE) {
-                say(&format!("{nodes} nodes: {cut} cuts in {} s", begun.elapsed().as_secs()));
+                say(&format!("{nodes} nodes: {cut} power cuts in {} s", begun.elapsed().as_secs()));
             }
         };
         let done = match power_cuts::rounds(nodes, cuts, arguments.seed, heard).await {
             Ok(done) => done,
             Err(error) => {
                 say(&format!(
-                    "no file system can be mounted here, which cutting the power takes: {error}\n\
-                     `unshare --map-root-user --mount cargo xtask endurance power` may help"
+                    "failed to mount the file system that simulates power cuts: {error}\ntry `unshare \
+                     --map-root-user --mount cargo xtask endurance power`"
                 ));
                 return false;
             }
         };
         line(&format!(
-            "{nodes} nodes, {cuts} power cuts in {} s: {} pages and {} names that nobody had synced were lost, and none of {} acknowledged commands",
+            "{nodes} nodes, {cuts} power cuts in {} s: lost {} unsynced pages, {} unsynced directory \
+             entries, and none of {} acknowledged commands",
             begun.elapsed().as_secs(),
             done.lost.pages,
             done.lost.names,

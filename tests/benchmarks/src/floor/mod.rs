@@ -65,10 +65,10 @@ pub(crate) async fn run(arguments: &Arguments) {
             cpu: cpu.as_secs_f64() * 1e6 / measured.replies.len().max(1) as f64,
         });
     }
-    line(&format!("{callers} callers, values of {} bytes; medians of the turns", arguments.value_bytes));
-    let floor = report("messages and synced writes alone", &floor);
+    line(&format!("{callers} callers, values of {} bytes; medians of all rounds", arguments.value_bytes));
+    let floor = report("baseline (messages and fsyncs only)", &floor);
     let quorate = report("Quorate", &quorate);
-    line(&format!("Quorate does {:.2} of what the unavoidable allows", quorate / floor));
+    line(&format!("Quorate reaches {:.2} of the baseline's throughput", quorate / floor));
 }
 
 /// Sends the commands of all callers in one message, and again when they are answered.
@@ -93,7 +93,7 @@ fn report(what: &str, turns: &[Turn]) -> f64 {
     let median = |figure: fn(&Turn) -> f64| figures::median(&turns.iter().map(figure).collect::<Vec<_>>());
     let per_second = median(|turn| turn.per_second);
     line(&format!(
-        "  {what}: {per_second:.0} commands a second, p50 {:.2} ms, {:.1} µs of the nodes' processor time each",
+        "  {what}: {per_second:.0} commands/s, p50 {:.2} ms, {:.1} µs of node CPU time per command",
         median(|turn| milliseconds(turn.median)),
         median(|turn| turn.cpu)
     ));

@@ -41,11 +41,7 @@ impl Dimension {
 
 /// Up to the largest state, on so many nodes.
 pub(super) fn largest_state(nodes: u64) -> Dimension {
-    let title = if nodes == 1 {
-        "Size of the state, one node".into()
-    } else {
-        format!("Size of the state, {nodes} nodes")
-    };
+    let title = if nodes == 1 { "State size, one node".into() } else { format!("State size, {nodes} nodes") };
     states(title, &STATES, nodes)
 }
 
@@ -69,7 +65,7 @@ pub(super) fn usual() -> [Dimension; 5] {
             settings: [1, 10, 100, 1_000].map(|callers| Setting { callers, ..STEADY }).to_vec(),
         },
         Dimension {
-            title: "Groups, a caller each".into(),
+            title: "Groups, one caller each".into(),
             unit: Unit::Pieces,
             of: |setting| setting.groups as f64,
             settings: [1, 10, 100, 1_000]
@@ -84,14 +80,14 @@ pub(super) fn usual() -> [Dimension; 5] {
             settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..STEADY }).to_vec(),
         },
         Dimension {
-            title: "Size of a value".into(),
+            title: "Value size".into(),
             unit: Unit::Bytes,
             of: |setting| setting.value_bytes as f64,
             settings: [25, 250, 2_500, 25_000, 250_000]
                 .map(|value_bytes| Setting { value_bytes, ..STEADY })
                 .to_vec(),
         },
-        states("Size of the state".into(), &STATES[..STATES.len() - 1], STEADY.nodes),
+        states("State size".into(), &STATES[..STATES.len() - 1], STEADY.nodes),
     ]
 }
 

@@ -79,7 +79,7 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     }
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     fs::write(repository.join(PICTURE), picture::draw(&measured)).expect("the picture can be written");
-    line(&format!("{PICTURE} shows the medians"));
+    line(&format!("plotted the medians in {PICTURE}"));
     ExitCode::SUCCESS
 }
 
@@ -96,7 +96,8 @@ fn check_room(dimensions: &[Dimension]) -> Result<(), String> {
     }
     let gigabytes = |bytes: u64| bytes as f64 / 1e9;
     Err(format!(
-        "{} has room for {:.1} GB, and the largest state takes {:.1}: free some, or name another folder in TMPDIR",
+        "{} has {:.1} GB free, but the largest state needs {:.1} GB: free disk space, or set TMPDIR to \
+         another directory",
         folder.display(),
         gigabytes(free),
         gigabytes(needed)
@@ -146,11 +147,11 @@ async fn settle(nodes: &[u32]) {
             return;
         }
     }
-    say("the nodes are still busy, and are measured all the same");
+    say("the nodes are still busy; measuring anyway");
 }
 
 fn print(dimension: &Dimension, figures: &[Figures]) {
-    let columns = ["", "commands a second", "in the first", "in an entry", "memory, MB", "at most"];
+    let columns = ["", "commands/s", "first second", "per entry", "memory, MB", "peak, MB"];
     let mut table = Table::new(&dimension.title, &columns);
     for (setting, figures) in dimension.settings.iter().zip(figures) {
         let megabytes: Vec<f64> = figures.resident_bytes.iter().map(|bytes| bytes / 1e6).collect();

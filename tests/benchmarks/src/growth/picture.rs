@@ -15,7 +15,7 @@ type Shown = fn(&Figures) -> f64;
 
 /// Draws what came of each setting.
 pub(super) fn draw(measured: &[(Dimension, Vec<Figures>)]) -> String {
-    let speed = Axis { name: "commands a second".to_owned(), is_logarithmic: true, ..Axis::default() };
+    let speed = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
     let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, shows: vec![0.0], ..Axis::default() };
     let rows: [(Axis, Shown); 2] =
         [(speed, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
@@ -65,7 +65,7 @@ mod tests {
         for (dimension, _) in &measured {
             assert_eq!(svg.matches(&dimension.title).count(), 2, "{}: {svg}", dimension.title);
         }
-        for text in ["commands a second", "10 k", "100 MB", "10 GB"] {
+        for text in ["commands/s", "10 k", "100 MB", "10 GB"] {
             assert!(svg.contains(text), "{text:?} is missing: {svg}");
         }
     }

@@ -68,8 +68,8 @@ impl fmt::Display for Shape {
 pub(crate) async fn run(arguments: &Arguments) {
     let (_cluster, subject) = start(&arguments.shape, false).await;
     let sides = [
-        Side { name: "each a call of its own", subject: &subject, together: false },
-        Side { name: "together", subject: &subject, together: true },
+        Side { name: "unbatched", subject: &subject, together: false },
+        Side { name: "batched", subject: &subject, together: true },
     ];
     let closed = arguments.callers.iter().map(|callers| Loop::Closed { callers: *callers });
     let open = arguments.rate.iter().map(|rate| Loop::Open { rate: *rate });
@@ -106,11 +106,11 @@ pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, S
 async fn measure(sides: &[Side<'_>; 2], kind: Loop, arguments: &Arguments) {
     let time = Duration::from_secs(arguments.seconds.max(1));
     let rounds = take_turns(sides, kind, arguments.rounds.max(1), time).await;
-    line(&format!("{kind}, {}; medians, least to most:", arguments.shape));
+    line(&format!("{kind}, {}; median (min to max):", arguments.shape));
     print_rounds(sides, &rounds);
     let ratio = |of: fn(&Round) -> f64| spread(&ratios(&rounds, of), 2);
     line(&format!(
-        "  {}, of {}: throughput {}; processor time of the client {}, of the nodes {}",
+        "  {} relative to {}: throughput {}; client CPU time {}, node CPU time {}",
         sides[1].name,
         sides[0].name,
         ratio(|round| round.per_second),

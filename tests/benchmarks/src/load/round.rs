@@ -27,7 +27,7 @@ impl fmt::Display for Loop {
         match self {
             Self::Closed { callers: 1 } => write!(formatter, "1 caller"),
             Self::Closed { callers } => write!(formatter, "{callers} callers"),
-            Self::Open { rate } => write!(formatter, "{rate} commands a second"),
+            Self::Open { rate } => write!(formatter, "{rate} commands/s"),
         }
     }
 }

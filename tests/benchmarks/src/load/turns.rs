@@ -22,7 +22,7 @@ pub(crate) async fn take_turns(
     rounds: usize,
     time: Duration,
 ) -> [Vec<Round>; 2] {
-    say(&format!("{kind}, {rounds} turns of each kind"));
+    say(&format!("{kind}, {rounds} rounds per variant"));
     for side in sides {
         side.subject.round(kind, side.together, WARM_UP).await;
     }
@@ -54,7 +54,8 @@ pub(crate) fn print_rounds(sides: &[Side<'_>; 2], rounds: &[Vec<Round>; 2]) {
 fn print(what: &str, rounds: &[Round]) {
     let figure = |of: fn(&Round) -> f64, digits| spread(&rounds.iter().map(of).collect::<Vec<_>>(), digits);
     line(&format!(
-        "  {what}: {} commands/s; p50 {} ms, p99 {} ms; processor time of a command: client {} µs, nodes {} µs; commands in an entry: {}",
+        "  {what}: {} commands/s; p50 {} ms, p99 {} ms; CPU time per command: client {} µs, nodes {} µs; \
+         commands per entry: {}",
         figure(|round| round.per_second, 0),
         figure(|round| milliseconds(round.p50), 1),
         figure(|round| milliseconds(round.p99), 1),

@@ -15,8 +15,8 @@ const COMMANDS_ALONE: usize = 100;
 const TIMES: u32 = 50;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
-    let head = ["one command", "native", "component", "over native", "goal"];
-    let mut table = Table::new("Commands, from the log to the state", &head);
+    let head = ["one command", "native", "component", "vs. native", "goal"];
+    let mut table = Table::new("Applying commands", &head);
     let memory_goal = Goal::MicrosecondsAtMost(0.25);
     let cases = [
         (&subjects.memory, 64, 100, memory_goal),
@@ -41,7 +41,7 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
         }
         let [native, component] = best.map(microseconds);
         let over = component - native;
-        let what = format!("{}, {bytes} B, {in_entry} in an entry", subject.name);
+        let what = format!("{}, {bytes} B, {in_entry} per entry", subject.name);
         table.row_with([what, shown(native), shown(component)], over, shown(over), goal);
     }
     table

@@ -132,8 +132,8 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
             node.create(subject).await;
         }
     }
-    let head = ["commands in a second", "native", "component", "of native", "goal"];
-    let mut table = Table::new("From a client through a group of one node, its log on disk", &head);
+    let head = ["commands/s", "native", "component", "vs. native", "goal"];
+    let mut table = Table::new("End to end, with a one-node group and its log on disk", &head);
     for (subject, goal) in cases {
         let mut ratios = Vec::new();
         let mut best = [0.0_f64; 2];
@@ -152,7 +152,7 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         }
         ratios.sort_by(f64::total_cmp);
         let ratio = ratios[ratios.len() / 2];
-        let what = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} on their way", subject.name);
+        let what = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} in flight", subject.name);
         let shown = format!("{ratio:.2}");
         table.row_with([what, format!("{:.0}", best[0]), format!("{:.0}", best[1])], ratio, shown, goal);
     }

@@ -18,15 +18,14 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     let mut table = Table::new("Instances and compiled code", &["what", "best"]);
     let mut row = |what: String, took: Duration| table.row([what, shown(microseconds(took))]);
     for subject in [&subjects.store, &subjects.memory] {
-        let what = format!("a fresh instance of a {} machine, and its end", subject.kind);
+        let what = format!("create and drop an instance: {} machine", subject.kind);
         row(what, best(rounds, || fresh(subject)));
     }
-    let what = "trap, and the next command answered: store machine".to_owned();
+    let what = "trap and the next command: store machine".to_owned();
     row(what, best(rounds, || trap_and_next(&subjects.store, 0)));
     for commands in [0, BEHIND_CHECKPOINT] {
-        let what = format!(
-            "trap, and the next command answered: memory machine, {commands} commands behind its checkpoint"
-        );
+        let what =
+            format!("trap and the next command: memory machine, {commands} commands since its checkpoint");
         row(what, best(rounds, || trap_and_next(&subjects.memory, commands)));
     }
     for name in ["tally-store", "counter", "kv"] {

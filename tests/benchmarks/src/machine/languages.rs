@@ -23,7 +23,7 @@ const ROUNDS_MAX: u32 = 5;
 
 pub(super) fn measure(rounds: u32) -> Table {
     let rounds = rounds.min(ROUNDS_MAX);
-    let head = ["language", "size", "one command", "beside Rust", "instance", "compile", "load"];
+    let head = ["language", "size", "one command", "vs. Rust", "instance", "compile", "load"];
     let mut table = Table::new("The example balance in other languages", &head);
     let engine = Engine::new(&config()).expect("the engine starts");
     let mut rust = None;

@@ -76,7 +76,7 @@ impl Subjects {
         };
         let memory = subject("memory machine", MachineKind::Memory, component("tally-memory"));
         let store = subject("store machine", MachineKind::Store, component("tally-store"));
-        let floor = subject("floor of a store machine", MachineKind::Store, floor::component());
+        let floor = subject("store host calls only", MachineKind::Store, floor::component());
         Self { memory, store, floor }
     }
 }
@@ -97,7 +97,7 @@ fn component(name: &str) -> Vec<u8> {
 pub(crate) async fn run(arguments: &Arguments) {
     let subjects = Subjects::new();
     line(&format!(
-        "{}; the best of {} rounds, component and native in turns",
+        "{}; best of {} rounds, alternating between component and native",
         format_args!("wasmtime {WASMTIME_VERSION}, execution version {}", ExecutionVersion::LATEST),
         arguments.rounds
     ));
@@ -132,8 +132,8 @@ pub(crate) async fn run(arguments: &Arguments) {
         print(end_to_end::measure(&subjects, arguments.rounds, arguments.load_ms).await);
     }
     line(&match missed {
-        0 => "every goal is met".to_owned(),
-        1 => "one goal is missed".to_owned(),
-        many => format!("{many} goals are missed"),
+        0 => "all goals met".to_owned(),
+        1 => "1 goal missed".to_owned(),
+        many => format!("{many} goals missed"),
     });
 }

@@ -62,8 +62,9 @@ pub(crate) async fn run(arguments: &Arguments) {
     let pace = Pace { rate, seconds: seconds.into(), spare_seconds: arguments.spare_seconds.into() };
     steady.measure(Pace { rate, seconds: 1, spare_seconds: 0 }).await;
     line(&format!(
-        "p99 of {rate} commands a second, in ms: alone, beside a tenant with {} groups, and beside a program that uses \
-         as much processor and disk; medians, least to most (goal: at most twice the first, or the last)",
+        "p99 latency at {rate} commands/s, in ms: on an idle cluster, with a neighbor that has {} groups, \
+         and with an unrelated process that uses as much CPU and disk; median (min to max) (goal: at most \
+         twice the first, or the last)",
         arguments.groups
     ));
     for load in &arguments.loads {
@@ -108,8 +109,8 @@ fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) 
         )
     };
     line(&format!(
-        "  {load}: {}, {} and {}: {} times the first, {} times the last; the other tenant does {kept:.2} of what it does \
-         alone",
+        "  {load}: {}, {} and {}: {} relative to idle, {} relative to the process; the neighbor keeps \
+         {kept:.2} of its throughput",
         times(alone),
         times(beside),
         times(program),
@@ -122,9 +123,7 @@ fn report(load: Load, all @ [alone, beside, program]: [&[Round]; 3], kept: f64) 
     let seconds = |of: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(of).sum::<usize>());
     let (left_out, disturbed) = (seconds(|round| round.left_out), seconds(|round| round.disturbed));
     if [left_out, disturbed] != [[0; 3]; 2] {
-        line(&format!(
-            "    seconds in which the host took the cores: {left_out:?} left out, {disturbed:?} counted"
-        ));
+        line(&format!("    seconds with CPU steal: {left_out:?} excluded, {disturbed:?} included"));
     }
 }
 

@@ -62,14 +62,13 @@ async fn tls(arguments: &Arguments) {
 /// Returns the processor time that a node of the open cluster used for a command, on average of all nodes, in
 /// microseconds: in each round.
 async fn rights(arguments: &Arguments) -> Vec<f64> {
-    say("starting three nodes that serve everybody, and three that ask for tokens");
+    say("starting three nodes without authentication, and three with it");
     let (_open_cluster, open) = load::start(&arguments.shape, false).await;
     let (secured_cluster, secured) = load::start(&arguments.shape, false).await;
     tokens::ask_for_tokens(&secured_cluster, &secured.clients).await;
-    let sides =
-        [arguments.side("open to everybody", &open), arguments.side("for clients with tokens", &secured)];
+    let sides = [arguments.side("without tokens", &open), arguments.side("with tokens", &secured)];
     let rounds = arguments.take_turns(&sides).await;
-    report("checks of rights add", &rounds, RIGHTS_PERCENT_MAX);
+    report("authorization adds", &rounds, RIGHTS_PERCENT_MAX);
     let nodes = open.nodes.len() as f64;
     rounds[0].iter().map(|round| round.nodes_us / nodes).collect()
 }
@@ -85,8 +84,8 @@ impl Arguments {
         let of_round = usize::from(self.seconds * TURNS_PER_SECOND);
         let turns = load::take_turns(sides, kind, usize::from(self.rounds) * of_round, time).await;
         let rounds = turns.map(|turns| turns.chunks(of_round).map(Round::of_parts).collect());
-        let travel = if self.alone { "each command a call of its own" } else { "commands together" };
-        line(&format!("{kind}, {}, {travel}; medians, least to most:", self.shape));
+        let travel = if self.alone { "unbatched" } else { "batched" };
+        line(&format!("{kind}, {}, {travel}; median (min to max):", self.shape));
         load::print_rounds(sides, &rounds);
         rounds
     }
@@ -99,8 +98,8 @@ fn report(what: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
         spread(&percent.collect::<Vec<_>>(), 1)
     };
     line(&format!(
-        "  {what} {} percent to the nodes' processor time of a command (goal: at most {percent_max}), and {} to the \
-         client's",
+        "  {what} {} percent to the nodes' CPU time per command (goal: at most {percent_max}), and {} to \
+         the client's",
         added(|round| round.nodes_us),
         added(|round| round.client_us)
     ));
@@ -109,16 +108,16 @@ fn report(what: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
 /// Says what part of a command's processor time fair queues are, given that time on one node in some rounds. Each
 /// command counts as a turn of its own on every node, though those of an entry have one together.
 fn fair_queues(node_us: &[f64]) {
-    say("holding a fair queue against a plain one");
+    say("comparing a fair queue with a plain one");
     let added_us: Vec<f64> = node_us.iter().map(|_| queues::added_us()).collect();
     let percent = added_us.iter().zip(node_us).map(|(turn_us, node_us)| turn_us / node_us * 100.0);
     line(&format!(
-        "a turn in a fair queue, beside one in a plain queue, with {} tenants that wait; medians, least to most:",
+        "fair queue compared with a plain queue, with {} waiting tenants; median (min to max):",
         queues::TENANTS
     ));
     line(&format!(
-        "  it takes {} µs more: if every command had a turn of its own on every node, fair queues would add {} percent \
-         to the nodes' processor time of a command (goal: at most {QUEUES_PERCENT_MAX})",
+        "  {} µs more per item: if every command were queued separately on every node, fair queuing would \
+         add {} percent to the nodes' CPU time per command (goal: at most {QUEUES_PERCENT_MAX})",
         spread(&added_us, 3),
         spread(&percent.collect::<Vec<_>>(), 1)
     ));

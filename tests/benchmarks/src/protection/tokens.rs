@@ -23,11 +23,11 @@ pub(super) async fn ask_for_tokens(cluster: &Cluster, clients: &[Client]) {
     admin.replace_token(&own).expect("a token");
     admin.set_security(SecurityStep::Required).await.expect("all nodes can be asked for it");
     for node in cluster.nodes() {
-        wait::until("every node asks for tokens", async || {
+        wait::until("every node requires tokens", async || {
             let security = admin.security_at(node.address()).await.map_err(|error| error.to_string())?;
             match security.step() {
                 SecurityStep::Required => Ok(()),
-                step => Err(format!("node {} is at the step {step:?}", node.id())),
+                step => Err(format!("node {} is in authentication mode {step:?}", node.id())),
             }
         })
         .await;

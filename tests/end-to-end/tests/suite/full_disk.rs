@@ -141,7 +141,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     cluster.node_mut(VICTIM).kill();
     fill(&ballast);
     cluster.node_mut(VICTIM).start();
-    cluster.has_logged(VICTIM, "free up space on that disk; the node tries again").await;
+    cluster.has_logged(VICTIM, "free up space on that disk; retrying").await;
 
     // The node restarts with its running binary, even if that file was replaced.
     fs::remove_file(&installed).expect("it exists");

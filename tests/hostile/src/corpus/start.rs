@@ -53,7 +53,7 @@ pub(super) fn cases() -> Vec<Case> {
                 .module(&starting("(call $get (i32.const 0) (i32.const 0) (i32.const 64))"))
                 .bytes(),
             DoesNotStart { .. },
-            "the start of an instance"
+            "instance initialization"
         ),
         refused!(
             "data behind the end of memory",

@@ -17,7 +17,7 @@ const (
 
 // askLeader has the node that leads carry out a load, and prints its figures.
 func askLeader(nodes []string, valueBytes, load string) {
-	last := errors.New("no node is named")
+	last := errors.New("no node address was given")
 	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(pause) {
 		for _, node := range nodes {
 			figures, err := ask("http://" + node + "/" + valueBytes + "/" + load)
@@ -28,7 +28,7 @@ func askLeader(nodes []string, valueBytes, load string) {
 			last = err
 		}
 	}
-	log.Fatalf("no node carries out the load: %v", last)
+	log.Fatalf("no node ran the workload: %v", last)
 }
 
 func ask(address string) (string, error) {

@@ -29,6 +29,6 @@ func main() {
 			askLeader(strings.Split(os.Args[2], ","), os.Args[3], loads.Text())
 		}
 	default:
-		log.Fatal("see main.go for how this is called")
+		log.Fatal("invalid arguments: see main.go for usage")
 	}
 }

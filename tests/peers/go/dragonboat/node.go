@@ -38,13 +38,13 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string) 
 	var filled sync.Once
 	http.HandleFunc("GET /{size}/{load}", func(w http.ResponseWriter, r *http.Request) {
 		if leader, _, known, _ := host.GetLeaderID(shard); !known || leader != number {
-			http.Error(w, "this node does not lead", http.StatusMisdirectedRequest)
+			http.Error(w, "this node is not the leader", http.StatusMisdirectedRequest)
 			return
 		}
 		size, err := strconv.Atoi(r.PathValue("size"))
 		load, loadErr := parseLoad(r.PathValue("load"))
 		if err != nil || loadErr != nil {
-			http.Error(w, "this is no load", http.StatusBadRequest)
+			http.Error(w, "invalid workload", http.StatusBadRequest)
 			return
 		}
 		filled.Do(func() { fill(host, size) })

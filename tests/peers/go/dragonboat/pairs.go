@@ -26,7 +26,7 @@ func (p pairs) Update(entry statemachine.Entry) (statemachine.Result, error) {
 
 func (p pairs) Lookup(key any) (any, error) { return p[key.(string)], nil }
 
-var errNoSnapshots = errors.New("a group that is measured takes no snapshots")
+var errNoSnapshots = errors.New("snapshots are disabled in this benchmark")
 
 func (p pairs) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
 	return errNoSnapshots

@@ -31,7 +31,7 @@ pub(super) async fn run(
                     one.rounds.push(figures);
                     one.memory_bytes.push(memory);
                 }
-                Err(error) if one.system == System::Quorate => return Err(error.context("Quorate fails")),
+                Err(error) if one.system == System::Quorate => return Err(error.context("Quorate failed")),
                 Err(error) => failed.push((one.system, error)),
             }
         }

@@ -73,7 +73,8 @@ impl Arguments {
         let has_rate = self.loads.iter().any(|load| matches!(load.arrival, Arrival::Rate(_)));
         ensure!(
             !(self.paired && has_rate),
-            "a fixed rate is judged by reply times, which a system that is stopped in turns has not: leave out --paired"
+            "a fixed-rate workload measures latency, which is meaningless while systems are suspended \
+             alternately: omit --paired"
         );
         Ok(())
     }

@@ -20,7 +20,7 @@ struct Failed(System);
 
 impl fmt::Display for Failed {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} fails", self.0.title())
+        write!(formatter, "{} failed", self.0.title())
     }
 }
 
@@ -34,7 +34,7 @@ pub(super) async fn run(
     for round in 0..arguments.rounds {
         for mut pair in std::mem::take(&mut pairs) {
             let other = pair[1].system;
-            say(&format!("round {} of {}: beside {}", round + 1, arguments.rounds, other.title()));
+            say(&format!("round {} of {}: paired with {}", round + 1, arguments.rounds, other.title()));
             // Who is started first changes from round to round.
             let first = round as usize % pair.len();
             pair.rotate_left(first);

@@ -9,11 +9,10 @@ use crate::{
 use anyhow::Error;
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets::ASCII_MARKDOWN};
 
-const RATIOS: &str =
-    "Quorate's operations a second over theirs, in the median of the rounds (least to most).";
+const RATIOS: &str = "Quorate's throughput divided by the other system's: median of all rounds (min to max).";
 /// What all have in common.
-const SETTING: &str = "Each system had three nodes on loopback with its own defaults and a synced log, which shared \
-    processor and disk with the load generator.";
+const SETTING: &str = "Each system ran three nodes on loopback with its default settings and a synced \
+ log, sharing CPUs and disk with the load generator.";
 
 /// Systems that could not be measured, and why.
 pub(super) type LeftOut = Vec<(System, Error)>;
@@ -58,13 +57,13 @@ pub(super) fn print(loads: &[Load], measured: &[Measured], left_out: &LeftOut) {
         && !others.is_empty()
     {
         line(RATIOS);
-        line("At a fixed rate: their 99th percentile of the reply times over Quorate's.\n");
+        line("At a fixed rate: the other system's p99 latency divided by Quorate's.\n");
         let pairs: Vec<_> = others.iter().map(|other| [quorate, other]).collect();
         line(&format!("{}\n", ratios(loads, &pairs)));
     }
     line(&format!("{}\n", all_figures(loads, measured)));
     let memory: Vec<String> = measured.iter().map(Measured::megabytes).collect();
-    line(&format!("Memory of the node that held most after all loads, in MB: {}.\n", memory.join(", ")));
+    line(&format!("Highest memory usage of any node after all workloads, in MB: {}.\n", memory.join(", ")));
     line(&format!("One system ran at a time. {SETTING}"));
     print_systems(measured, left_out);
 }
@@ -74,9 +73,7 @@ pub(super) fn print_paired(loads: &[Load], pairs: &[[Measured; 2]], left_out: &L
     let pairs: Vec<_> = pairs.iter().map(<[Measured; 2]>::each_ref).collect();
     if !pairs.is_empty() {
         line(&format!("{RATIOS}\n\n{}\n\n{}\n", ratios(loads, &pairs), paired_figures(loads, &pairs)));
-        line(&format!(
-            "Quorate and one other ran in turns of {TURN:?}, each stopped in those of the other. {SETTING}"
-        ));
+        line(&format!("Quorate and one other system were suspended alternately every {TURN:?}. {SETTING}"));
     }
     let quorate = pairs.first().map(|[quorate, _]| *quorate);
     let peers = pairs.iter().map(|[_, other]| *other).filter(|other| other.system != System::Quorate);
@@ -88,7 +85,7 @@ fn print_systems<'a>(measured: impl IntoIterator<Item = &'a Measured>, left_out:
         line(&format!("- {}, {version}: {}.", system.title(), system.differs()));
     }
     for (system, why) in left_out {
-        line(&format!("- {} is left out: {why:#}", system.title()));
+        line(&format!("- {} was skipped: {why:#}", system.title()));
     }
 }
 
@@ -122,7 +119,7 @@ fn ahead(arrival: Arrival, quorate: Figures, other: Figures) -> f64 {
 }
 
 fn all_figures(loads: &[Load], measured: &[Measured]) -> Table {
-    let mut table = table(vec!["", "system", "operations a second", "p50, ms", "p99, ms", "failed"], 2);
+    let mut table = table(vec!["", "system", "ops/s", "p50, ms", "p99, ms", "failed"], 2);
     for (place, load) in loads.iter().enumerate() {
         for one in measured {
             table.add_row([
@@ -139,7 +136,7 @@ fn all_figures(loads: &[Load], measured: &[Measured]) -> Table {
 }
 
 fn paired_figures(loads: &[Load], pairs: &[[&Measured; 2]]) -> Table {
-    let mut table = table(vec!["", "beside", "Quorate's a second", "failed", "theirs a second", "failed"], 2);
+    let mut table = table(vec!["", "beside", "Quorate, ops/s", "failed", "other, ops/s", "failed"], 2);
     for (place, load) in loads.iter().enumerate() {
         for pair in pairs {
             let figures = pair.iter().flat_map(|one| [one.per_second(place), one.failed(place)]);

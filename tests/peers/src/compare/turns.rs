@@ -19,8 +19,8 @@ impl Stopped {
     fn new(processes: &[u32]) -> Result<Self> {
         let mut stopped = Self(Vec::new());
         for process in processes {
-            let process = Pid::from_raw(i32::try_from(*process)?).context("no process has the number 0")?;
-            kill_process(process, Signal::STOP).context("a process has ended")?;
+            let process = Pid::from_raw(i32::try_from(*process)?).context("invalid process ID 0")?;
+            kill_process(process, Signal::STOP).context("a process has exited")?;
             stopped.0.push(process);
         }
         Ok(stopped)
@@ -101,7 +101,7 @@ mod tests {
         // Above the highest number that Linux gives a process.
         let gone = 1 << 23;
         let ended = in_turns([&[one, gone], &[other]], pending::<Result<()>>()).await;
-        assert_eq!(ended.expect_err("it is missed").to_string(), "a process has ended");
+        assert_eq!(ended.expect_err("it is missed").to_string(), "a process has exited");
         until_stopped([one, other], [false; 2]).await.expect("all go on");
     }
 }

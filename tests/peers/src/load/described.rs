@@ -53,8 +53,8 @@ impl Operation {
         match self {
             Self::Put => "put",
             Self::Linearizable => "linearizable read",
-            Self::Lease => "read by lease",
-            Self::Bounded => "read of at most a second before",
+            Self::Lease => "lease read",
+            Self::Bounded => "bounded read (1 s)",
             Self::Local => "local read",
         }
     }
@@ -74,8 +74,8 @@ impl Load {
         match self.arrival {
             Arrival::Callers(1) => format!("{operation}, 1 caller"),
             Arrival::Callers(callers) => format!("{operation}, {callers} callers"),
-            Arrival::Pipeline(puts) => format!("{operation}, {puts} on their way"),
-            Arrival::Rate(rate) => format!("{operation}, {rate} a second"),
+            Arrival::Pipeline(puts) => format!("{operation}, {puts} in flight"),
+            Arrival::Rate(rate) => format!("{operation}, {rate} per second"),
         }
     }
 }
@@ -97,10 +97,11 @@ impl FromStr for Load {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(':').collect();
         let [operation, arrival, number] = parts[..] else {
-            return Err("a load has three parts, such as put:callers:64".to_owned());
+            return Err("expected a workload with three parts, such as put:callers:64".to_owned());
         };
-        let operation = Operation::from_str(operation, false)
-            .map_err(|_| format!("{operation:?} is none of put, linearizable, lease, bounded, local"))?;
+        let operation = Operation::from_str(operation, false).map_err(|_| {
+            format!("unknown operation {operation:?}: expected put, linearizable, lease, bounded or local")
+        })?;
         let up_to = |most: u32| {
             let number = number.parse::<u32>().ok().filter(|number| (1..=most).contains(number));
             number.ok_or_else(|| format!("{arrival}:{} is not between 1 and {most}", parts[2]))
@@ -109,9 +110,9 @@ impl FromStr for Load {
         let arrival = match arrival {
             "callers" => Arrival::Callers(at_a_time()?),
             "pipeline" if operation == Operation::Put => Arrival::Pipeline(at_a_time()?),
-            "pipeline" => return Err("only puts have a pipeline".to_owned()),
+            "pipeline" => return Err("only puts can be pipelined".to_owned()),
             "rate" => Arrival::Rate(up_to(RATE_MAX)?),
-            _ => return Err(format!("{arrival:?} is none of callers, pipeline, rate")),
+            _ => return Err(format!("unknown mode {arrival:?}: expected callers, pipeline or rate")),
         };
         Ok(Self { operation, arrival })
     }
@@ -127,7 +128,7 @@ impl FromStr for Timed {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (load, seconds) = text.rsplit_once(':').ok_or("no seconds are given")?;
+        let (load, seconds) = text.rsplit_once(':').ok_or("the duration in seconds is missing")?;
         let seconds = seconds.parse().map_err(|error| format!("{seconds:?} seconds: {error}"))?;
         Ok(Self { load: load.parse()?, seconds })
     }
@@ -148,8 +149,8 @@ mod tests {
     fn what_is_no_load_is_refused_with_a_reason() {
         for (text, reason) in [
             ("put:callers", "three parts"),
-            ("get:callers:1", "none of put"),
-            ("put:threads:1", "none of callers"),
+            ("get:callers:1", "expected put"),
+            ("put:threads:1", "expected callers"),
             ("put:callers:0", "between 1 and 10000"),
             ("put:callers:many", "between 1 and 10000"),
             ("put:rate:1000001", "between 1 and 1000000"),

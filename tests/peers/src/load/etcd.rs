@@ -76,7 +76,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) async fn connect(addresses: &[&str], connections: usize, value: &str) -> Result<Self> {
-        let leader = wait::until("a member leads", PATIENCE, async || {
+        let leader = wait::until("etcd has a leader", PATIENCE, async || {
             leader(addresses).await.map_err(|error| format!("{error:#}"))
         });
         let leader = leader.await?;
@@ -102,7 +102,7 @@ async fn leader(addresses: &[&str]) -> Result<String> {
             return Ok((*address).to_owned());
         }
     }
-    Err(anyhow!("none says that it does"))
+    Err(anyhow!("no member is the leader"))
 }
 
 async fn call<Q, R>(channel: &Channel, method: &'static str, request: Q) -> Result<R, Status>

@@ -48,8 +48,8 @@ pub(super) async fn run<S: Store>(store: &S) -> Result<()> {
 
 /// Puts every key once. There may be no leader yet.
 async fn fill<S: Store>(store: &S) -> Result<()> {
-    wait::until("a put is done", PATIENCE, async || {
-        if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("it failed".to_owned()) }
+    wait::until("a put succeeds", PATIENCE, async || {
+        if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
     })
     .await?;
     let mut puts = JoinSet::new();
@@ -57,7 +57,7 @@ async fn fill<S: Store>(store: &S) -> Result<()> {
         let store = store.clone();
         puts.spawn(async move { store.ask(key, Operation::Put, key).await });
     }
-    ensure!(puts.join_all().await.into_iter().all(|done| done), "not every key could be put");
+    ensure!(puts.join_all().await.into_iter().all(|done| done), "failed to write all keys");
     Ok(())
 }
 

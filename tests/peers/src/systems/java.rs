@@ -29,7 +29,7 @@ pub(super) const RHEAKV: Java =
 
 impl Java {
     pub(super) fn build(&self) -> Result<String> {
-        crate::figures::say(&format!("building {}: a minute the first time", self.module));
+        crate::figures::say(&format!("building {}: the first build takes a minute", self.module));
         tools::run(Command::new("java").arg("--version"), REMEDY)?;
         let mut maven = Command::new("mvn");
         maven.args([
@@ -52,7 +52,7 @@ impl Java {
         let files = fs::read_dir(tools::cache()?.join("java").join(self.module).join("lib"))?;
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
         let mut libraries = names.filter(|name| name.starts_with(self.library));
-        let library = libraries.next().with_context(|| format!("Maven has not brought {}", self.library))?;
+        let library = libraries.next().with_context(|| format!("Maven did not produce {}", self.library))?;
         Ok(library.trim_end_matches(".jar").to_owned())
     }
 

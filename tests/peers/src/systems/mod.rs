@@ -62,7 +62,7 @@ impl Nodes {
     /// Memory of the node that holds most, in bytes: not every system says which one leads.
     pub(crate) fn memory_bytes(&self) -> Result<u64> {
         let held = self.processes().into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
-        held.into_iter().max().context("no node runs")
+        held.into_iter().max().context("no node is running")
     }
 }
 
@@ -116,16 +116,19 @@ impl System {
         match self {
             Self::Quorate => "state in RocksDB, machine in WebAssembly; the load generator is in Rust",
             Self::Etcd => {
-                "state in a database; the load generator is in Rust and sends each operation by itself; no pipeline: as many callers wait instead; no reads by lease: linearizable ones instead"
+                "state in a database; the load generator is in Rust and sends each operation separately; \
+                 concurrent callers replace the pipeline; linearizable reads replace lease reads"
             }
             Self::Sofajraft => {
-                "state in a map, no snapshots; the load generator is in Java, which costs more of the processor"
+                "state in a map, no snapshots; the load generator is in Java and uses more CPU"
             }
             Self::Rheakv => {
-                "state in RocksDB; the load generator is in Java, which costs more of the processor; no reads by lease: linearizable ones instead"
+                "state in RocksDB; the load generator is in Java and uses more CPU; linearizable reads \
+                 replace lease reads"
             }
             Self::Dragonboat => {
-                "state in a map, no snapshots; it has no protocol for clients: the load runs in the leader's process, without a network; no reads by lease: linearizable ones instead"
+                "state in a map, no snapshots; no client protocol, so the load generator runs in the \
+                 leader's process, without a network; linearizable reads replace lease reads"
             }
         }
     }

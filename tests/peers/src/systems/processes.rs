@@ -40,13 +40,13 @@ pub(crate) struct Processes {
 impl Processes {
     /// Starts what `command` gives for the number of each node, from 1, and an empty folder.
     pub(super) fn start(command: impl Fn(&Ports, u64, &Path) -> Result<Command>) -> Result<Self> {
-        let folder = TempDir::with_prefix("quorate-peers-").context("cannot make a temporary folder")?;
+        let folder = TempDir::with_prefix("quorate-peers-").context("cannot create a temporary directory")?;
         let ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
         let mut started = Self { nodes: Vec::new(), ports, folder };
         for number in 1..=NODES {
             let folder = started.folder.path().join(format!("node-{number}"));
-            fs::create_dir(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-            let log = File::create(folder.join("log")).context("cannot make a log")?;
+            fs::create_dir(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+            let log = File::create(folder.join("log")).context("cannot create a log file")?;
             let mut command = command(&started.ports, number, &folder.join("data"))?;
             command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
             let node =
@@ -98,9 +98,9 @@ impl Drop for Processes {
 
 /// Memory that a process holds.
 pub(super) fn resident_bytes(process: u32) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).context("a node has ended")?;
+    let status = fs::read_to_string(format!("/proc/{process}/status")).context("a node has exited")?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kibibytes = resident.context("a node has ended")?.trim().trim_end_matches("kB").trim();
+    let kibibytes = resident.context("a node has exited")?.trim().trim_end_matches("kB").trim();
     Ok(kibibytes.parse::<u64>()? * 1024)
 }
 
@@ -121,7 +121,7 @@ impl Started {
 
     /// Starts the load generator, which waits to be told a load.
     pub(crate) fn generator(&mut self) -> Result<Generator<'_>> {
-        let errors = tempfile::tempfile().context("cannot make a temporary file")?;
+        let errors = tempfile::tempfile().context("cannot create a temporary file")?;
         self.load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         let mut process = self.load.spawn().context("cannot start the load generator")?;
         let loads = process.stdin.take().context("the load generator has no input")?;
@@ -154,8 +154,8 @@ impl Generator<'_> {
         };
         let figures = match timeout(patience, answer).await {
             Ok(Ok(Some(line))) => line.parse(),
-            Ok(_) => Err(anyhow!("the load generator ended early:\n{}", self.said())),
-            Err(_) => Err(anyhow!("there are no figures after {patience:?}:\n{}", self.said())),
+            Ok(_) => Err(anyhow!("the load generator exited early:\n{}", self.said())),
+            Err(_) => Err(anyhow!("no results after {patience:?}:\n{}", self.said())),
         };
         figures.with_context(|| load.load.title())
     }

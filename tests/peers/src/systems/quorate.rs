@@ -30,13 +30,13 @@ impl Quorate {
         let described = self.client.describe_group(&group(0)).await?;
         let leader = described.group.context("the group is described")?.leader_node;
         let node = self.cluster.nodes().iter().find(|node| node.id() == leader);
-        node.and_then(Node::process).context("no node leads the group")
+        node.and_then(Node::process).context("the group has no leader")
     }
 }
 
 pub(super) fn version() -> Result<String> {
     let binary = tools::variable("QUORATE_BINARY")?;
-    let version = tools::run(Command::new(&binary).arg("--version"), "run this by `cargo xtask`")?;
+    let version = tools::run(Command::new(&binary).arg("--version"), "run this with `cargo xtask`")?;
     Ok(format!("{version} ({})", binary.display()))
 }
 
@@ -66,7 +66,7 @@ async fn create(client: &Client, number: usize) -> Result<(), ClientError> {
 
 /// This program as a load generator.
 pub(super) fn load_in_rust(system: &str, addresses: &str, shape: &Shape) -> Result<Command> {
-    let mut load = Command::new(env::current_exe().context("this program has no name")?);
+    let mut load = Command::new(env::current_exe().context("cannot locate this executable")?);
     load.args(["load", "--connections", &shape.connections.to_string()]);
     load.args(["--groups", &shape.groups.to_string(), system, addresses, &shape.value_bytes.to_string()]);
     Ok(load)

@@ -17,7 +17,7 @@ pub(super) fn cache() -> Result<PathBuf> {
 /// What `cargo xtask` names in the environment.
 pub(super) fn variable(name: &str) -> Result<PathBuf> {
     let value = env::var_os(name);
-    value.map(PathBuf::from).with_context(|| format!("{name} is not set: run this by `cargo xtask`"))
+    value.map(PathBuf::from).with_context(|| format!("{name} is not set: run this with `cargo xtask`"))
 }
 
 /// A folder of this package.
@@ -35,7 +35,7 @@ pub(super) fn run(command: &mut Command, remedy: &str) -> Result<String> {
     let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     if !output.status.success() {
         say(&said);
-        bail!("{program} ended with {}: see what it said", output.status);
+        bail!("{program} failed with {}: see its output", output.status);
     }
     Ok(said)
 }
@@ -49,8 +49,8 @@ fn go(folder: &str, arguments: &[&str]) -> Result<Command> {
 
 /// Builds a program in Go, and returns the version of the module that it is there for.
 pub(super) fn build_go(folder: &str, module: &str, binary: &Path) -> Result<String> {
-    const REMEDY: &str = "install Go 1.26 or newer, as `cargo xtask setup --go` may do";
-    say(&format!("building {module}: minutes the first time, and seconds later on"));
+    const REMEDY: &str = "install Go 1.26 or newer, for example with `cargo xtask setup --go`";
+    say(&format!("building {module}: the first build takes minutes, later builds take seconds"));
     run(go(folder, &["build", "-modcacherw", "-o"])?.arg(binary).arg("."), REMEDY)?;
     run(&mut go(folder, &["list", "-m", module])?, REMEDY)
 }

@@ -32,7 +32,7 @@ pub(super) fn exit(instance: &mut Instance<'_>) -> Result<()> {
         "exit",
         |mut context: Context<'_>, (status,): (std::result::Result<(), ()>,)| -> Result<()> {
             let how = if status.is_ok() { "success" } else { "failure" };
-            let message = format!("it ended itself with {how}, and a plugin never ends");
+            let message = format!("the plugin exited with {how}, but plugins must not exit");
             Err(context.data_mut().trap(TrapKind::Instruction, message))
         },
     )

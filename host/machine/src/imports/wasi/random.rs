@@ -41,7 +41,7 @@ fn bytes(instance: &mut Instance<'_>, name: &str) -> Result<()> {
         let fits = usize::try_from(length).ok().filter(|_| length <= BYTES_MAX);
         let Some(count) = fits else {
             let message =
-                format!("{length} random bytes were asked for, and one call gives {BYTES_MAX} at most");
+                format!("{length} random bytes were requested, but the limit per call is {BYTES_MAX}");
             return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
         };
         fuel::charge(&mut context, fuel::bytes(count))?;

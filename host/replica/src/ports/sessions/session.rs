@@ -89,7 +89,8 @@ impl Kept {
             KeptOutcome::Reply(bytes) => Outcome::Reply(bytes),
             KeptOutcome::Rejection(bytes) => Outcome::Rejection(bytes),
             KeptOutcome::Trapped(kind) => {
-                let message = "when it was applied; what the engine said then is not kept".to_owned();
+                let message = "the command trapped on an earlier attempt; the original message is not stored"
+                    .to_owned();
                 Outcome::Trapped(Trap { kind, message })
             }
         }

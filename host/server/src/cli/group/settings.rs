@@ -124,7 +124,7 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
         [first, ..] => {
             let failed = count(u64::try_from(errors.len()).unwrap_or(u64::MAX), "group", "groups");
             Err(Failure {
-                message: format!("{failed} were not changed; the first error: {}", first.message),
+                message: format!("{failed} could not be changed; the first error: {}", first.message),
                 ..first.clone()
             })
         }

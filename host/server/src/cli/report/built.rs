@@ -164,7 +164,7 @@ pub(crate) struct TrialSummary {
 impl TrialSummary {
     fn human(&self) -> String {
         let Self { commands, derived, replied, rejected, trapped, first_trap, migration } = self;
-        let trap = first_trap.as_ref().map_or(String::new(), |trap| format!("; the first {trap}"));
+        let trap = first_trap.as_ref().map_or(String::new(), |trap| format!("; first trap: {trap}"));
         let hint =
             if *derived { "; supply commands that the plugin accepts with --commands FILE" } else { "" };
         let migration = migration.as_ref().map_or(String::new(), |what| format!("\na migration {what}"));

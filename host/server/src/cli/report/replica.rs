@@ -212,7 +212,7 @@ impl ReplicaReport {
         let mut text = table_text(&table);
         for replica in replicas.iter().filter(|replica| !replica.state_reason.is_empty()) {
             let of = if of_node { replica.group_name.clone() } else { format!("node {}", replica.node) };
-            let _ = write!(text, "\n{of} is {}: {}", replica.state, replica.state_reason);
+            let _ = write!(text, "\n{of} ({}): {}", replica.state, replica.state_reason);
         }
         for replica in replicas.iter().filter(|replica| replica.log_lines_dropped > 0) {
             let of = if of_node { replica.group_name.clone() } else { format!("node {}", replica.node) };

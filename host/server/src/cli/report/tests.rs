@@ -197,7 +197,7 @@ fn a_described_group_shows_its_replicas_and_which_nodes_are_silent() {
         ),
         "{text}"
     );
-    assert!(text.contains("node 1 is failed: the disk is gone"), "{text}");
+    assert!(text.contains("node 1 (failed): the disk is gone"), "{text}");
     assert!(text.contains("node 1 has dropped 17 lines of plugin log output"), "{text}");
     assert!(text.contains("node 2 did not answer"), "{text}");
     let alarm =

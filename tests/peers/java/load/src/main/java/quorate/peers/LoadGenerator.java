@@ -70,6 +70,6 @@ public final class LoadGenerator {
             }
             Thread.sleep(PAUSE_MS);
         }
-        throw new TimeoutException("no put is done: " + last);
+        throw new TimeoutException("no put succeeded: " + last);
     }
 }

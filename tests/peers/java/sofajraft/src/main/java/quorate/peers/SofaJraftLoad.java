@@ -63,7 +63,7 @@ public final class SofaJraftLoad implements Client {
         routes.refreshLeader(connection, Request.GROUP, TIMEOUT_MS);
         PeerId found = routes.selectLeader(Request.GROUP);
         if (found == null) {
-            throw new TimeoutException("no node leads");
+            throw new TimeoutException("the group has no leader");
         }
         return found;
     }
