@@ -275,7 +275,7 @@ impl CatalogReply {
             Outcome::Rejection(bytes) => Err(CatalogError::decode(bytes)),
             Outcome::Trapped(trap) => Err(CatalogError::Malformed { cause: trap.to_string() }),
             Outcome::Frozen | Outcome::Full => {
-                Err(CatalogError::Malformed { cause: "the catalog takes nothing".into() })
+                Err(CatalogError::Malformed { cause: "the catalog is not accepting changes".into() })
             }
             Outcome::Session(_) => {
                 Err(CatalogError::Malformed { cause: "the catalog has no sessions".into() })

@@ -17,7 +17,7 @@ pub const VERSION_BYTES_MAX: usize = 63;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// Not of the form that is asked for.
-    #[error("{text:?} is not of the form {form}")]
+    #[error("invalid name {text:?}: expected {form}")]
     Form {
         /// What was given.
         text: String,
@@ -26,7 +26,8 @@ pub enum NameError {
     },
     /// A part holds something else than a name may.
     #[error(
-        "{part:?} is not a name: 1 to {NAME_PART_BYTES_MAX} characters of a-z, 0-9 and '-', beginning and ending with a letter or digit"
+        "invalid name {part:?}: expected 1 to {NAME_PART_BYTES_MAX} characters of a-z, 0-9 and '-', \
+         beginning and ending with a letter or digit"
     )]
     Part {
         /// The part.
@@ -34,7 +35,8 @@ pub enum NameError {
     },
     /// A version that is none.
     #[error(
-        "{version:?} is not a version: 1 to {VERSION_BYTES_MAX} characters of A-Z, a-z, 0-9, '.', '-' and '+', beginning with a letter or digit"
+        "invalid version {version:?}: expected 1 to {VERSION_BYTES_MAX} characters of A-Z, a-z, 0-9, '.', '-' and '+', \
+         beginning with a letter or digit"
     )]
     Version {
         /// The version.

@@ -246,7 +246,9 @@ fn catalog_error(error: CatalogError) -> RequestError {
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
-        CatalogError::NodesUnfit { .. } => RequestError::InvalidArgument { what: "the node selection", why },
+        CatalogError::NodesUnfit { cause } => {
+            RequestError::InvalidArgument { what: "the node selection", why: cause }
+        }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },
         CatalogError::TokenUnknown { token } => RequestError::TokenNotFound { token },
@@ -256,7 +258,9 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::OtherFolder { .. }
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
-        | CatalogError::AddressTaken { .. }
-        | CatalogError::Full { .. } => RequestError::CatalogRefused { why },
+        | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { why },
+        CatalogError::Full { what, max } => RequestError::CatalogRefused {
+            why: format!("the limit of {max} {what} has been reached: remove some first"),
+        },
     }
 }

@@ -238,7 +238,7 @@ fn values_that_cannot_be_are_refused_where_they_stand() {
     for (from, to, line, column, part) in [
         ("node = 2", "node = 3", 2, 8, "not among [[nodes]]"),
         ("node = 2", "node = 0", 2, 8, "must be 1 to"),
-        ("\"production\"", "\"Production!\"", 1, 11, "is not a name"),
+        ("\"production\"", "\"Production!\"", 1, 11, "invalid name"),
         ("\"data\"", "\"\"", 3, 10, "folder is empty"),
         ("\"0.0.0.0:7300\"", "\"7300\"", 4, 10, "host:port"),
         ("\"0.0.0.0:7300\"", "\"host:99999\"", 4, 10, "host:port"),
