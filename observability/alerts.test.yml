@@ -265,3 +265,42 @@ tests:
               summary: "An upgrade of Quorate has not been finalized for a week"
               runbook: docs/operate/alerts.md#quorateupgradeunfinalized
       - { alertname: QuorateUpgradeUnfinalized, eval_time: 7d13h, exp_alerts: [] }
+  # After 20 minutes, one backup service stops making progress, and another one dies.
+  - interval: 1m
+    input_series:
+      - series: 'quorate_backup_lag_seconds{instance="one"}'
+        values: "7x20 67+60x40"
+      - series: 'quorate_backup_lag_limit_seconds{instance="one"}'
+        values: "60x61"
+      - series: 'quorate_backup_failures_total{instance="one"}'
+        values: "0x20 12+12x40"
+      - series: 'up{job="quorate-backup",instance="two"}'
+        values: "1x20 0x40"
+    alert_rule_test:
+      - { alertname: QuorateBackupBehind, eval_time: 24m, exp_alerts: [] }
+      - alertname: QuorateBackupBehind
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: one }
+            exp_annotations: &backup_behind
+              summary: "Backups are behind, or the backup service is not running"
+              runbook: docs/operate/alerts.md#quoratebackupbehind
+          - exp_labels: { severity: critical, job: quorate-backup, instance: two }
+            exp_annotations: *backup_behind
+      - { alertname: QuorateBackupFails, eval_time: 45m, exp_alerts: [] }
+      - alertname: QuorateBackupFails
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "Operations of the backup service one have been failing for 30 minutes"
+              runbook: docs/operate/alerts.md#quoratebackupfails
+  # No backup service is scraped at all.
+  - interval: 1m
+    input_series: []
+    alert_rule_test:
+      - alertname: QuorateBackupBehind
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations: *backup_behind

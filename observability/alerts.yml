@@ -156,3 +156,19 @@ groups:
         annotations:
           summary: "An upgrade of Quorate has not been finalized for a week"
           runbook: docs/operate/alerts.md#quorateupgradeunfinalized
+      - alert: QuorateBackupBehind
+        expr: quorate_backup_lag_seconds > quorate_backup_lag_limit_seconds or up{job="quorate-backup"} == 0 or absent(quorate_backup_lag_seconds or up{job="quorate-backup"} == 0)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Backups are behind, or the backup service is not running"
+          runbook: docs/operate/alerts.md#quoratebackupbehind
+      - alert: QuorateBackupFails
+        expr: increase(quorate_backup_failures_total[15m]) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Operations of the backup service {{ $labels.instance }} have been failing for 30 minutes"
+          runbook: docs/operate/alerts.md#quoratebackupfails

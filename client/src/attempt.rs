@@ -90,6 +90,10 @@ impl Attempt {
         request
     }
 
+    pub(crate) fn channel(&self) -> Authorized {
+        self.connection.channel.clone()
+    }
+
     pub(crate) fn commands(&self) -> CommandsClient<Authorized> {
         CommandsClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)

@@ -17,6 +17,13 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
+/// The flow-control window of one transfer, in bytes.
+const TRANSFER_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// The number of unread transfers that fit into the window of their connection.
+const TRANSFERS_PER_CONNECTION: u32 = 64;
+/// The largest HTTP/2 frame of a transfer, in bytes. The default of 16 KiB costs a system call for each frame.
+const TRANSFER_FRAME_BYTES_MAX: u32 = 512 * 1024;
+
 /// Held by whoever connects to a node, with how the last attempt failed and when it began.
 type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 
@@ -25,6 +32,8 @@ type Turn = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 pub(crate) struct Connections {
     known: Mutex<FxHashMap<String, Arc<Connection>>>,
     turns: Mutex<FxHashMap<String, Turn>>,
+    /// The connections for bulk transfers.
+    transfers: Mutex<FxHashMap<String, Authorized>>,
     /// What is shown with every call.
     credentials: Credentials,
 }
@@ -41,6 +50,10 @@ pub(crate) struct Connection {
 impl Connections {
     fn known(&self) -> MutexGuard<'_, FxHashMap<String, Arc<Connection>>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn transfers(&self) -> MutexGuard<'_, FxHashMap<String, Authorized>> {
+        self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn connection(&self, address: &str) -> Option<Arc<Connection>> {
@@ -168,6 +181,7 @@ impl Connections {
     /// the one before.
     pub(crate) fn replace_token(&self, token: &str) -> Result<(), ClientError> {
         self.credentials.replace(token)?;
+        self.transfers().clear();
         self.known().clear();
         Ok(())
     }
@@ -175,6 +189,7 @@ impl Connections {
     /// Connections from now on are over TLS, with nodes that these authorities have certified.
     pub(crate) fn replace_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
         self.credentials.believe(authorities)?;
+        self.transfers().clear();
         self.known().clear();
         Ok(())
     }
@@ -186,8 +201,42 @@ impl Connections {
         config: &ClientConfig,
         first_word: Duration,
     ) -> Result<Authorized, ClientError> {
+        self.open_with(address, config, first_word, |endpoint| endpoint).await
+    }
+
+    /// The connection for bulk transfers to a node. On the ordinary one, their unread data would block other calls.
+    pub(crate) async fn for_transfers(
+        &self,
+        address: &str,
+        config: &ClientConfig,
+    ) -> Result<Authorized, ClientError> {
+        let known = self.transfers().get(address).cloned();
+        if let Some(channel) = known
+            && in_time(address, config.connect_timeout, hear(address, &channel)).await.is_ok()
+        {
+            return Ok(channel);
+        }
+        self.transfers().remove(address);
+        let tune = |endpoint: Endpoint| {
+            endpoint
+                .initial_stream_window_size(TRANSFER_WINDOW_BYTES)
+                .initial_connection_window_size(TRANSFER_WINDOW_BYTES * TRANSFERS_PER_CONNECTION)
+                .max_frame_size(TRANSFER_FRAME_BYTES_MAX)
+        };
+        let channel = self.open_with(address, config, config.deadline, tune).await?;
+        self.transfers().insert(address.to_owned(), channel.clone());
+        Ok(channel)
+    }
+
+    async fn open_with(
+        &self,
+        address: &str,
+        config: &ClientConfig,
+        first_word: Duration,
+        tune: fn(Endpoint) -> Endpoint,
+    ) -> Result<Authorized, ClientError> {
         let patience = config.connect_timeout.min(first_word);
-        let connecting = connect(address, config, self.credentials.believed());
+        let connecting = connect(address, config, self.credentials.believed(), tune);
         let channel = in_time(address, patience, connecting).await?;
         let channel = Authorized::new(channel, self.credentials.clone());
         in_time(address, first_word, hear(address, &channel)).await?;
@@ -208,6 +257,7 @@ async fn connect(
     address: &str,
     config: &ClientConfig,
     authorities: Option<Authorities>,
+    tune: fn(Endpoint) -> Endpoint,
 ) -> Result<Channel, ClientError> {
     let failed = |error: tonic::transport::Error| {
         let tell =
@@ -215,6 +265,7 @@ async fn connect(
         tell(address, &innermost(&error))
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .map(tune)
         .map_err(failed)?
         .connect_timeout(config.connect_timeout)
         .tcp_nodelay(true)

@@ -3,10 +3,10 @@ use crate::{
     SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normal, retry::Repeat,
 };
 use quorate_proto::v1::{
-    CancelUpgradeRequest, CheckpointMode, DeleteGroupRequest, DescribeGroupRequest, ListGroupsRequest,
-    ReconfigureGroupRequest, ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest,
-    SetPoisonPolicyRequest, SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest,
-    UnfreezeGroupRequest, UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
+    CancelUpgradeRequest, CheckpointMode, DescribeGroupRequest, ListGroupsRequest, ReconfigureGroupRequest,
+    ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest, SetPoisonPolicyRequest,
+    SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest, UnfreezeGroupRequest,
+    UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
 };
 
 /// How many groups or plugins are asked for at a time.
@@ -36,11 +36,33 @@ impl Client {
     /// # Errors
     /// Fails if no node can respond before the deadline.
     pub async fn list_groups(&self, tenant: Option<&str>) -> Result<Vec<Group>, ClientError> {
+        self.list_group_pages(tenant, false).await
+    }
+
+    /// Like [`Client::list_groups`], but includes deleted groups and unfinished imports, which are named
+    /// `tenant/name~ID`.
+    ///
+    /// # Errors
+    /// Fails if no node can respond before the deadline.
+    pub async fn list_all_groups(&self, tenant: Option<&str>) -> Result<Vec<Group>, ClientError> {
+        self.list_group_pages(tenant, true).await
+    }
+
+    async fn list_group_pages(
+        &self,
+        tenant: Option<&str>,
+        include_detached: bool,
+    ) -> Result<Vec<Group>, ClientError> {
         let mut groups = Vec::new();
         let mut page_token = String::new();
         loop {
             let tenant = tenant.unwrap_or_default().to_owned();
-            let request = ListGroupsRequest { tenant, page_size: PAGE_SIZE, page_token: page_token.clone() };
+            let request = ListGroupsRequest {
+                tenant,
+                page_size: PAGE_SIZE,
+                page_token: page_token.clone(),
+                include_detached,
+            };
             let run = |attempt: Attempt| {
                 let request = attempt.request(request.clone());
                 async move { attempt.groups().list(request).await }
@@ -94,19 +116,6 @@ impl Client {
             async move { attempt.groups().describe(request).await }
         };
         Ok(self.call_at(address, run).await?.into_inner())
-    }
-
-    /// Deletes a group and all its data, and returns the group's ID. This cannot be undone.
-    ///
-    /// # Errors
-    /// Fails if the group could not be deleted. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
-    /// retried.
-    pub async fn delete_group(&self, name: &str) -> Result<u64, ClientError> {
-        let run = |attempt: Attempt| {
-            let request = attempt.request(DeleteGroupRequest { name: name.to_owned() });
-            async move { attempt.groups().delete(request).await }
-        };
-        Ok(self.call(self.anywhere(Repeat::Once), run).await?.into_inner().id)
     }
 
     /// Takes a snapshot of a group on its leader immediately.

@@ -47,16 +47,19 @@ mod access;
 mod answer;
 mod attempt;
 mod audit;
+mod backups;
 mod batch;
 mod client;
 mod commands;
 mod config;
 mod connections;
 mod credentials;
+mod deletion;
 mod error;
 mod failed;
 mod groups;
 mod heard;
+mod imports;
 mod leaders;
 mod nodes;
 mod pipeline;
@@ -66,15 +69,18 @@ mod retry;
 mod seldom;
 mod session;
 mod together;
+mod transfer;
 mod upgrade;
 mod watch;
 
 pub use answer::{Consistency, Outcome, Queried, Submitted};
 pub use audit::{AuditWatch, Audited};
+pub use backups::{Export, ExportPart};
 pub use client::Client;
 pub use config::ClientConfig;
 pub use error::ClientError;
 pub use failed::never_processed;
+pub use imports::StateUpload;
 pub use pipeline::{Pipeline, Submission};
 pub use plugins::UploadProgress;
 /// The stable error codes used in [`ClientError::reason`].
@@ -90,9 +96,17 @@ pub use quorate_proto::v1::{
     SecurityStep, SettingsChange, SnapshotGroupResponse, Tenant, Token, TokenRole, TransferGroupResponse,
     TrapKind, UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome, VerifyUpgradeResponse,
 };
+/// A type of the backup and import calls, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{
+    BeginImportRequest, BeginImportResponse, ExportCatalogRequest, ExportCatalogResponse, ExportDescription,
+    ExportRequest, ExportedEntry, ExportedToken, FinishImportResponse, FollowCursor, FollowGap,
+    FollowRequest, FollowResponse, ImportedTimer, LogEntries, LogPosition, PluginIdentity, UploadStateHeader,
+    follow_response,
+};
 pub use quorate_proto::v1::{ConfigChange, ReloadNodeResponse};
 pub use quorate_types::mask_tokens;
 pub use session::{OnceCommand, Session};
+pub use transfer::ResponseStream;
 pub use watch::{Watch, Watched};
 
 #[cfg(test)]

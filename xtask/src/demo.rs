@@ -1,6 +1,6 @@
 //! `cargo xtask demo`: the main job, on real processes and real input.
 
-use crate::{cargo, place, released, setup};
+use crate::{cargo, place, plugins, released, seaweedfs, setup};
 use anyhow::Result;
 use std::process::Command;
 
@@ -11,6 +11,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     match arguments {
         [subject] if subject == "nacos" => clients_of_nacos(),
         [subject] if subject == "upgrade" => released::demo(),
+        [subject] if subject == "restore" => restore(),
         _ => cargo::run(Command::new(place::binary()?).arg("demo").args(arguments)),
     }
 }
@@ -20,4 +21,15 @@ fn clients_of_nacos() -> Result<()> {
     let package = ["--locked", "--package", "quorate-nacos-clients", "--test", "suite"];
     let test = [&package[..], &["programs_with", "--", "--nocapture"]].concat();
     cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", place::binary()?))
+}
+
+/// Runs the end-to-end test of a disaster recovery, with its output.
+fn restore() -> Result<()> {
+    setup::ready()?;
+    plugins::build_only("counter")?;
+    let components = plugins::build_only("kv")?;
+    let mut test = cargo::cargo("test", &["--locked", "--package", "quorate-end-to-end", "--test", "suite"])?;
+    test.args(["backups::demo::", "--", "--nocapture"]);
+    seaweedfs::provide_or_skip(&mut test);
+    cargo::run(test.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components))
 }

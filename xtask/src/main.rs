@@ -21,6 +21,7 @@ mod plugins;
 mod release;
 mod released;
 mod rocksdb;
+mod seaweedfs;
 mod setup;
 mod sim;
 mod test;
@@ -52,8 +53,8 @@ enum Command {
     },
     /// Build everything and run the demo on three nodes
     Demo {
-        /// `upgrade` shows a rolling upgrade from the previous release, and `nacos` shows Nacos clients; anything else is
-        /// passed to `quorate demo`
+        /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, and
+        /// `nacos` Nacos clients; anything else is passed to `quorate demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -74,7 +75,7 @@ enum Command {
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, snapshot, metrics,
-        /// protection, nacos, machine or peers; add --help for its options
+        /// backup, protection, nacos, machine or peers; add --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

@@ -21,13 +21,14 @@ pub(crate) fn test() -> Result<()> {
 }
 
 /// The crates that simulations spend their time in, compiled anew for them. The others are those of the tests.
-const OPTIMISED: [&str; 8] = [
+const OPTIMISED: [&str; 9] = [
     "quorate-catalog",
     "quorate-consensus",
     "quorate-node-planted",
     "quorate-placement",
     "quorate-proto",
     "quorate-replica",
+    "quorate-replica-testing",
     "quorate-simulation",
     "quorate-types",
 ];

@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
-    failed_tests, place, plugins, released, setup, sim, unpacked,
+    failed_tests, place, plugins, released, seaweedfs, setup, sim, unpacked,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -37,6 +37,7 @@ pub(crate) fn run() -> Result<()> {
     if let Err(why) = unpacked::NGINX.provide(&mut tests) {
         say(&format!("SKIPPED: the rolling restart behind nginx: {why:#}"));
     }
+    seaweedfs::provide_or_skip(&mut tests);
     released::give_if_built(&mut tests)?;
     failed_tests::run(tests)?;
     sim::test()?;

@@ -96,7 +96,7 @@ async fn a_group_is_deleted_once_and_its_number_is_told() {
     let node = FakeNode::start().await;
     node.delete.answers(|request| {
         assert_eq!(request.name, GROUP);
-        Ok(DeleteGroupResponse { id: 8 })
+        Ok(DeleteGroupResponse { id: 8, retained_until_ms: 0 })
     });
     assert_eq!(client([&node]).delete_group(GROUP).await, Ok(8));
     assert_eq!(node.delete.calls(), 1);

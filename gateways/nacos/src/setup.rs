@@ -94,7 +94,7 @@ async fn decide(
                     group = own,
                     "deleting an unused group: another gateway initialized the tenant first"
                 );
-                if let Err(error) = client.delete_group(&own).await {
+                if let Err(error) = client.purge_group(&own).await {
                     tracing::warn!(group = own, "failed to delete the unused group: {error}");
                 }
             }

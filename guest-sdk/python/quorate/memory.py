@@ -60,7 +60,7 @@ class MemoryMachine:
     def fired(self, context: Context, id: int):
         """Called when a timer is due. Requires exports = ["timers"] in quorate.toml."""
 
-    #: The version of the format that `save` writes, starting at 1. Requires exports = ["upgrade"].
+    #: The version of the state that `save` writes, from 1. Needs exports = ["upgrade"].
     state_version = 0
 
     def migrate(self, saved: bytes, from_version: int):
@@ -69,7 +69,7 @@ class MemoryMachine:
         exports = ["upgrade"]."""
         raise Rejection(f"this machine knows no state of version {from_version}")
 
-    # The callbacks below require exports = ["lifecycle"]. They run on a separate instance and cannot change replicated
+    # The rest needs exports = ["lifecycle"]. These callbacks run on a separate instance and cannot change replicated
     # state directly.
 
     def leader_start(self, callback: Callback, term: int):

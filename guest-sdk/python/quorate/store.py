@@ -108,7 +108,7 @@ class StoreMachine:
     def fired(self, context: Context, store: Store, id: int):
         """Called when a timer is due. Requires exports = ["timers"] in quorate.toml."""
 
-    #: The version of the state format, starting at 1. Requires exports = ["upgrade"].
+    #: The version of the state that it keeps, from 1. Needs exports = ["upgrade"].
     state_version = 0
 
     def migrate(self, store: Store, from_version: int):
@@ -116,7 +116,7 @@ class StoreMachine:
         exception, the group keeps its previous plugin version. Requires exports = ["upgrade"]."""
         raise Rejection(f"this machine knows no state of version {from_version}")
 
-    # The callbacks below require exports = ["lifecycle"]. They run on a separate instance and cannot change replicated
+    # The rest needs exports = ["lifecycle"]. These callbacks run on a separate instance and cannot change replicated
     # state directly.
 
     def leader_start(self, callback: Callback, store: StoreView, term: int):

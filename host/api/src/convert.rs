@@ -2,7 +2,7 @@
 
 use super::ApiError;
 use bytes::Bytes;
-use quorate_catalog::{Alarm, NodeStatus, PublishedPlugin};
+use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, Source};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
@@ -162,7 +162,7 @@ fn member_status(view: &MemberView) -> v1::MemberStatus {
     }
 }
 
-fn limits(limits: &GroupLimits) -> v1::GroupLimits {
+pub(super) fn limits(limits: &GroupLimits) -> v1::GroupLimits {
     macro_rules! all {
         ($($name:ident),*) => {
             v1::GroupLimits { $($name: Some(limits.$name)),* }
@@ -226,6 +226,29 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
         .into(),
         leader_node: node_or_zero(group.leader),
         paused: group.is_paused,
+        source: group.origin.as_ref().map(|origin| source(&origin.source)),
+        start_index: group.origin.as_ref().map_or(0, |origin| origin.index),
+        phase: match group.phase {
+            Phase::Active => v1::GroupPhase::Unspecified,
+            Phase::Importing(_) => v1::GroupPhase::Importing,
+            Phase::Deleted { .. } => v1::GroupPhase::Deleted,
+        }
+        .into(),
+        expires_ms: group.phase.expires_ms().unwrap_or_default(),
+        epoch: group.epoch,
+        created_ms: group.created_ms,
+    }
+}
+
+fn source(source: &Source) -> v1::GroupSource {
+    v1::GroupSource {
+        cluster: source.cluster.clone(),
+        group: source.group.0,
+        name: source.name.to_string(),
+        index: source.index,
+        term: source.term,
+        time_ms: source.time_ms,
+        digest: Bytes::copy_from_slice(&source.digest.0),
     }
 }
 

@@ -5,6 +5,7 @@ use super::{
     asks::{asks, lists},
     convert, validate,
 };
+use quorate_catalog::{Phase, limits::DELETE_RETENTION_MS_MAX};
 use quorate_consensus::Order;
 use quorate_proto::v1;
 use quorate_types::{GroupName, NodeId, PluginReference};
@@ -15,6 +16,8 @@ asks! {
         witness_nodes by may_place;
     v1::DescribeGroupRequest => DescribeGroup, name by may_group;
     v1::DeleteGroupRequest => DeleteGroup told of name, name by may_group;
+    v1::UndeleteGroupRequest => UndeleteGroup told of name, name by may_group;
+    v1::DeleteRetentionRequest => DeleteRetention told in cluster;
     v1::SnapshotGroupRequest => SnapshotGroup untold of name, name by may_group;
     v1::ChangeMembersRequest => ChangeMembers told of name, name by may_group;
     v1::TransferGroupRequest => TransferGroup untold of name, name by may_group;
@@ -54,7 +57,8 @@ impl v1::groups_server::Groups for Api {
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let tenant = validate::tenant(&request.tenant)?;
-            let groups = self.node.groups.list_all(tenant, deadline).await?;
+            let mut groups = self.node.groups.list_all(tenant, deadline).await?;
+            groups.retain(|group| request.include_detached || group.phase == Phase::Active);
             let (groups, next_page_token) = validate::page(
                 groups,
                 |group| group.name.to_string(),
@@ -91,8 +95,33 @@ impl v1::groups_server::Groups for Api {
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
         self.answer(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
-            let id = self.node.groups.delete(&name, deadline).await?;
-            Ok(v1::DeleteGroupResponse { id: id.0 })
+            let (id, until_ms) = self.node.groups.delete(&name, request.purge, deadline).await?;
+            Ok(v1::DeleteGroupResponse { id: id.0, retained_until_ms: until_ms.unwrap_or_default() })
+        })
+        .await
+    }
+
+    async fn undelete(
+        &self,
+        request: Request<v1::UndeleteGroupRequest>,
+    ) -> Result<Response<v1::UndeleteGroupResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            let group = self.node.groups.undelete(validate::name("name", &request.name)?, deadline).await?;
+            Ok(v1::UndeleteGroupResponse { group: Some(convert::group(&group)) })
+        })
+        .await
+    }
+
+    async fn delete_retention(
+        &self,
+        request: Request<v1::DeleteRetentionRequest>,
+    ) -> Result<Response<v1::DeleteRetentionResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            if request.retention_ms > Some(DELETE_RETENTION_MS_MAX) {
+                return Err(validate::invalid("retention_ms", "the period must not exceed 30 days"));
+            }
+            let retention_ms = self.node.groups.delete_retention_ms(request.retention_ms, deadline).await?;
+            Ok(v1::DeleteRetentionResponse { retention_ms })
         })
         .await
     }

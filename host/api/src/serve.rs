@@ -98,6 +98,8 @@ impl ApiServer {
             .add_service(sized!(v1::groups_server::GroupsServer::new(api.clone())))
             .add_service(sized!(v1::commands_server::CommandsServer::new(api.clone())))
             .add_service(sized!(v1::access_server::AccessServer::new(api.clone())))
+            .add_service(sized!(v1::backups_server::BackupsServer::new(api.clone())))
+            .add_service(sized!(v1::imports_server::ImportsServer::new(api.clone())))
             .add_service(sized!(v1::nodes_server::NodesServer::new(api.clone())));
         let reflection = || {
             tonic_reflection::server::Builder::configure()

@@ -79,6 +79,14 @@ struct AtNode {
 }
 
 impl AtNode {
+    /// Checks the caller's permission, and that the group still has its name. A deleted group may still be running.
+    fn check_group(&self) -> Result<(), ApiError> {
+        if self.node.groups.known(&self.asker.may(self.name.clone())?) != Some(self.group) {
+            return Err(quorate_runtime::RequestError::GroupNotFound { name: self.name.to_string() }.into());
+        }
+        Ok(())
+    }
+
     fn counted(&self, outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
         let refusals = outcomes.iter().filter_map(|(_, outcome)| outcome.as_ref().err());
         refusals.for_each(|error| self.node.metrics.note_refusal(error.reason()));
@@ -89,7 +97,7 @@ impl AtNode {
 impl Submit for AtNode {
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome> {
         // Commands are let through by what whoever opened the stream may do now.
-        if let Err(error) = self.asker.may(self.name.clone()) {
+        if let Err(error) = self.check_group() {
             return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
         }
         let now = Instant::now();

@@ -21,13 +21,15 @@ pub(super) fn tenant_name(text: &str) -> Result<Option<TenantName>, ApiError> {
 pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<Grant, ApiError> {
     Ok(match (tenant, role) {
         (None, v1::TokenRole::Operator) => Grant::Operator,
+        (tenant, v1::TokenRole::Backup) => Grant::Backup { tenant },
         (None, v1::TokenRole::Admin) => Grant::Admin,
         (Some(tenant), v1::TokenRole::Read) => Grant::Tenant { tenant, role: TenantRole::Read },
         (Some(tenant), v1::TokenRole::Write) => Grant::Tenant { tenant, role: TenantRole::Write },
         (Some(tenant), v1::TokenRole::Publish) => Grant::Tenant { tenant, role: TenantRole::Publish },
         (Some(tenant), v1::TokenRole::Admin) => Grant::Tenant { tenant, role: TenantRole::Admin },
         _ => {
-            let why = "tenant roles are read, write, publish and admin; cluster roles are operator and admin";
+            let why = "tenant roles are read, write, publish, admin and backup; cluster roles are operator, admin \
+                and backup";
             return Err(validate::invalid("role", why));
         }
     })
@@ -150,6 +152,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
         Grant::Tenant { role: TenantRole::Publish, .. } => v1::TokenRole::Publish,
         Grant::Tenant { role: TenantRole::Admin, .. } | Grant::Admin => v1::TokenRole::Admin,
         Grant::Operator => v1::TokenRole::Operator,
+        Grant::Backup { .. } => v1::TokenRole::Backup,
     };
     v1::Token {
         id: token.id.0,

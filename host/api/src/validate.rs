@@ -147,6 +147,9 @@ pub(super) fn node_use(wanted: i32) -> Result<NodeStatus, ApiError> {
 
 /// A group to create.
 pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGroup, ApiError> {
+    if request.name.contains('~') {
+        return Err(invalid("name", "'~' is reserved for the names of deleted groups and imports"));
+    }
     let group = name("name", &request.name)?;
     let plugin = name("plugin", &request.plugin)?;
     let nodes = named_nodes("nodes", &request.nodes)?;

@@ -64,7 +64,9 @@ pub(super) fn catch_up(recent: Option<Vec<GroupEvent>>) -> Vec<Message> {
 
 /// The error that ends a watch when its replica delivers no more events.
 pub(super) fn ended(group: GroupId) -> ApiError {
-    let why = "its replica on this node was closed, or is not receiving the log from a leader".to_owned();
+    let why =
+        "the group was deleted or replaced, or its replica on this node was closed or has lost its leader"
+            .to_owned();
     RequestError::GroupNotReady { group, why }.into()
 }
 

@@ -1,6 +1,6 @@
 use crate::{
-    AccessChange, CatalogError, Group, Node, NodeStatus, OwnMembers, PublishedPlugin, Requester, Tenant,
-    Token, Tombstone, wire,
+    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PublishedPlugin,
+    Requester, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -47,23 +47,7 @@ pub enum Change {
     /// A version of a plugin that no group runs is removed.
     RemovePlugin { reference: PluginReference },
     /// A group is created.
-    CreateGroup {
-        /// Its name, which no other group has.
-        name: GroupName,
-        plugin: PluginReference,
-        /// The nodes that hold its voters with data, as placement chose them.
-        nodes: Vec<NodeId>,
-        /// The nodes that hold its witnesses.
-        witnesses: Vec<NodeId>,
-        /// The rules under which the plugin runs.
-        execution: ExecutionVersion,
-        /// What the plugin may use in it.
-        limits: GroupLimits,
-        /// How its checkpoints are taken.
-        checkpoints: CheckpointMode,
-        /// It freezes once so many commands have trapped in a row; 0: never.
-        freeze_after_traps: u32,
-    },
+    CreateGroup(NewGroup),
     /// The checkpoints of a group are to be taken in another way from now on.
     SetCheckpoints { name: GroupName, checkpoints: CheckpointMode },
     /// A group is to run another version. The nodes of its replicas make it ready, and its leader puts the
@@ -150,9 +134,13 @@ pub enum Change {
         cluster: ClusterId,
         /// The nodes that read it.
         readers: Vec<NodeId>,
+        /// Whether the cluster was just bootstrapped, and so starts with the current defaults.
+        is_new: bool,
     },
     /// Others may do something, or more or less of it.
     Access(AccessChange),
+    /// A step in the import or the deletion of a group.
+    Lifecycle(LifecycleChange),
 }
 
 impl Change {
@@ -164,14 +152,35 @@ impl Change {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::NAMED,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
-            Self::CreateGroup { limits, .. } if limits.timer_retry_ms_max > 0 => Level::SAFEGUARDS,
-            Self::CreateGroup { execution: ExecutionVersion::V2, .. }
+            Self::Lifecycle(_) => Level::BACKUPS,
+            Self::CreateGroup(new) if new.limits.timer_retry_ms_max > 0 => Level::SAFEGUARDS,
+            Self::CreateGroup(NewGroup { execution: ExecutionVersion::V2, .. })
             | Self::NoteActivation { settings: Some(_), .. }
             | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
             Self::Access(change) => change.level(),
             _ => Level::FIRST,
         }
     }
+}
+
+/// A group that is to be created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewGroup {
+    /// Its name, which no other group has.
+    pub name: GroupName,
+    pub plugin: PluginReference,
+    /// The nodes that hold its voters with data, as placement chose them.
+    pub nodes: Vec<NodeId>,
+    /// The nodes that hold its witnesses.
+    pub witnesses: Vec<NodeId>,
+    /// The rules under which the plugin runs.
+    pub execution: ExecutionVersion,
+    /// What the plugin may use in it.
+    pub limits: GroupLimits,
+    /// How its checkpoints are taken.
+    pub checkpoints: CheckpointMode,
+    /// It freezes once so many commands have trapped in a row; 0: never.
+    pub freeze_after_traps: u32,
 }
 
 /// What is to be different about the members of a group.
@@ -246,6 +255,8 @@ pub enum CatalogReply {
     TokenRevoked(TokenId),
     /// What is done with clients that show no token.
     Security(Security),
+    /// The change was made, and has no result.
+    Acknowledged,
 }
 
 impl CatalogCommand {

@@ -127,6 +127,17 @@ pub enum CatalogError {
         value: u64,
         max: u64,
     },
+    /// The name of a deleted group has been used since.
+    #[error("the name of group {name} has been used since its deletion")]
+    NotUndeletable { name: GroupName },
+    /// An import lacks its state or some of its replicas.
+    #[error(
+        "the import of group {name} is incomplete: wait for it, or abort it with `quorate group delete {name}`"
+    )]
+    ImportIncomplete { name: GroupName },
+    /// The ID of an imported token is not available.
+    #[error("token ID {token} is not available: restore tokens before any token is created in the cluster")]
+    TokenConflict { token: TokenId },
     /// The catalog holds as many of something as it may.
     #[error("the catalog holds {max} {what}, which is as many as it may: remove some first")]
     Full {

@@ -6,6 +6,7 @@
 mod access;
 mod command;
 mod error;
+mod lifecycle;
 pub mod limits;
 mod plugin;
 mod reconcile;
@@ -20,8 +21,9 @@ pub use access::{
     Access, AccessChange, Act, Allowed, Anything, At, AuditView, Caller, Denied, Grant, ManagementKind,
     Named, Needs, NewToken, Of, Quotas, Requester, Tenant, TenantRole, Token, Who,
 };
-pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, PluginToPublish};
+pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;
+pub use lifecycle::{Import, LifecycleChange, NewImport, Origin, Phase, Source};
 pub use plugin::{CatalogHandle, CatalogPlugin, catalog_digest, catalog_group};
 pub use reconcile::{Hosted, Instruction, holders, reconcile, unneeded};
 pub use record::{

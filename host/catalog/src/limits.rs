@@ -45,3 +45,17 @@ pub const CONTRACT_VERSION_BYTES_MAX: usize = 63;
 pub const GROUP_ALARMS_MAX: usize = 8;
 /// The longest text of an alarm; the rest of a longer one is cut.
 pub const ALARM_BYTES_MAX: usize = 1024;
+/// The period for which a new cluster retains deleted groups, in milliseconds: one day.
+pub const DELETE_RETENTION_MS_DEFAULT: u64 = 24 * 3_600 * 1_000;
+/// The longest such period, in milliseconds: 30 days.
+pub const DELETE_RETENTION_MS_MAX: u64 = 30 * DELETE_RETENTION_MS_DEFAULT;
+/// Deleted groups that are retained per tenant. A further deletion removes the one that would expire first.
+pub const TENANT_DELETED_GROUPS_MAX: usize = 1_000;
+/// The time without progress after which an import is deleted, in milliseconds: one hour.
+pub const IMPORT_STALL_MS_MAX: u64 = 3_600 * 1_000;
+/// Unfinished imports per tenant.
+pub const TENANT_IMPORTS_MAX: usize = 16;
+/// How far the source of an import may be ahead of the catalog's clock, in milliseconds: one day.
+pub const SOURCE_AHEAD_MS_MAX: u64 = 24 * 3_600 * 1_000;
+/// The text of a source's cluster ID, in bytes.
+pub const SOURCE_CLUSTER_BYTES_MAX: usize = 64;

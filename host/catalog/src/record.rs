@@ -1,4 +1,4 @@
-use crate::Requester;
+use crate::{Origin, Phase, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupSettings, MachineKind,
@@ -57,7 +57,7 @@ pub struct PublishedPlugin {
 pub struct Group {
     /// Its number, never used again.
     pub id: GroupId,
-    /// Its name, free again once it is deleted.
+    /// Its name, which has the form `tenant/name~ID` unless the phase is [`Phase::Active`].
     pub name: GroupName,
     pub plugin: PluginReference,
     /// The digest of what it runs.
@@ -94,8 +94,11 @@ pub struct Group {
     pub freeze_after_traps: u32,
     /// How its checkpoints are taken.
     pub checkpoints: CheckpointMode,
-    /// When it was created, in milliseconds since the Unix epoch.
+    /// When it was created or its import finished, in milliseconds since the Unix epoch.
     pub created_ms: u64,
+    pub phase: Phase,
+    /// Set if the group was restored or forked.
+    pub origin: Option<Arc<Origin>>,
 }
 
 impl Group {
@@ -174,11 +177,13 @@ impl Group {
         before.pop()
     }
 
-    /// Whether it runs a plugin, is to run it, or may be rolled back to it.
+    /// Whether a plugin must stay published, because the group runs it, is to run it, or may be rolled back to it.
+    /// A deleted group releases its own tenant's plugins. Another tenant must not be able to prevent an undelete.
     #[must_use]
     pub fn needs(&self, plugin: &PluginReference) -> bool {
         let wanted = self.upgrade().map(|upgrade| &upgrade.to);
-        self.plugin == *plugin || wanted == Some(plugin) || self.before() == Some(plugin)
+        let is_released = self.phase.is_deleted() && plugin.name.tenant() == self.name.tenant();
+        !is_released && (self.plugin == *plugin || wanted == Some(plugin) || self.before() == Some(plugin))
     }
 
     /// Its replica on a node.
@@ -199,10 +204,16 @@ impl Group {
         self.founders.iter().any(|member| member.replica == replica)
     }
 
+    /// How far the first index of an imported group was ahead of the catalog's clock; 0 for other groups.
+    #[must_use]
+    pub fn lead_ms(&self) -> u64 {
+        self.origin.as_ref().map_or(0, |origin| origin.lead_ms)
+    }
+
     /// What its plugin is told of it.
     #[must_use]
     pub fn info(&self) -> GroupInfo {
-        GroupInfo { id: self.id, name: self.name.clone() }
+        GroupInfo { id: self.id, name: self.name.base() }
     }
 }
 
@@ -319,6 +330,8 @@ pub struct Tombstone {
     pub name: GroupName,
     /// When it was deleted, in milliseconds since the Unix epoch.
     pub deleted_ms: u64,
+    /// The group's [`Group::lead_ms`].
+    pub lead_ms: u64,
 }
 
 /// One line of the audit trail: a change that was made.

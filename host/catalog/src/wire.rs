@@ -2,6 +2,7 @@
 
 mod access;
 mod errors;
+mod lifecycle;
 mod members;
 mod records;
 mod upgrades;
@@ -167,25 +168,8 @@ impl From<&Change> for v1::command::Change {
             Change::RemovePlugin { reference } => {
                 Self::RemovePlugin(v1::RemovePlugin { reference: reference.to_string() })
             }
-            Change::CreateGroup {
-                name,
-                plugin,
-                nodes,
-                witnesses,
-                execution,
-                limits,
-                checkpoints,
-                freeze_after_traps,
-            } => Self::CreateGroup(v1::CreateGroup {
-                name: name.to_string(),
-                plugin: plugin.to_string(),
-                nodes: numbers(nodes),
-                witnesses: numbers(witnesses),
-                execution: execution.to_wire(),
-                limits: Some(limits.into()),
-                checkpoints: wire_checkpoints(*checkpoints),
-                freeze_after_traps: *freeze_after_traps,
-            }),
+            Change::CreateGroup(new) => Self::CreateGroup(new.into()),
+            Change::Lifecycle(change) => Self::ChangeLifecycle(change.into()),
             Change::SetCheckpoints { name, checkpoints } => Self::SetCheckpoints(v1::SetCheckpoints {
                 name: name.to_string(),
                 checkpoints: wire_checkpoints(*checkpoints),
@@ -231,10 +215,11 @@ impl From<&Change> for v1::command::Change {
             }
             Change::DeleteGroup { name } => Self::DeleteGroup(v1::DeleteGroup { name: name.to_string() }),
             Change::RemoveNode { node } => Self::RemoveNode(v1::RemoveNode { node: node.0 }),
-            Change::RaiseLevel { level, cluster, readers } => Self::RaiseLevel(v1::RaiseLevel {
+            Change::RaiseLevel { level, cluster, readers, is_new } => Self::RaiseLevel(v1::RaiseLevel {
                 level: level.0,
                 cluster_id: cluster_bytes(*cluster),
                 readers: numbers(readers),
+                is_new: *is_new,
             }),
             Change::Access(change) => Self::ChangeAccess(change.into()),
         }
@@ -267,16 +252,8 @@ impl TryFrom<v1::command::Change> for Change {
                 held_by: nodes(publish.held_by),
             }),
             Wire::RemovePlugin(remove) => Self::RemovePlugin { reference: parse(&remove.reference)? },
-            Wire::CreateGroup(create) => Self::CreateGroup {
-                checkpoints: checkpoints(create.checkpoints()),
-                name: parse(&create.name)?,
-                plugin: parse(&create.plugin)?,
-                nodes: nodes(create.nodes),
-                witnesses: nodes(create.witnesses),
-                execution: execution(create.execution)?,
-                limits: create.limits.ok_or_else(|| malformed("it does not say the limits"))?.into(),
-                freeze_after_traps: create.freeze_after_traps,
-            },
+            Wire::CreateGroup(new) => Self::CreateGroup(new.try_into()?),
+            Wire::ChangeLifecycle(change) => Self::Lifecycle(change.try_into()?),
             Wire::SetCheckpoints(set) => {
                 Self::SetCheckpoints { checkpoints: checkpoints(set.checkpoints()), name: parse(&set.name)? }
             }
@@ -321,6 +298,7 @@ impl TryFrom<v1::command::Change> for Change {
                 level: Level(raise.level),
                 cluster: cluster(&raise.cluster_id)?,
                 readers: nodes(raise.readers),
+                is_new: raise.is_new,
             },
             Wire::ChangeAccess(change) => Self::Access(change.try_into()?),
         })
@@ -337,6 +315,7 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::Group(group) => Done::Group(group.into()),
             CatalogReply::OwnMembers(own) => Done::OwnMembers(own.into()),
             CatalogReply::Recovered { epoch } => Done::Recovered(*epoch),
+            CatalogReply::Acknowledged => Done::Acknowledged(true),
             CatalogReply::Level(level) => Done::Level(level.0),
             CatalogReply::NodeRemoved(node) => Done::NodeRemoved(node.0),
             CatalogReply::GroupDeleted(tombstone) => Done::GroupDeleted(tombstone.into()),
@@ -364,6 +343,7 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::GroupDeleted(tombstone) => Self::GroupDeleted(tombstone.try_into()?),
             Done::OwnMembers(own) => Self::OwnMembers(own.into()),
             Done::Recovered(epoch) => Self::Recovered { epoch },
+            Done::Acknowledged(_) => Self::Acknowledged,
             Done::Level(level) => Self::Level(Level(level)),
             Done::NodeRemoved(node) => Self::NodeRemoved(NodeId(node)),
             Done::Tenant(tenant) => Self::Tenant(tenant.try_into()?),

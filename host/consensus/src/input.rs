@@ -112,6 +112,12 @@ pub enum GroupInput {
     /// [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted) asks for where nothing has to be written
     /// first. The log is not cut behind it. What is sent may stand at a later place than raft has asked for.
     SnapshotSendable(LogPoint),
+    /// Delays log compaction, for a backup. The hold replaces the previous one, and survives closing the replica. It
+    /// does not wake the group, and does not prevent a snapshot from the leader from replacing the log.
+    HoldLog {
+        /// The entries after this index are kept. `None` ends the hold.
+        after: Option<u64>,
+    },
 }
 
 impl GroupInput {

@@ -89,6 +89,12 @@ impl LogIndex {
         marks.checked_sub(bytes_max / MARK_BYTES + 1).map_or(0, |place| self.marks[place])
     }
 
+    /// An upper bound on the size of the entries after `after` and up to `last`, as a multiple of [`MARK_BYTES`].
+    pub(crate) fn bytes_between(&self, after: u64, last: u64) -> u64 {
+        let marks = |index| self.marks.partition_point(|mark| *mark <= index);
+        if after < last { ((marks(last) - marks(after) + 1) * MARK_BYTES) as u64 } else { 0 }
+    }
+
     pub(crate) fn is_configuration(&self, index: u64) -> bool {
         self.configurations.binary_search_by_key(&index, |(place, _)| *place).is_ok()
     }

@@ -121,6 +121,11 @@ impl LogWindow {
         self.index.newest_bytes_begin(last, bytes_max)
     }
 
+    /// See [`LogIndex::bytes_between`]. Compacted entries do not count.
+    pub(crate) fn bytes_between(&self, after: u64, last: u64) -> u64 {
+        self.index.bytes_between(after.max(self.truncated.index), last)
+    }
+
     /// The configuration that the entry at this place is, if it is one.
     pub(crate) fn configuration_entry(&self, index: u64) -> Option<&Configuration> {
         self.index.is_configuration(index).then(|| self.configuration_at(index))

@@ -25,6 +25,8 @@ pub struct Shard {
     awake: Awake,
     peers: Peers,
     admission: Admission,
+    /// The current [`GroupInput::HoldLog`] of each group, for replicas that are reopened.
+    log_holds: BTreeMap<GroupId, u64>,
     /// The time at which the timers were last advanced; none before the first step.
     ticked: Option<Duration>,
     clocks: Clocks,
@@ -64,6 +66,7 @@ impl Shard {
             awake,
             peers,
             admission: Admission::default(),
+            log_holds: BTreeMap::new(),
             ticked: None,
             clocks,
             unfinished_ticks: 0,
@@ -303,8 +306,11 @@ impl Shard {
             }
             Input::Message(message) => self.receive(now, message, touched, effects),
             Input::Group { group, event } => {
-                if matches!(event, GroupInput::Persisted { .. }) {
-                    self.unfinished_ticks = 0;
+                match event {
+                    GroupInput::Persisted { .. } => self.unfinished_ticks = 0,
+                    GroupInput::HoldLog { after: Some(after) } => _ = self.log_holds.insert(group, after),
+                    GroupInput::HoldLog { after: None } => _ = self.log_holds.remove(&group),
+                    _ => {}
                 }
                 touched.insert(group);
                 self.handle(now, group, event, effects);
@@ -375,6 +381,7 @@ impl Shard {
             Ok(mut replica) => {
                 replica.set_clocks(self.clocks.told().clone());
                 replica.set_disk_stalled(self.is_disk_stalled);
+                replica.hold_log(self.log_holds.get(&group).copied(), effects);
                 Slot::Running(Box::new(replica))
             }
             Err(ReplicaFault(cause)) => {
@@ -417,6 +424,17 @@ impl Shard {
             _ => None,
         });
         awake.filter(|lag| lag.unapplied > 0 || lag.follower_max > 0 || !lag.has_leader)
+    }
+
+    /// The groups whose compaction is delayed by a [hold](GroupInput::HoldLog), each with the bytes that only the hold
+    /// keeps, rounded up to whole MiB.
+    #[must_use]
+    pub fn held_logs(&self) -> Vec<(GroupId, u64)> {
+        let held = self.slots.iter().filter_map(|(group, slot)| match slot {
+            Slot::Running(replica) if replica.held_log_bytes > 0 => Some((*group, replica.held_log_bytes)),
+            _ => None,
+        });
+        held.collect()
     }
 
     /// The status of all open replicas, in the order of their groups.

@@ -113,8 +113,12 @@ mod tests {
 
     #[test]
     fn a_node_that_was_removed_is_told_so_whatever_folder_it_has() {
-        let raise =
-            Change::RaiseLevel { level: Level::READ, cluster: own().id, readers: vec![NodeId(1), NodeId(2)] };
+        let raise = Change::RaiseLevel {
+            is_new: false,
+            level: Level::READ,
+            cluster: own().id,
+            readers: vec![NodeId(1), NodeId(2)],
+        };
         let catalog = catalog([register(1), register(2), raise, Change::RemoveNode { node: NodeId(2) }]);
         for (cluster, folder) in [(Some(own().id), folder(2)), (None, FolderId(7))] {
             let greeting = Greeting { folder, ..greeting(2, cluster) };
@@ -125,7 +129,7 @@ mod tests {
     #[test]
     fn who_cannot_read_what_is_written_is_told_so_and_nothing_else() {
         let (level, cluster) = (Level::READ, own().id);
-        let raise = Change::RaiseLevel { level, cluster, readers: vec![NodeId(1)] };
+        let raise = Change::RaiseLevel { is_new: false, level, cluster, readers: vec![NodeId(1)] };
         let catalog = catalog([register(1), raise]);
         for folder in [folder(1), FolderId(7)] {
             let old = Greeting { folder, reads: Level::FIRST, ..greeting(1, None) };

@@ -37,7 +37,8 @@ pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, reads: &BTreeMap<NodeId
 pub fn raise_level(catalog: &CatalogState, level: Level, id: Option<ClusterId>, name: &str) -> Change {
     let folders: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::of(name, &folders));
-    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect() }
+    let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
+    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect(), is_new }
 }
 
 #[cfg(test)]

@@ -5,11 +5,13 @@
 
 mod admission;
 pub mod applying;
+pub mod backup;
 mod bootstrap;
 pub mod control;
 mod delivery;
 pub mod finalization;
 mod hand_over;
+pub mod importing;
 mod isolation;
 mod lifecycle;
 mod log_writer;

@@ -2,14 +2,15 @@
 //! there.
 
 use crate::{applying::BlockedOn, planted::planted};
-use quorate_consensus::{GroupInput, Input, LogPoint, RaftState};
+use quorate_catalog::Group;
+use quorate_consensus::{GroupInput, HardState, Input, LogPoint, RaftState};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault, ReplicaStart,
     ports::{
         AppliedPoint, GroupInfo, History, HostFault, LogSink, Plugin, Plugins, Poison, Snapshots, StateStore,
     },
 };
-use quorate_types::{CheckpointMode, CodeId, GroupSettings, MachineKind, PluginDigest};
+use quorate_types::{CheckpointMode, CodeId, GroupSettings, MachineKind, PluginDigest, ReplicaId};
 use std::{cmp::Ordering, sync::Arc};
 
 /// What a node's disk holds of a replica beside its log.
@@ -97,6 +98,26 @@ impl ReplicaSpec {
     }
 }
 
+/// The log with which a new replica of a group is created.
+///
+/// The first replica of an imported group begins after the uploaded snapshot. If that snapshot is missing, the replica
+/// fails to open, rather than starting empty.
+#[must_use]
+pub fn new_log(group: &Group, replica: ReplicaId) -> RaftState {
+    if !group.is_founder(replica) {
+        return RaftState::joining(group.id, replica);
+    }
+    let log = RaftState::bootstrap(group.id, replica, group.founders.clone());
+    let Some(origin) = group.origin.as_ref().filter(|_| !planted!(ImportFoundsEmpty)) else { return log };
+    let (index, term) = (origin.index, origin.term);
+    RaftState {
+        hard_state: HardState { term, vote: None, commit: index },
+        truncated: LogPoint { index, term },
+        applied: index,
+        ..log
+    }
+}
+
 /// Opens a replica with this log: from its state or its newest snapshot, whichever has come further and fits
 /// the log. What the plugin logs as its state is saved, loaded or migrated goes to `log_sink`.
 pub fn open(
@@ -169,7 +190,7 @@ fn continues(log: &RaftState, point: LogPoint) -> bool {
 mod tests {
     use super::*;
     use quorate_consensus::{LogEntry, LogIndex};
-    use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
+    use quorate_types::{GroupId, Member, MemberRole, NodeId};
 
     const GROUP: GroupId = GroupId(7);
     const REPLICA: ReplicaId = ReplicaId(1);

@@ -73,6 +73,18 @@ mod bugs {
         AnySuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
         FinalizeUnasked,
+        /// Log holds do not reach the shard.
+        IgnoreHold,
+        /// Log holds neither expire nor respect the byte limit.
+        EndlessHold,
+        /// A backup client receives entries that are not committed yet.
+        ArchiveUncommitted,
+        /// A backup client's cursor is continued with the entries of another history.
+        FollowAcrossRecovery,
+        /// The first replica of an import starts like that of a new, empty group.
+        ImportFoundsEmpty,
+        /// Nodes destroy the replicas of a deleted group during its retention period.
+        RemoveDeletedEarly,
     }
 
     thread_local! {

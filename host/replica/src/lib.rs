@@ -19,8 +19,10 @@ pub mod in_memory;
 pub mod interception;
 mod observer;
 mod overlay;
+pub mod portable;
 pub mod ports;
 mod random;
+pub mod replayer;
 mod replica;
 mod sink;
 

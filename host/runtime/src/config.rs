@@ -241,6 +241,13 @@ node_config! {
     check_interval_ms = 60_000 in 1_000..=INTERVAL_MS_MAX, or 0 => check_interval: Option<Duration>, reloadable;
     /// Whether a broken replica, such as a diverged one, is replaced automatically.
     rebuild = true => rebuild_replicas: bool, reloadable;
+
+    [backups]
+    /// Rate limit on exports, and separately on log archiving. Must exceed the write rate; 0: no limit.
+    export_bytes_per_second_max = 33_554_432 in 65_536..=MIB * MIB, or 0
+        => export_bytes_per_second_max: u64, reloadable;
+    /// Maximum total size of the log entries retained only for backups. The largest hold ends first.
+    log_hold_bytes_max = 1_073_741_824 in 0..=MIB * MIB => log_hold_bytes_max: u64, reloadable;
 }
 
 impl NodeConfig {

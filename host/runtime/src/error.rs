@@ -182,6 +182,28 @@ pub enum RequestError {
         /// The group.
         name: GroupName,
     },
+    /// The name of a deleted group has been used since.
+    #[error("cannot undelete group {name}: another group has had its name since")]
+    UndeleteRefused {
+        /// The deleted group.
+        name: GroupName,
+    },
+    /// The state of an import is not acceptable.
+    #[error("cannot import group {name}: {why}")]
+    ImportInvalid {
+        /// The new group.
+        name: GroupName,
+        /// The problem.
+        why: String,
+    },
+    /// The state of an import could not be written.
+    #[error("node {node} failed to store the imported state: {why}")]
+    ImportNotStored {
+        /// The node.
+        node: NodeId,
+        /// The cause.
+        why: String,
+    },
     /// The plugin cannot take over the group's state.
     #[error("group {name} cannot run {reference}: {why}")]
     UpgradeRefused {
@@ -481,6 +503,9 @@ impl RequestError {
             Self::ChangeInProgress { .. } => errors::CHANGE_IN_PROGRESS,
             Self::NotFinalized { .. } => errors::NOT_FINALIZED,
             Self::FinalizationBlocked { .. } => errors::FINALIZATION_BLOCKED,
+            Self::UndeleteRefused { .. } => errors::UNDELETE_REFUSED,
+            Self::ImportInvalid { .. } => errors::IMPORT_INVALID,
+            Self::ImportNotStored { .. } => errors::IMPORT_NOT_STORED,
             Self::NoUpgrade { .. } => errors::NO_UPGRADE,
             Self::UpgradeRefused { .. } => errors::UPGRADE_REFUSED,
             Self::UpgradeUnverified { .. } => errors::UPGRADE_UNVERIFIED,
@@ -566,6 +591,7 @@ impl RequestError {
             | Self::ChangeInProgress { name }
             | Self::NoUpgrade { name }
             | Self::UpgradeUnverified { name, .. } => remedy.replace("GROUP", &name.to_string()),
+            Self::UndeleteRefused { name } => remedy.replace("TENANT/NAME~ID", &name.to_string()),
             Self::PluginInUse { group, .. } => remedy.replace("GROUP", group),
             Self::TenantInUse { group, .. } => remedy.replace("GROUP", &group.to_string()),
             Self::GroupUnplaced { name, plugin, available, .. } if *available > 0 => format!(

@@ -15,6 +15,7 @@
 
 mod applying;
 mod attesting;
+pub mod backups;
 mod blocking;
 mod catalog;
 mod certificates;
@@ -28,6 +29,7 @@ mod deadline;
 mod error;
 mod groups;
 mod health;
+mod imports;
 mod inbox;
 mod leadership;
 mod members;
@@ -61,6 +63,7 @@ pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use error::{LeaderHint, RequestError};
 pub use groups::Groups;
+pub use imports::{ImportGroup, ImportProgress, Imports, StateUpload};
 pub use leadership::Leadership;
 pub use members::Members;
 pub use metrics::NodeMetrics;

@@ -2,7 +2,9 @@
 
 use crate::{
     LiveConfig, Reloader,
+    backups::Backups,
     groups::Groups,
+    imports::Imports,
     leadership::Leadership,
     members::Members,
     metrics::{Family, NodeMetrics},
@@ -26,7 +28,11 @@ pub struct Node {
     /// Commands, queries, events and snapshots of groups.
     pub requests: Arc<Requests>,
     /// Groups: created, found, shown and deleted.
-    pub groups: Groups,
+    pub groups: Arc<Groups>,
+    /// Restores and forks.
+    pub imports: Imports,
+    /// Exports of groups, logs and plugins.
+    pub backups: Backups,
     /// The members of groups.
     pub members: Members,
     /// The leaders of groups.
@@ -56,6 +62,8 @@ crate::thread_safety::threads_share!(Node {
     reloader,
     requests,
     groups,
+    backups,
+    imports,
     members,
     leadership,
     versions,

@@ -3,7 +3,7 @@
 
 use crate::RequestError;
 use bytes::Bytes;
-use quorate_catalog::{Alarm, Upgrade};
+use quorate_catalog::{Alarm, Origin, Phase, Upgrade};
 pub use quorate_node::{
     TermOfLeader,
     applying::{SnapshotTaken, Submitted},
@@ -85,6 +85,14 @@ pub struct GroupView {
     pub node_alarms: Vec<(NodeId, String)>,
     /// Whether it takes no commands and no queries for now.
     pub is_paused: bool,
+    /// Whether it is in service.
+    pub phase: Phase,
+    /// Set if it was restored or forked.
+    pub origin: Option<Origin>,
+    /// The number of recoveries from quorum loss.
+    pub epoch: u64,
+    /// The time of its creation, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
     /// Its replicas and where they are, as of the last change that was brought about.
     pub members: Vec<Member>,
     /// How many changes of its members were asked for.

@@ -38,8 +38,8 @@ pub use raft::{
     StoredPlugin, StoredReplica,
 };
 pub use snapshot::{
-    IncomingSnapshot, IncomingTables, MANIFEST_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SnapshotFile, SnapshotReader,
-    SnapshotStore, StreamSource,
+    ImportFailure, IncomingSnapshot, IncomingTables, MANIFEST_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SnapshotFile,
+    SnapshotImport, SnapshotReader, SnapshotStore, StreamSource,
 };
 pub use state::GroupState;
 #[cfg(any(test, fuzzing))]

@@ -45,3 +45,9 @@ const HTTP1: &[u8] = b"http/1.1";
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
+
+/// Makes this crate's cryptography the process default, for libraries that configure TLS themselves. Has no effect if
+/// a default is already installed.
+pub fn install_default_provider() {
+    let _ = Arc::unwrap_or_clone(provider()).install_default();
+}

@@ -45,7 +45,7 @@ pub use outbound::{LaneStatus, PeerStatus, Peers, PeersHandle};
 pub use server::PeerServer;
 pub use snapshot::{
     ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
-    SnapshotTransfer,
+    SnapshotTransfer, Throttle,
 };
 pub use troubles::{NodeFailure, SnapshotFailure, Troubles};
 

@@ -31,8 +31,10 @@ impl Level {
     /// Session IDs are scoped to their group, trapped timers can be retried, quotas limit memory machines, and the
     /// replacement of a broken replica keeps its priority.
     pub const SAFEGUARDS: Self = Self(10);
+    /// Groups can be imported, deleted groups can be retained, and tokens can have the backup role.
+    pub const BACKUPS: Self = Self(11);
     /// What this version reads.
-    pub const READ: Self = Self::SAFEGUARDS;
+    pub const READ: Self = Self::BACKUPS;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

@@ -5,6 +5,7 @@
 //! DNS label does (RFC 1123), so that it can stand in a host name, a metric's label and a file name
 //! unescaped.
 
+use crate::GroupId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{borrow::Borrow, fmt, str::FromStr, sync::Arc};
 
@@ -113,15 +114,6 @@ macro_rules! two_part_name {
             }
         }
 
-        impl FromStr for $name {
-            type Err = NameError;
-
-            fn from_str(text: &str) -> Result<Self, NameError> {
-                let (tenant, name) = split_two(text, "tenant/name")?;
-                Ok(Self { tenant, name })
-            }
-        }
-
         impl fmt::Display for $name {
             fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(formatter, "{}/{}", self.tenant, self.name)
@@ -133,13 +125,67 @@ macro_rules! two_part_name {
 }
 
 two_part_name!(
-    /// `tenant/name` of a group.
+    /// `tenant/name` of a group. A group that is deleted or still being imported is *detached* from its name, and is
+    /// called `tenant/name~ID`.
     GroupName
 );
 two_part_name!(
     /// `tenant/name` of a plugin, without a version.
     PluginName
 );
+
+/// Precedes the ID in the name of a detached group.
+const DETACHED_MARK: char = '~';
+
+impl GroupName {
+    /// The name of group `id` while it is detached from this name.
+    #[must_use]
+    pub fn detached(&self, id: GroupId) -> Self {
+        let Self { tenant, name } = self.base();
+        Self { tenant, name: format!("{name}{DETACHED_MARK}{id}").into() }
+    }
+
+    /// The group ID, if this is the name of a detached group.
+    #[must_use]
+    pub fn detached_id(&self) -> Option<GroupId> {
+        self.name.split_once(DETACHED_MARK)?.1.parse().ok().map(GroupId)
+    }
+
+    /// The name without the ID of a detached group. Plugins only see this form.
+    #[must_use]
+    pub fn base(&self) -> Self {
+        match self.name.split_once(DETACHED_MARK) {
+            Some((name, _)) => Self { tenant: self.tenant.clone(), name: name.into() },
+            None => self.clone(),
+        }
+    }
+}
+
+impl FromStr for GroupName {
+    type Err = NameError;
+
+    fn from_str(text: &str) -> Result<Self, NameError> {
+        let detached = text.split_once(DETACHED_MARK).and_then(|(base, digits)| {
+            let id = digits.parse::<u64>().ok().filter(|id| id.to_string() == digits)?;
+            Some((base, GroupId(id)))
+        });
+        let (tenant, name) = split_two(detached.map_or(text, |(base, _)| base), "tenant/name")?;
+        let base = Self { tenant, name };
+        Ok(match detached {
+            Some((_, id)) => base.detached(id),
+            None => base,
+        })
+    }
+}
+
+impl FromStr for PluginName {
+    type Err = NameError;
+
+    fn from_str(text: &str) -> Result<Self, NameError> {
+        let (tenant, name) = split_two(text, "tenant/name")?;
+        Ok(Self { tenant, name })
+    }
+}
 
 /// A tenant: the first part of the names of its groups and plugins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -239,6 +285,17 @@ mod tests {
         let reference: PluginReference = "acme/kv@1.2.0-rc.1+build".parse().expect("a reference");
         assert_eq!(reference.name.tenant(), "acme");
         assert_eq!(reference.to_string(), "acme/kv@1.2.0-rc.1+build");
+    }
+
+    #[test]
+    fn a_detached_name_has_one_spelling() {
+        let name: GroupName = "a/b~17".parse().expect("a name");
+        assert_eq!((name.detached_id(), name.base().to_string()), (Some(GroupId(17)), "a/b".to_owned()));
+        assert_eq!(name.detached(GroupId(3)).to_string(), "a/b~3");
+        for text in ["a/b~", "a/b~017", "a/b~+1", "a/b~1~2", "a/~1", "a~1/b"] {
+            assert!(text.parse::<GroupName>().is_err(), "{text}");
+        }
+        assert!("a/b~1@1".parse::<PluginReference>().is_err());
     }
 
     #[test]

@@ -5,6 +5,8 @@
 //!
 //! The keys begin with `r`, a revision of 8 bytes and the name's own key; the value is the name. Each name has one,
 //! which moves with every change.
+//!
+//! Revisions are consecutive, except that the first change after a restore skips those of the discarded history.
 
 use nacos_rules::changes::{Changed, Changes, TOPIC};
 use quorate_guest::{Context, Store, StoreView};
@@ -18,6 +20,12 @@ const NAMES_PER_ANSWER: usize = 1000;
 
 const PREFIX: &[u8] = b"r";
 
+/// Only a restored group reaches this index: its log starts at the time of the restore, in microseconds.
+const RESTORED_INDEX_MIN: u64 = 1_000_000_000_000_000;
+/// A group that is restored into another cluster can get the same ID again, but that takes over a second, so its index
+/// jumps at least this far. Mistaking as many entries without a change for a restore only makes readers reload.
+const RESTORE_JUMP_ENTRIES_MIN: u64 = 1_000_000;
+
 /// How far the index goes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revisions {
@@ -27,6 +35,16 @@ pub struct Revisions {
     /// What changed up to here may have been forgotten.
     #[serde(default)]
     pub floor: u64,
+    /// Absent until the group is restored, so that other groups store what earlier versions did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    changed_at: Option<LogPosition>,
+}
+
+/// An entry in the log of one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LogPosition {
+    group: u64,
+    index: u64,
 }
 
 /// A name that changes.
@@ -47,6 +65,29 @@ fn row(revision: u64, key: &[u8]) -> Vec<u8> {
 }
 
 impl Revisions {
+    /// The revision that [`change`](Self::change) assigns next during this command.
+    #[must_use]
+    pub fn upcoming(mut self, context: &Context) -> u64 {
+        self.advance(context.position().index, || context.group().id);
+        self.last
+    }
+
+    /// Moves to the next revision, for a change at `index`.
+    fn advance(&mut self, index: u64, group: impl FnOnce() -> u64) {
+        if index >= RESTORED_INDEX_MIN {
+            let now = LogPosition { group: group(), index };
+            let is_same_history = self.changed_at.replace(now).is_some_and(|before| {
+                before.group == now.group && index.saturating_sub(before.index) < RESTORE_JUMP_ENTRIES_MIN
+            });
+            if !is_same_history {
+                // Readers may have seen changes that the restore discarded, so all of them must reload.
+                self.last = self.last.max(index);
+                self.floor = self.last;
+            }
+        }
+        self.last += 1;
+    }
+
     /// Gives these names, each once, the next revision, and emits the event.
     pub fn change<Name: Serialize + Clone>(
         &mut self,
@@ -57,7 +98,7 @@ impl Revisions {
         if entries.is_empty() {
             return;
         }
-        self.last += 1;
+        self.advance(context.position().index, || context.group().id);
         let mut bytes = 0;
         let mut names = Vec::new();
         for entry in entries {
@@ -105,5 +146,34 @@ impl Revisions {
             names.extend(serde_json::from_slice::<Name>(&pair.value).ok());
         }
         Changes { revision: self.last, names, all: false, more: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_that_was_never_restored_counts_and_stores_nothing_new() {
+        let mut revisions = Revisions::default();
+        revisions.advance(2, || 7);
+        revisions.advance(50_000_000, || 7);
+        assert_eq!(serde_json::to_string(&revisions).expect("JSON"), r#"{"last":2,"floor":0}"#);
+    }
+
+    #[test]
+    fn revisions_jump_once_after_each_restore() {
+        const START: u64 = 1_800_000_000_000_000;
+        let mut revisions = Revisions { last: 40, ..Revisions::default() };
+        for (case, group, index, last, floor) in [
+            ("first restore", 7, 0, 1, 0),
+            ("same entry", 7, 0, 2, 0),
+            ("later entry", 7, 900, 3, 0),
+            ("immediate second restore", 8, 5_000, 5_001, 5_000),
+            ("same ID in another cluster", 8, 9_000_000, 9_000_001, 9_000_000),
+        ] {
+            revisions.advance(START + index, || group);
+            assert_eq!((revisions.last, revisions.floor), (START + last, START + floor), "{case}");
+        }
     }
 }

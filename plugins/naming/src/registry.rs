@@ -121,7 +121,7 @@ impl<'call> Registry<'call> {
             return;
         }
         self.clock.changed_ms = self.now_ms().max(self.clock.changed_ms + 1);
-        let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.last + 1);
+        let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.upcoming(self.context));
         let mut keys = Vec::with_capacity(changed.len());
         for name in &changed {
             let before = self.service(name).as_mut().map(|service| {

@@ -75,8 +75,7 @@ impl Command {
         self.bytes().map_or(0, Bytes::len)
     }
 
-    /// Whether it only says that a session is used still, or no more: without it the group would be left with
-    /// what nobody uses, or take from somebody what he does.
+    /// Whether it keeps a session alive or closes it. Refusing it would expire a live session, or leave an unused one.
     #[must_use]
     pub fn is_sign_of_life(&self) -> bool {
         matches!(self, Self::KeepSession { .. } | Self::CloseSession { .. })

@@ -142,6 +142,12 @@ impl EntryBody {
         matches!(kind(data), Ok(Some(KIND_CONFIGURATION)))
     }
 
+    /// Whether these bytes are an order. Reads only the header.
+    #[must_use]
+    pub fn is_order(data: &Bytes) -> bool {
+        matches!(kind(data), Ok(Some(KIND_ORDER)))
+    }
+
     /// Whether these bytes stand for content that is not here, told by the header alone.
     #[must_use]
     pub fn is_withheld(data: &Bytes) -> bool {

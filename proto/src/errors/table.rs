@@ -18,6 +18,75 @@ errors! {
             below 1024",
         remedy: "listen on a local address, such as 0.0.0.0:7300 for all interfaces, and on a port above 1023",
     }
+    /// More than one history in the archive matches the request.
+    ARCHIVE_AMBIGUOUS {
+        cause: "several clusters share the archive, or the group was re-created or recovered and reused \
+            indexes",
+        remedy: "select one from `quorate backup list` with `--source-cluster ID`, `tenant/name~ID` or \
+            `--epoch N`",
+    }
+    /// An object in the archive failed its integrity check.
+    ARCHIVE_CORRUPT {
+        cause: "the object was modified, truncated or renamed after it was written",
+        remedy: "replace the object from a copy of the archive, or restore another point; `quorate backup \
+            verify` lists all damage",
+    }
+    /// The credentials for the object store are missing, malformed or rejected.
+    ARCHIVE_CREDENTIALS_INVALID {
+        cause: "an object store needs explicit credentials with permission to access the archive",
+        remedy: "pass `--credentials FILE`, or `--credentials instance` to use the cloud's metadata \
+            service",
+    }
+    /// The archive uses a format that this release cannot read.
+    ARCHIVE_FORMAT_UNSUPPORTED {
+        cause: "a newer release of Quorate wrote it",
+        remedy: "use the release that wrote the archive, or a newer one",
+    }
+    /// The archive key is missing or malformed.
+    ARCHIVE_KEY_INVALID {
+        cause: "archives are encrypted by default, with a key from `quorate backup key`",
+        remedy: "pass the key file with `--key FILE`; for a new archive, create one with `quorate backup key \
+            create FILE`",
+    }
+    /// The given key cannot decrypt the archive.
+    ARCHIVE_KEY_MISMATCH {
+        cause: "the archive was written with another key, or a tenant's key was used outside that tenant",
+        remedy: "pass the archive's key with `--key FILE`; to change keys, start a new archive",
+    }
+    /// A key was given, but an object in the archive is not encrypted.
+    ARCHIVE_NOT_ENCRYPTED {
+        cause: "the archive was written with `--no-encryption`, or someone replaced the object",
+        remedy: "pass `--no-encryption` only if you created the archive that way; otherwise do not trust the \
+            object",
+    }
+    /// An object that a backup needs is not in the archive.
+    ARCHIVE_OBJECT_MISSING {
+        cause: "it was deleted, for example by a bucket lifecycle rule, or the archive was copied \
+            incompletely",
+        remedy: "replace the object from a copy of the archive, or restore another point that `quorate \
+            backup list` shows",
+    }
+    /// The archive cannot be read or written.
+    ARCHIVE_UNAVAILABLE {
+        cause: "the directory or bucket does not exist, is full, or cannot be reached",
+        remedy: "check the archive's location and the store, and repeat the command",
+    }
+    /// A backup did not finish. Earlier backups are not affected.
+    BACKUP_INCOMPLETE {
+        cause: "an export failed, ended early, or took more than a day",
+        remedy: "fix the reported problem, and repeat the command",
+    }
+    /// The archive has no backup of the requested group, tenant or cluster.
+    BACKUP_NOT_FOUND {
+        cause: "it was never backed up to this archive, or its backups have expired",
+        remedy: "check the name and the archive's location with `quorate backup list`",
+    }
+    /// The archive does not cover the requested time or index.
+    BACKUP_POINT_NOT_COVERED {
+        cause: "the point is before the oldest backup, after the newest, or in a period without log \
+            archiving",
+        remedy: "choose a time or index in a range that `quorate backup list` shows",
+    }
     /// A command in a `SubmitStream` was not submitted, because an earlier command failed.
     BEHIND_FAILURE {
         code: ABORTED,
@@ -114,13 +183,25 @@ errors! {
     GROUP_NOT_FOUND {
         code: NOT_FOUND,
         cause: "the group was never created, was deleted, or is not yet known to this node",
-        remedy: "list the groups with `quorate group list`",
+        remedy: "list the groups with `quorate group list`; `--all` includes those that can be undeleted",
     }
     /// The group's replica on this node is not ready to serve requests.
     GROUP_NOT_READY {
         code: UNAVAILABLE,
-        cause: "the replica is being created or started, or is waiting for its plugin",
+        cause: "the replica is being created, started or closed, or is waiting for its plugin",
         remedy: "try again in a moment, or try another node",
+    }
+    /// A node refused the state of a restore or fork. No existing group was changed.
+    IMPORT_INVALID {
+        code: INVALID_ARGUMENT,
+        cause: "the state is malformed, exceeds the new group's limits, or cannot be loaded by the plugin",
+        remedy: "raise the limit that the message names with `--limit`, or restore another index",
+    }
+    /// A node could not write the state of a restore or fork. No existing group was changed.
+    IMPORT_NOT_STORED {
+        code: FAILED_PRECONDITION,
+        cause: "the node's disk is full or failing, or the import was aborted during the upload",
+        remedy: "check the node's log and free disk space, and run the command again",
     }
     /// An internal error occurred.
     INTERNAL {
@@ -394,6 +475,18 @@ errors! {
             longest log",
         remedy: "bring the lost nodes back, or try again with a list of all surviving nodes",
     }
+    /// A replay produced a different result than the cluster recorded.
+    REPLAY_DIVERGED {
+        cause: "this machine's engine runs the plugin differently, or the exporting replica had diverged",
+        remedy: "replay with the cluster's release, operating system and architecture, or choose another \
+            point",
+    }
+    /// An archived history cannot be replayed.
+    REPLAY_FAILED {
+        cause: "the plugin cannot load the archived state, or this machine lacks memory or temporary disk \
+            space",
+        remedy: "fix the reported problem, and repeat the command",
+    }
     /// The replica on this node stopped after a host fault. The group remains available while it has a quorum.
     REPLICA_FAILED {
         code: FAILED_PRECONDITION,
@@ -411,6 +504,17 @@ errors! {
         code: FAILED_PRECONDITION,
         cause: "a changed key takes effect only when the node starts",
         remedy: "restart the node, or revert the keys that the message names and reload again",
+    }
+    /// Some groups were not restored. Each group is restored either completely or not at all.
+    RESTORE_INCOMPLETE {
+        cause: "their backups cannot be read, or the cluster refused them",
+        remedy: "fix the reported problems and repeat the command, which skips the groups that are already \
+            restored",
+    }
+    /// The backup cannot be restored as requested.
+    RESTORE_REFUSED {
+        cause: "the request conflicts with the backup or with the contents of the target cluster",
+        remedy: "change the request as the message describes",
     }
     /// The node rejects all tokens, because it has been unable to refresh its permissions from the catalog for too
     /// long.
@@ -533,6 +637,12 @@ errors! {
         cause: "the new leader must be a voting data replica that is reachable and has little replication lag",
         remedy: "check the replicas' health and lag with `quorate group describe GROUP`, and choose a target with \
             `--to`",
+    }
+    /// A deleted group cannot be undeleted.
+    UNDELETE_REFUSED {
+        code: FAILED_PRECONDITION,
+        cause: "another group has had its name since the deletion",
+        remedy: "copy its data with `quorate group fork TENANT/NAME~ID NEW_NAME`",
     }
     /// No node could be reached at the given addresses.
     UNREACHABLE {

@@ -4,7 +4,7 @@ use futures::{StreamExt, stream};
 use quorate_client::Client;
 
 /// The size of a value.
-const VALUE_BYTES: u64 = 256 * 1024;
+pub(crate) const VALUE_BYTES: u64 = 256 * 1024;
 /// Commands that are under way while the state is made.
 const PUTS_IN_FLIGHT: usize = 8;
 

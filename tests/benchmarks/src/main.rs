@@ -1,10 +1,11 @@
-//! What is measured: `cargo xtask bench load | failover | density | growth | snapshot | threads | metrics |
+//! What is measured: `cargo xtask bench load | failover | density | growth | snapshot | backup | threads | metrics |
 //! protection | floor | nacos | neighbour | shares` and `cargo xtask endurance` on real processes, `machine` within
 //! this one. `cargo xtask dashboard` draws instead.
 //!
 //! Every figure is a ratio to another of the same run, or stands beside one: absolute times are those of a
 //! machine.
 
+mod backup;
 mod dashboard;
 mod density;
 mod endurance;
@@ -60,6 +61,8 @@ enum Command {
     Endurance(endurance::Arguments),
     /// Add a replica to a group with a large state, and measure the snapshot transfer
     Snapshot(snapshot::Arguments),
+    /// Measure backups and restores of a large state: time, memory, command latency and archiving lag
+    Backup(backup::Arguments),
     /// Show CPU time per command by thread
     Threads(threads::Arguments),
     /// Render the dashboard for the manual while a node crashes and restarts
@@ -80,6 +83,7 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     match Arguments::parse().command {
+        Command::Backup(arguments) => return backup::run(&arguments).await,
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
         Command::Load(arguments) => load::run(&arguments).await,

@@ -4,7 +4,7 @@
 //! copied, and in each case how long a small synced write of this program's own takes on the same disk, and
 //! how late a thread of its own wakes.
 
-mod load;
+pub(crate) mod load;
 
 use crate::{
     figures::{line, milliseconds, percentile, ratio, say},
@@ -132,7 +132,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
 }
 
 /// The values of the state as a file, on the disk of the cluster.
-fn write_original(path: &Path, state_bytes: u64) {
+pub(crate) fn write_original(path: &Path, state_bytes: u64) {
     let mut file = File::create(path).expect("a file of the bench's own");
     for value in large_state::values(state_bytes) {
         file.write_all(value.as_bytes()).expect("room");

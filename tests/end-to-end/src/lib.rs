@@ -4,6 +4,7 @@
 //! waits for a condition, never for an amount of time; [`wait::PATIENCE`] only ends a test that would hang.
 
 pub mod ask;
+mod background;
 mod clock;
 mod cluster;
 pub mod damage;
@@ -21,6 +22,7 @@ mod sessions;
 pub mod wait;
 mod walk;
 
+pub use background::Background;
 pub use clock::ShiftedClock;
 pub use cluster::Cluster;
 pub use environment::{binary, component, nginx, prometheus, say_skipped, skipped};

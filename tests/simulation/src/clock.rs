@@ -4,7 +4,7 @@ use crate::{faults::Faults, random::Random};
 use std::time::Duration;
 
 /// What a wall clock that is right shows when a run begins.
-const EPOCH_MS: u64 = 1_700_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// The clocks of one node.
 #[derive(Clone, Debug)]

@@ -66,6 +66,8 @@ pub(crate) enum Event {
     ReadDue { node: NodeId, read: RequestId, turn: u32 },
     /// An operator looks at a group that has lost a majority of its voters.
     Operate,
+    /// Every backup and restore client takes a step.
+    BackupRound,
     /// Somebody asks for something.
     Act,
     /// Something goes wrong.
@@ -105,6 +107,7 @@ impl Event {
             | Self::Start { .. }
             | Self::Resume { .. }
             | Self::Operate
+            | Self::BackupRound
             | Self::Act
             | Self::Upset => None,
         }

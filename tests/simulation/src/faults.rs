@@ -81,6 +81,12 @@ fault_kinds! {
     Snapshots = "snapshots";
     /// Observers are dropped and made anew.
     Observers = "observers";
+    /// Groups are backed up, restored, forked and undeleted.
+    Backups = "backups";
+    /// The archive's store fails, loses responses, and executes requests late.
+    Store = "store";
+    /// Backup and restore clients hang or are killed.
+    Clients = "clients";
 }
 
 impl fmt::Display for FaultKind {

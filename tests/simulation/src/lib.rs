@@ -13,6 +13,7 @@
 //! shows it again.
 
 mod actions;
+mod archive;
 mod campaign;
 mod checks;
 mod clock;

@@ -1,6 +1,9 @@
 //! What kind of cluster a seed makes.
 
-use crate::random::{Random, mix};
+use crate::{
+    archive::TIME_SCALE,
+    random::{Random, mix},
+};
 use quorate_consensus::ShardConfig;
 use quorate_node::{applying::ApplyPolicy, control::ControlPolicy, requests::ReadAttempts};
 use quorate_replica::{CheckpointPolicy, ports::GroupLimits};
@@ -11,6 +14,33 @@ use std::{collections::BTreeSet, time::Duration};
 pub(crate) const FUEL: u64 = 10_000;
 /// What an instance may take: the same.
 pub(crate) const MEMORY_BYTES: u64 = 64 << 10;
+
+/// The share of runs with backups, among those that start finalized and whose members the catalog controls.
+const BACKUPS_PER_MILLE: u64 = 500;
+
+/// The settings of a run with backups.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BackupPlan {
+    /// The time between bases, on the archive's scale.
+    pub(crate) interval_ms: u64,
+    /// The archive's retention period, on the same scale.
+    pub(crate) keep_ms: u64,
+    pub(crate) delete_retention_ms: u64,
+    /// Every held log counts as at least 1 MiB.
+    pub(crate) log_hold_bytes_max: u64,
+}
+
+impl BackupPlan {
+    fn draw(seed: u64) -> Option<Self> {
+        let mut random = Random::new(mix(&[seed, 83]), crate::random::Stream::Plan);
+        random.chance(BACKUPS_PER_MILLE).then(|| Self {
+            interval_ms: random.between(400, 3_000) * TIME_SCALE,
+            keep_ms: random.between(200, 3_000) * TIME_SCALE,
+            delete_retention_ms: random.between(300, 3_000),
+            log_hold_bytes_max: random.below(4) << 20,
+        })
+    }
+}
 
 /// The cluster of one run.
 #[derive(Clone, Debug)]
@@ -40,6 +70,7 @@ pub(crate) struct Plan {
     pub(crate) control: ControlPolicy,
     /// Snapshots that are kept of a group.
     pub(crate) snapshots_kept: usize,
+    pub(crate) backups: Option<BackupPlan>,
     shard: ShardConfig,
 }
 
@@ -113,6 +144,7 @@ impl Plan {
                 ..ControlPolicy::default()
             },
             snapshots_kept: bytes(random.between(2, 3)),
+            backups: BackupPlan::draw(seed).filter(|_| members_by_catalog && !begins_old),
             shard,
         }
     }

@@ -36,6 +36,7 @@ pub(crate) enum Stream {
     Watches,
     Transfers,
     Recreation,
+    Backups,
 }
 
 /// A stream of numbers.
@@ -95,6 +96,7 @@ pub(crate) struct Randoms {
     pub(crate) watches: Random,
     pub(crate) transfers: Random,
     pub(crate) recreation: Random,
+    pub(crate) backups: Random,
 }
 
 impl Randoms {
@@ -120,6 +122,7 @@ impl Randoms {
             watches: Random::new(seed, Stream::Watches),
             transfers: Random::new(seed, Stream::Transfers),
             recreation: Random::new(seed, Stream::Recreation),
+            backups: Random::new(seed, Stream::Backups),
         }
     }
 }

@@ -248,6 +248,44 @@ coverage! {
     groups_full = "groups full";
     /// Groups that were deleted.
     groups_deleted = "groups deleted";
+    /// Manifests that were written.
+    bases_archived = "bases archived";
+    /// Log objects that were written.
+    logs_archived = "log objects archived";
+    /// Fetches for which no replica had the next entry.
+    archive_gaps = "gaps in archived logs";
+    /// Requests to the store that failed or whose response was lost.
+    store_failures = "store requests failed";
+    /// Backup processes that were killed with work in flight.
+    backups_killed = "backup processes killed";
+    /// Bases that retention deleted.
+    bases_pruned = "bases pruned";
+    /// Unreferenced chunks that were deleted.
+    chunks_collected = "chunks collected";
+    /// Archived entries that were replayed and compared with the model.
+    entries_replayed = "archived entries replayed";
+    /// Logs that only a hold retained, counted at every check.
+    compactions_delayed = "compactions delayed by holds";
+    /// Holds that timed out.
+    holds_expired = "holds expired";
+    /// Holds that exceeded the byte limit.
+    holds_revoked = "holds revoked";
+    /// Imports from the archive that were requested.
+    restores = "restores started";
+    /// Imports from a running group that were requested.
+    forks = "forks started";
+    /// Clients that were killed during an import.
+    imports_killed = "import clients killed";
+    /// Unfinished imports that were purged.
+    imports_aborted = "imports aborted";
+    /// Imported groups that got their names.
+    imports_finished = "imports finished";
+    /// Finished imports that replaced another group.
+    groups_replaced = "groups replaced by imports";
+    /// Deleted groups that returned to service.
+    groups_undeleted = "groups undeleted";
+    /// Deleted groups whose retention period ended.
+    groups_expired = "deleted groups expired";
     /// Reads and writes that a disk failed.
     disk_errors = "disk errors";
     /// Of the writes to logs, those of which a group's part was refused.

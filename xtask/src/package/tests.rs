@@ -25,6 +25,8 @@ fn assert_complete(build: &Build, top: &Path, prefix: &str) {
             .unwrap();
         assert!(top.join(format!("share/fish/vendor_completions.d/{program}.fish")).exists());
     }
+    let unit = tree::read(&top.join("lib/systemd/system/quorate-backup.service")).unwrap();
+    assert!(unit.contains(&format!("\nExecStart={prefix}/bin/quorate backup run ")), "{unit}");
     assert!(top.join("lib/sysusers.d/quorate.conf").exists());
 }
 

@@ -11,11 +11,14 @@ use std::{
 use tempfile::TempDir;
 
 /// The configuration files in `packaging/`, and their paths below `/etc`.
-pub(super) const CONFIGURATION: [(&str, &str); 3] = [
+pub(super) const CONFIGURATION: [(&str, &str); 4] = [
     ("config/node.toml", "quorate/node.toml"),
     ("config/quorate.env", "default/quorate"),
+    ("config/quorate-backup.env", "default/quorate-backup"),
     ("config/quorate-nacos.env", "default/quorate-nacos"),
 ];
+/// The units in `packaging/systemd/`.
+const SERVICES: [&str; 3] = ["quorate", "quorate-backup", "quorate-nacos"];
 
 /// Where a package installs its programs and their support files.
 pub(super) struct Layout<'a> {
@@ -44,10 +47,6 @@ impl Tree {
             output(Command::new("objcopy").args(strip).arg(build.binaries.join(program)).arg(&staged))?;
             tree.make_executable(&format!("{top}/bin/{program}"))?;
 
-            let unit = read(&source(&format!("systemd/{program}.service")))?;
-            let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
-            tree.write(&format!("{top}/lib/systemd/system/{program}.service"), &unit)?;
-
             for (shell, path) in [
                 ("bash", format!("bash-completion/completions/{program}")),
                 ("zsh", format!("zsh/{zsh_functions}/_{program}")),
@@ -56,6 +55,11 @@ impl Tree {
                 let script = output(quorate().args(["completions", shell, "--program", program]))?;
                 tree.write(&format!("{top}/share/{path}"), &script)?;
             }
+        }
+        for service in SERVICES {
+            let unit = read(&source(&format!("systemd/{service}.service")))?;
+            let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
+            tree.write(&format!("{top}/lib/systemd/system/{service}.service"), &unit)?;
         }
         tree.copy(&source("systemd/sysusers.conf"), &format!("{top}/lib/sysusers.d/quorate.conf"))?;
         output(quorate().arg("man-pages").arg(tree.root().join(format!("{top}/share/man/man1"))))?;

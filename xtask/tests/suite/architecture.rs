@@ -183,8 +183,8 @@ const IMPURE: [&str; 11] = [
 
 #[test]
 fn pure_crates_reach_nothing_outside() {
-    for name in PURE {
-        let sources = checkout().join("host").join(name).join("src");
+    for directory in PURE.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan".to_owned()]) {
+        let sources = checkout().join(directory).join("src");
         let impure = sources_with(&IMPURE, &sources);
         assert!(impure.is_empty(), "{impure:?}");
     }

@@ -5,19 +5,21 @@ use quorate_proto::v1::{
     BatchRequest, BatchResponse, CancelUpgradeRequest, CancelUpgradeResponse, CatchUpRequest,
     CatchUpResponse, ChangeMembersRequest, ChangeMembersResponse, CloseSessionRequest, CloseSessionResponse,
     ClusterVersionRequest, ClusterVersionResponse, CreateGroupRequest, CreateGroupResponse,
-    DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest, DescribeGroupResponse,
-    FinalizeClusterRequest, FinalizeClusterResponse, KeepSessionRequest, KeepSessionResponse,
-    ListGroupsRequest, ListGroupsResponse, ListNodesRequest, ListNodesResponse, ListPluginsRequest,
-    ListPluginsResponse, NodeStatusRequest, NodeStatusResponse, OpenSessionRequest, OpenSessionResponse,
-    QueryRequest, QueryResponse, ReconfigureGroupRequest, ReconfigureGroupResponse, RecoverGroupRequest,
-    RecoverGroupResponse, RemoveNodeRequest, RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse,
-    RollbackGroupRequest, RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse,
-    SetNodeUseRequest, SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse,
-    SetPriorityRequest, SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest,
-    SubmitResponse, SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
-    UnfreezeGroupRequest, UnfreezeGroupResponse, UpgradeGroupRequest, UpgradeGroupResponse,
-    UploadPluginRequest, UploadPluginResponse, VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest,
-    WatchResponse, commands_server, groups_server, nodes_server, plugins_server,
+    DeleteGroupRequest, DeleteGroupResponse, DeleteRetentionRequest, DeleteRetentionResponse,
+    DescribeGroupRequest, DescribeGroupResponse, FinalizeClusterRequest, FinalizeClusterResponse,
+    KeepSessionRequest, KeepSessionResponse, ListGroupsRequest, ListGroupsResponse, ListNodesRequest,
+    ListNodesResponse, ListPluginsRequest, ListPluginsResponse, NodeStatusRequest, NodeStatusResponse,
+    OpenSessionRequest, OpenSessionResponse, QueryRequest, QueryResponse, ReconfigureGroupRequest,
+    ReconfigureGroupResponse, RecoverGroupRequest, RecoverGroupResponse, RemoveNodeRequest,
+    RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse, RollbackGroupRequest,
+    RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse, SetNodeUseRequest,
+    SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse, SetPriorityRequest,
+    SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest, SubmitResponse,
+    SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
+    UndeleteGroupRequest, UndeleteGroupResponse, UnfreezeGroupRequest, UnfreezeGroupResponse,
+    UpgradeGroupRequest, UpgradeGroupResponse, UploadPluginRequest, UploadPluginResponse,
+    VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest, WatchResponse, commands_server, groups_server,
+    nodes_server, plugins_server,
 };
 use quorate_proto::v1::{ReloadNodeRequest, ReloadNodeResponse};
 use std::sync::{
@@ -129,6 +131,8 @@ pub(in crate::tests) struct Fake {
     pub(in crate::tests) list_groups: Method<ListGroupsRequest, ListGroupsResponse>,
     pub(in crate::tests) describe: Method<DescribeGroupRequest, DescribeGroupResponse>,
     pub(in crate::tests) delete: Method<DeleteGroupRequest, DeleteGroupResponse>,
+    pub(in crate::tests) undelete: Method<UndeleteGroupRequest, UndeleteGroupResponse>,
+    pub(in crate::tests) delete_retention: Method<DeleteRetentionRequest, DeleteRetentionResponse>,
     pub(in crate::tests) snapshot: Method<SnapshotGroupRequest, SnapshotGroupResponse>,
     pub(in crate::tests) change_members: Method<ChangeMembersRequest, ChangeMembersResponse>,
     pub(in crate::tests) transfer: Method<TransferGroupRequest, TransferGroupResponse>,
@@ -261,6 +265,8 @@ impl groups_server::Groups for Services {
         list => list_groups: ListGroupsRequest, ListGroupsResponse;
         describe => describe: DescribeGroupRequest, DescribeGroupResponse;
         delete => delete: DeleteGroupRequest, DeleteGroupResponse;
+        undelete => undelete: UndeleteGroupRequest, UndeleteGroupResponse;
+        delete_retention => delete_retention: DeleteRetentionRequest, DeleteRetentionResponse;
         snapshot => snapshot: SnapshotGroupRequest, SnapshotGroupResponse;
         change_members => change_members: ChangeMembersRequest, ChangeMembersResponse;
         transfer => transfer: TransferGroupRequest, TransferGroupResponse;

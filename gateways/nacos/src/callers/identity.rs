@@ -25,7 +25,7 @@ fn lets(role: TokenRole, writes: bool) -> bool {
     match role {
         TokenRole::Read => !writes,
         TokenRole::Write | TokenRole::Publish | TokenRole::Admin => true,
-        TokenRole::Operator | TokenRole::Unspecified => false,
+        TokenRole::Operator | TokenRole::Backup | TokenRole::Unspecified => false,
     }
 }
 

@@ -62,9 +62,11 @@ impl Methods {
     }
 }
 
-/// Whether a method takes one message and gives one.
-pub(crate) fn is_unary(method: &MethodDescriptor) -> bool {
-    !method.is_client_streaming() && !method.is_server_streaming()
+/// Whether a method can be called with JSON: it is unary, and is not a step of an import, whose upload needs gRPC.
+pub(crate) fn accepts_json(method: &MethodDescriptor) -> bool {
+    !method.is_client_streaming()
+        && !method.is_server_streaming()
+        && method.parent_service().name() != "Imports"
 }
 
 pub(super) fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<Value, String> {
@@ -93,9 +95,9 @@ impl Http {
         parts: &Parts,
         body: Body,
     ) -> Result<Answer, Refused> {
-        if !is_unary(method) {
-            let why = "streaming methods require gRPC; see /openapi.json for the HTTP routes for commands, \
-                events and plugins";
+        if !accepts_json(method) {
+            let why = "imports and streaming methods require gRPC; see /openapi.json for the HTTP routes for \
+                commands, events and plugins";
             return Err(Refused::request(StatusCode::NOT_IMPLEMENTED, "the method", why));
         }
         let is_json = |content: &str| {

@@ -5,7 +5,7 @@ use crate::{
     MESSAGE_BYTES_MAX,
     http::{
         HEADER_BYTES_MAX,
-        methods::{JSON_BYTES_MAX, METHODS, is_unary},
+        methods::{JSON_BYTES_MAX, METHODS, accepts_json},
     },
 };
 use quorate_end_to_end::plain_http::{Told, ask};
@@ -111,7 +111,7 @@ async fn every_method_of_grpc_can_be_called_with_json() {
     for (path, method) in METHODS.all() {
         let told = ask(&served.address, &format!("POST {path}"), JSON, b"{}").await;
         let is_known = ![405, 415, 501].contains(&told.status);
-        assert_eq!(is_known, is_unary(method), "{path}: {told:?}");
+        assert_eq!(is_known, accepts_json(method), "{path}: {told:?}");
         // Nothing was said, so that most of them have something to complain about, but not about the door.
         assert!(told.status == 200 || told.header("quorate-reason").is_some(), "{path}: {told:?}");
         assert!(!told.body.contains("the path is not valid"), "{path}: {told:?}");

@@ -58,7 +58,7 @@ async fn the_first_scrape_has_every_metric_and_each_known_cause() {
 }
 
 async fn delete(served: &Served, name: &str) {
-    let request = DeleteGroupRequest { name: name.to_owned() };
+    let request = DeleteGroupRequest { name: name.to_owned(), purge: false };
     GroupsClient::new(served.channel.clone()).delete(request).await.expect("deleted");
 }
 

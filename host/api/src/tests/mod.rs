@@ -1,3 +1,4 @@
+mod backups;
 mod batches;
 mod browsers;
 pub(super) mod encrypted;

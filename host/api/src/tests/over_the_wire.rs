@@ -127,7 +127,12 @@ async fn groups_are_listed_by_tenant_and_page() {
     let mut names = Vec::new();
     let mut page_token = String::new();
     loop {
-        let request = v1::ListGroupsRequest { tenant: "a".to_owned(), page_size: 2, page_token };
+        let request = v1::ListGroupsRequest {
+            tenant: "a".to_owned(),
+            page_size: 2,
+            page_token,
+            include_detached: false,
+        };
         let page = client.list(request).await.expect("a page").into_inner();
         names.extend(page.groups.into_iter().map(|group| group.name));
         page_token = page.next_page_token;

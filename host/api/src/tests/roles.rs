@@ -1,7 +1,7 @@
 //! Every method, tried over the wire with every role.
 
 use super::rights::{Secured, reason_of, with_token};
-use crate::http::methods::{METHODS, is_unary};
+use crate::http::methods::{METHODS, accepts_json};
 use bytes::Buf;
 use prost::Message;
 use prost_types::FileDescriptorSet;
@@ -38,6 +38,18 @@ const OF_HTTP: [(&str, &str, Act); 7] = [
 ];
 /// Those that stand for none: all but the metrics, which are in the table, are for everybody.
 const OF_HTTP_ALONE: [&str; 4] = ["/metrics", "/healthz", "/readyz", "/openapi.json"];
+
+/// What the backup role permits beyond any other token. Repeated here, so that widening the role fails a test.
+const FOR_BACKUPS: [Act; 8] = [
+    Act::ExportGroup,
+    Act::FollowLogs,
+    Act::ExportCatalog,
+    Act::DownloadPlugin,
+    Act::ListGroups,
+    Act::DescribeGroup,
+    Act::ListPlugins,
+    Act::ListTenants,
+];
 
 /// Sends a message without any field, and takes whatever comes.
 #[derive(Clone, Copy)]
@@ -106,7 +118,7 @@ impl Secured {
         }
         let denied = self.denied_over_grpc(method, token).await;
         let path = format!("/{method}");
-        if METHODS.all().any(|(known, method)| *known == path && is_unary(method)) {
+        if METHODS.all().any(|(known, method)| *known == path && accepts_json(method)) {
             let over_http = self.denied_over_http(&format!("POST {path}"), token).await;
             assert_eq!(over_http, denied, "left: {method} over HTTP, right: over gRPC");
         }
@@ -142,6 +154,8 @@ struct Tokens<'a> {
     secured: &'a Secured,
     of_tenant: Vec<(TenantRole, String)>,
     operator: String,
+    tenant_backup: String,
+    cluster_backup: String,
 }
 
 impl<'a> Tokens<'a> {
@@ -156,7 +170,9 @@ impl<'a> Tokens<'a> {
             of_tenant.push((name, secured.token("acme", role).await));
         }
         let operator = secured.token("", TokenRole::Operator).await;
-        Self { secured, of_tenant, operator }
+        let tenant_backup = secured.token("acme", TokenRole::Backup).await;
+        let cluster_backup = secured.token("", TokenRole::Backup).await;
+        Self { secured, of_tenant, operator, tenant_backup, cluster_backup }
     }
 
     /// Everybody who may call, with a token and the reason why this one is refused by the table, if so.
@@ -177,6 +193,9 @@ impl<'a> Tokens<'a> {
         }
         let may = !matches!(needs, Needs::Role(_) | Needs::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(may)));
+        let may = matches!(needs, Needs::Nothing | Needs::Token) || FOR_BACKUPS.contains(&act);
+        all.push(("backup of a tenant".to_owned(), self.tenant_backup.as_str(), refused(may)));
+        all.push(("backup of the cluster".to_owned(), self.cluster_backup.as_str(), refused(may)));
         all.push(("admin of the cluster".to_owned(), self.secured.admin.as_str(), None));
         all
     }

@@ -95,6 +95,8 @@ acts! {
     ListGroups = "quorate.v1.Groups/List", Needs::RoleOrOperator(Read);
     DescribeGroup = "quorate.v1.Groups/Describe", Needs::RoleOrOperator(Read);
     DeleteGroup = "quorate.v1.Groups/Delete", Needs::Role(Publish);
+    UndeleteGroup = "quorate.v1.Groups/Undelete", Needs::Role(Publish);
+    DeleteRetention = "quorate.v1.Groups/DeleteRetention", Needs::Operator;
     SnapshotGroup = "quorate.v1.Groups/Snapshot", Needs::Operator;
     ChangeMembers = "quorate.v1.Groups/ChangeMembers", Needs::Operator;
     TransferGroup = "quorate.v1.Groups/Transfer", Needs::Operator;
@@ -112,6 +114,16 @@ acts! {
     UploadPlugin = "quorate.v1.Plugins/Upload", Needs::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Needs::Role(Read);
     RemovePlugin = "quorate.v1.Plugins/Remove", Needs::Role(Publish);
+
+    ExportGroup = "quorate.v1.Backups/Export", Needs::Role(Publish);
+    FollowLogs = "quorate.v1.Backups/Follow", Needs::Role(Publish);
+    ExportCatalog = "quorate.v1.Backups/ExportCatalog", Needs::Role(Publish);
+    DownloadPlugin = "quorate.v1.Backups/DownloadPlugin", Needs::Role(Publish);
+
+    BeginImport = "quorate.v1.Imports/Begin", Needs::Role(Publish);
+    UploadState = "quorate.v1.Imports/Upload", Needs::Role(Publish);
+    FinishImport = "quorate.v1.Imports/Finish", Needs::Role(Publish);
+    ImportTokens = "quorate.v1.Imports/ImportTokens", Needs::ClusterAdmin;
 
     ListNodes = "quorate.v1.Nodes/List", Needs::Token;
     NodeStatus = "quorate.v1.Nodes/Status", Needs::RoleOrOperator(Read);
@@ -161,12 +173,17 @@ impl Act {
             | Self::CloseSession
             | Self::Query
             | Self::Watch
+            | Self::FollowLogs
+            | Self::UploadState
             | Self::UploadPlugin => None,
             // A flood from a leaked token must not delay its revocation.
             Self::RevokeToken => None,
             Self::ListGroups
             | Self::DescribeGroup
             | Self::ListPlugins
+            | Self::ExportGroup
+            | Self::ExportCatalog
+            | Self::DownloadPlugin
             | Self::NodeStatus
             | Self::ListTenants
             | Self::ListTokens
@@ -176,6 +193,22 @@ impl Act {
             _ => matches!(self.needs(), Needs::Role(_) | Needs::RoleOrOperator(_))
                 .then_some(ManagementKind::Change),
         }
+    }
+
+    /// Whether the backup role permits it, in addition to the roles of [`Act::needs`].
+    #[must_use]
+    pub fn is_for_backups(self) -> bool {
+        matches!(
+            self,
+            Self::ExportGroup
+                | Self::FollowLogs
+                | Self::ExportCatalog
+                | Self::DownloadPlugin
+                | Self::ListGroups
+                | Self::DescribeGroup
+                | Self::ListPlugins
+                | Self::ListTenants
+        )
     }
 
     /// Whether a group that is paused refuses it. Its sessions live on.

@@ -180,12 +180,11 @@ impl CatalogState {
     }
 
     pub(super) fn check(&self, caller: &Caller, act: Act, of: Of<'_>, at: &At) -> Result<(), Denied> {
-        let needs = act.needs();
-        if needs == Needs::Nothing {
+        if act.needs() == Needs::Nothing {
             return Ok(());
         }
         if let Some(grant) = self.grant(caller, at)? {
-            check_grant(grant, needs, of)?;
+            check_grant(grant, act, of)?;
         }
         match of {
             Of::Group(name) if act.waits_for_pause() && self.is_paused(name) => {
@@ -195,7 +194,7 @@ impl CatalogState {
         }
     }
 
-    /// Whether this group, or its whole tenant, is paused.
+    /// Whether this group, or its whole tenant, is paused. A detached group always is.
     #[must_use]
     pub fn is_paused(&self, name: &GroupName) -> bool {
         let access = self.access();
@@ -204,28 +203,30 @@ impl CatalogState {
             !access.paused_groups.is_empty()
                 && self.group_named(name).is_some_and(|group| access.paused_groups.contains(&group.id))
         };
-        access.tenant(name.tenant()).is_some_and(|tenant| tenant.paused) || is_alone()
+        access.tenant(name.tenant()).is_some_and(|tenant| tenant.paused)
+            || is_alone()
+            || name.detached_id().is_some()
     }
 }
 
-fn check_grant(grant: &Grant, needs: Needs, of: Of<'_>) -> Result<(), Denied> {
-    let weak = || Denied::Role { grant: grant.clone(), needs };
-    match (grant, needs) {
-        (Grant::Admin, _) | (_, Needs::Nothing | Needs::Token) => Ok(()),
-        (Grant::Operator, Needs::Operator | Needs::RoleOrOperator(_)) => Ok(()),
-        (Grant::Tenant { tenant: own, role: has }, Needs::Role(role) | Needs::RoleOrOperator(role))
-            if *has >= role =>
-        {
-            let is_own = match of {
-                Of::Anybody => true,
-                Of::Tenant(tenant) => tenant == own.as_str(),
-                Of::Group(name) => name.tenant() == own.as_str(),
-                Of::Cluster => {
-                    return Err(Denied::Role { grant: grant.clone(), needs: Needs::ClusterAdmin });
-                }
-            };
-            if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own.clone() }) }
-        }
-        _ => Err(weak()),
+fn check_grant(grant: &Grant, act: Act, of: Of<'_>) -> Result<(), Denied> {
+    let needs = act.needs();
+    let has_role = match (grant, needs) {
+        (Grant::Admin, _) | (_, Needs::Nothing | Needs::Token) => return Ok(()),
+        (Grant::Operator, Needs::Operator | Needs::RoleOrOperator(_)) => true,
+        (Grant::Tenant { role: has, .. }, Needs::Role(role) | Needs::RoleOrOperator(role)) => *has >= role,
+        (Grant::Backup { .. }, _) => act.is_for_backups(),
+        _ => false,
+    };
+    if !has_role {
+        return Err(Denied::Role { grant: grant.clone(), needs });
     }
+    let Some(own) = grant.tenant() else { return Ok(()) };
+    let is_own = match of {
+        Of::Anybody => true,
+        Of::Tenant(tenant) => tenant == own.as_str(),
+        Of::Group(name) => name.tenant() == own.as_str(),
+        Of::Cluster => return Err(Denied::Role { grant: grant.clone(), needs: Needs::ClusterAdmin }),
+    };
+    if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own.clone() }) }
 }

@@ -1,4 +1,4 @@
-use super::{Grant, Quotas, Who};
+use super::{Grant, Quotas, Token, Who};
 use quorate_types::{
     GroupLimits, GroupName, Level, NodeId, PerNode, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
 };
@@ -43,6 +43,8 @@ pub enum AccessChange {
     PauseGroup { name: GroupName, paused: bool },
     /// A token is made.
     CreateToken(NewToken),
+    /// Restores tokens, ordered by ID. Those that already exist with the same secret are skipped.
+    ImportTokens(Vec<Token>),
     /// A token may do something else where it is.
     ChangeToken { token: TokenId, grant: Grant },
     /// A token is of no use any more.
@@ -59,6 +61,9 @@ impl AccessChange {
     pub fn level(&self) -> Level {
         let quotas = match self {
             Self::ChangeTenant { quotas: Some(quotas), .. } => quotas,
+            Self::ImportTokens(_)
+            | Self::CreateToken(NewToken { grant: Grant::Backup { .. }, .. })
+            | Self::ChangeToken { grant: Grant::Backup { .. }, .. } => return Level::BACKUPS,
             Self::ChangeToken { .. } | Self::NoteSecurityKept { .. } => return Level::NOTED,
             _ => return Level::TENANTS,
         };

@@ -2,12 +2,26 @@
 //! whoever asked, and not by that of the node: that one may lag behind.
 
 use super::{AccessChange, Act, At, Caller, Denied, Grant, Of, Requester, Who};
-use crate::{CatalogCommand, CatalogState, Change};
-use quorate_types::TokenId;
+use crate::{CatalogCommand, CatalogState, Change, LifecycleChange, NewGroup};
+use quorate_types::{GroupName, TokenId};
 
 /// Where a grant holds.
 fn of_grant(grant: &Grant) -> Of<'_> {
     grant.tenant().map_or(Of::Cluster, |tenant| Of::Tenant(tenant.as_str()))
+}
+
+fn act_of_lifecycle(change: &LifecycleChange) -> Option<(Act, Of<'_>)> {
+    Some(match change {
+        LifecycleChange::SoftDelete(name) => (Act::DeleteGroup, Of::Group(name)),
+        LifecycleChange::Undelete(name) => (Act::UndeleteGroup, Of::Group(name)),
+        LifecycleChange::SetRetention { .. } => (Act::DeleteRetention, Of::Cluster),
+        LifecycleChange::BeginImport(new) => (Act::BeginImport, Of::Group(&new.group.name)),
+        LifecycleChange::RenewImport(name) | LifecycleChange::StateUploaded(name) => {
+            (Act::UploadState, Of::Group(name))
+        }
+        LifecycleChange::FinishImport(name) => (Act::FinishImport, Of::Group(name)),
+        LifecycleChange::Expire | LifecycleChange::Evict(_) => return None,
+    })
 }
 
 impl CatalogState {
@@ -28,9 +42,11 @@ impl CatalogState {
         let caller = Caller { who, from: None };
         self.check(&caller, act, of, at)?;
         match &command.change {
-            Change::CreateGroup { plugin, .. } | Change::UpgradeGroup { plugin: Some(plugin), .. } => {
-                self.allow_plugin(&caller, plugin, at)
+            Change::Lifecycle(LifecycleChange::BeginImport(new)) => {
+                self.allow_plugin(&caller, &new.group.plugin, at)
             }
+            Change::CreateGroup(NewGroup { plugin, .. })
+            | Change::UpgradeGroup { plugin: Some(plugin), .. } => self.allow_plugin(&caller, plugin, at),
             _ => Ok(()),
         }
     }
@@ -42,7 +58,8 @@ impl CatalogState {
             Change::RemoveNode { .. } => (Act::RemoveNode, Of::Cluster),
             Change::PublishPlugin(plugin) => (Act::UploadPlugin, Of::Tenant(plugin.reference.name.tenant())),
             Change::RemovePlugin { reference } => (Act::RemovePlugin, Of::Tenant(reference.name.tenant())),
-            Change::CreateGroup { name, .. } => (Act::CreateGroup, Of::Group(name)),
+            Change::CreateGroup(new) => (Act::CreateGroup, Of::Group(&new.name)),
+            Change::Lifecycle(change) => return act_of_lifecycle(change),
             Change::SetCheckpoints { name, .. } => (Act::SetCheckpoints, Of::Group(name)),
             Change::UpgradeGroup { name, .. } => (Act::UpgradeGroup, Of::Group(name)),
             Change::ReconfigureGroup { name, .. } => (Act::ReconfigureGroup, Of::Group(name)),
@@ -71,6 +88,7 @@ impl CatalogState {
             AccessChange::CreateToken(new) => (Act::CreateToken, of_grant(&new.grant)),
             AccessChange::ChangeToken { token, .. } => (Act::ChangeToken, self.of_token(*token)),
             AccessChange::RevokeToken { token } => (Act::RevokeToken, self.of_token(*token)),
+            AccessChange::ImportTokens(_) => (Act::ImportTokens, Of::Cluster),
             AccessChange::SetSecurity { .. } => (Act::SetSecurity, Of::Cluster),
             AccessChange::NoteSecurityKept { .. } => return None,
         })
@@ -79,6 +97,15 @@ impl CatalogState {
     /// Whose a token is.
     fn of_token(&self, token: TokenId) -> Of<'_> {
         self.access().token(token).map_or(Of::Cluster, |token| of_grant(&token.grant))
+    }
+
+    /// The group that a change refers to by name.
+    #[must_use]
+    pub fn group_name_in<'a>(&'a self, change: &'a Change) -> Option<&'a GroupName> {
+        match self.act_of(change)? {
+            (_, Of::Group(name)) => Some(name),
+            _ => None,
+        }
     }
 
     /// The tenant that a change is about.

@@ -31,6 +31,11 @@ pub enum Grant {
     },
     /// It tends nodes, members, leaders and snapshots, and sees no tenant's data.
     Operator,
+    /// It lists and exports groups and plugins, and changes nothing.
+    Backup {
+        /// The tenant; `None` for all tenants.
+        tenant: Option<TenantName>,
+    },
     /// It may do everything.
     Admin,
 }
@@ -41,6 +46,7 @@ impl Grant {
     pub fn tenant(&self) -> Option<&TenantName> {
         match self {
             Self::Tenant { tenant, .. } => Some(tenant),
+            Self::Backup { tenant } => tenant.as_ref(),
             Self::Operator | Self::Admin => None,
         }
     }
@@ -61,6 +67,8 @@ impl fmt::Display for Grant {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tenant { tenant, role } => write!(formatter, "{role} in the tenant {tenant}"),
+            Self::Backup { tenant: Some(tenant) } => write!(formatter, "backup in the tenant {tenant}"),
+            Self::Backup { tenant: None } => formatter.write_str("backup of the cluster"),
             Self::Operator => formatter.write_str("operator of the cluster"),
             Self::Admin => formatter.write_str("admin of the cluster"),
         }
@@ -165,9 +173,9 @@ impl Access {
         self.security_kept_by.contains(&node)
     }
 
-    /// Whether any group or tenant is paused.
+    /// The groups that are paused by themselves, rather than only through their tenant.
     #[must_use]
-    pub fn has_pauses(&self) -> bool {
-        !self.paused_groups.is_empty() || self.tenants().any(|tenant| tenant.paused)
+    pub fn paused_groups(&self) -> &BTreeSet<GroupId> {
+        &self.paused_groups
     }
 }

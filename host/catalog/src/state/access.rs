@@ -5,8 +5,8 @@ use super::{
     apply::{Changed, check_room, check_text, next},
 };
 use crate::{
-    Access, AccessChange, CatalogError, CatalogReply, Grant, NewToken, PublishedPlugin, Quotas, Tenant,
-    Token,
+    Access, AccessChange, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
+    Tenant, Token,
     access::tenant_created,
     limits::{TENANT_TOKENS_MAX, TENANTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX},
 };
@@ -42,14 +42,19 @@ impl CatalogState {
     #[must_use]
     pub fn usage(&self, tenant: &str) -> (u64, u64) {
         let plugins = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant);
-        (count(self.groups_of(tenant).count()), plugins.map(|plugin| plugin.bytes).sum())
+        (count(self.live_groups_of(tenant).count()), plugins.map(|plugin| plugin.bytes).sum())
     }
 
-    fn groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a GroupName> {
+    /// The groups that count towards a tenant's quota.
+    pub(super) fn live_groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
+        self.groups_of(tenant).filter(|group| !group.phase.is_deleted())
+    }
+
+    pub(super) fn groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
         // Names are in order, and no name begins with less than this.
         let first = format!("{tenant}/0").parse::<GroupName>().ok();
         let names = first.into_iter().flat_map(move |first| self.names.range(first..));
-        names.map(|(name, _)| name).take_while(move |name| name.tenant() == tenant)
+        names.take_while(move |(name, _)| name.tenant() == tenant).filter_map(|(_, id)| self.group(*id))
     }
 
     pub(super) fn change_access(
@@ -63,7 +68,8 @@ impl CatalogState {
             AccessChange::ChangeTenant { name, shares_plugins, paused, quotas } => {
                 self.change_tenant(name, *shares_plugins, *paused, quotas.as_ref())
             }
-            AccessChange::DeleteTenant { name } => self.delete_tenant(name),
+            AccessChange::DeleteTenant { name } => self.delete_tenant(name, position.time_ms),
+            AccessChange::ImportTokens(tokens) => self.import_tokens(tokens, position),
             AccessChange::PauseGroup { name, paused } => self.pause_group(name, *paused),
             AccessChange::CreateToken(new) => self.create_token(new, actor, position),
             AccessChange::ChangeToken { token, grant } => self.change_token(*token, grant),
@@ -129,26 +135,27 @@ impl CatalogState {
         Ok((CatalogReply::Tenant(tenant), change))
     }
 
-    /// Its plugins go, too, so that nobody who takes the name later has them.
-    fn delete_tenant(&mut self, name: &TenantName) -> Changed {
+    /// Its plugins and deleted groups go, too, so that nobody who takes the name later has them.
+    fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> Changed {
         self.tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
         let own: Vec<PluginReference> =
             self.plugins().map(|plugin| plugin.reference.clone()).filter(is_own).collect();
-        let needs = |group: &&crate::Group| {
+        let needs = |group: &&Group| {
             group.name.tenant() != name.as_str() && own.iter().any(|plugin| group.needs(plugin))
         };
         // Those of others are named first: while there is one, it is of no use to delete the tenant's own.
-        let foreign = self.groups().find(needs).map(|group| group.name.clone());
-        if let Some(group) = foreign.or_else(|| self.groups_of(name.as_str()).next().cloned()) {
-            return Err(CatalogError::TenantInUse { tenant: name.clone(), group });
+        let foreign = self.groups().find(needs);
+        if let Some(group) = foreign.or_else(|| self.live_groups_of(name.as_str()).next()) {
+            return Err(CatalogError::TenantInUse { tenant: name.clone(), group: group.name.clone() });
         }
+        let purged = self.keep_deleted_at_most(name.as_str(), 0, time_ms);
         let plugins = Arc::make_mut(&mut self.plugins);
         own.iter().for_each(|plugin| drop(plugins.remove(plugin)));
         let access = Arc::make_mut(&mut self.access);
         access.tenants.remove(name);
         access.tokens.retain(|_, token| token.grant.tenant() != Some(name));
-        Ok((CatalogReply::TenantDeleted(name.clone()), Some(format!("tenant {name} deleted"))))
+        Ok((CatalogReply::TenantDeleted(name.clone()), Some(format!("tenant {name} deleted{purged}"))))
     }
 
     fn pause_group(&mut self, name: &GroupName, paused: bool) -> Changed {
@@ -252,7 +259,7 @@ impl CatalogState {
         }
     }
 
-    fn tenant(&self, name: &TenantName) -> Result<&Tenant, CatalogError> {
+    pub(super) fn tenant(&self, name: &TenantName) -> Result<&Tenant, CatalogError> {
         let unknown = || CatalogError::TenantUnknown { tenant: name.clone() };
         self.access.tenant(name.as_str()).ok_or_else(unknown)
     }
@@ -268,15 +275,21 @@ impl CatalogState {
         check_room(&format!("tokens of the tenant {tenant}"), own.count(), TENANT_TOKENS_MAX)
     }
 
-    /// Whether a tenant may have one more group, with these limits.
+    /// Whether a tenant may have one more group, with these limits, in place of `replaced` others.
     pub(super) fn check_group_quotas(
         &self,
         name: &GroupName,
         limits: &GroupLimits,
+        replaced: usize,
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
         if let Some(max) = tenant.quotas.groups_max {
-            check_quota(tenant, "groups", count(self.groups_of(name.tenant()).count()) + 1, max)?;
+            check_quota(
+                tenant,
+                "groups",
+                count(self.live_groups_of(name.tenant()).count() - replaced) + 1,
+                max,
+            )?;
         }
         for (name, max) in &tenant.quotas.limits_max {
             check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;

@@ -1,19 +1,13 @@
-use super::{
-    CatalogState,
-    members::{check_voters, unfit},
-};
+use super::CatalogState;
 use crate::{
-    AuditRecord, CatalogCommand, CatalogError, CatalogReply, Change, Group, Node, NodeStatus,
-    PluginToPublish, PublishedPlugin, Tombstone, catalog_group,
+    AuditRecord, CatalogCommand, CatalogError, CatalogReply, Change, Group, LifecycleChange, Node,
+    NodeStatus, PluginToPublish, PublishedPlugin,
     limits::{
         ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_KEPT_MS, AUDIT_RECORDS_MAX, CONTRACT_VERSION_BYTES_MAX,
-        FINGERPRINT_BYTES_MAX, GROUPS_MAX, NODES_MAX, PLUGINS_MAX, TOMBSTONES_MAX,
+        FINGERPRINT_BYTES_MAX, NODES_MAX, PLUGINS_MAX,
     },
 };
-use quorate_types::{
-    CheckpointMode, ExecutionVersion, FolderId, GroupId, GroupLimits, GroupName, Level, Member, MemberRole,
-    NodeId, PluginReference, Position, ReplicaId,
-};
+use quorate_types::{CheckpointMode, FolderId, GroupName, Level, NodeId, PluginReference, Position};
 use std::{collections::VecDeque, sync::Arc};
 
 /// What came of a change: the answer, and what the audit trail says unless nothing was changed.
@@ -38,23 +32,8 @@ impl CatalogState {
             Change::SetNodeStatus { node, status } => self.set_node_status(*node, *status),
             Change::PublishPlugin(plugin) => self.publish(plugin, position.time_ms),
             Change::RemovePlugin { reference } => self.remove_plugin(reference),
-            Change::CreateGroup {
-                name,
-                plugin,
-                nodes,
-                witnesses,
-                execution,
-                limits,
-                checkpoints,
-                freeze_after_traps,
-            } => self.create_group(
-                name,
-                plugin,
-                (nodes, witnesses),
-                (*execution, limits),
-                (*checkpoints, *freeze_after_traps),
-                position.time_ms,
-            ),
+            Change::CreateGroup(new) => self.create_group(new, position.time_ms),
+            Change::Lifecycle(change) => self.change_lifecycle(change, position.time_ms),
             Change::SetCheckpoints { name, checkpoints } => self.set_checkpoints(name, *checkpoints),
             Change::UpgradeGroup { name, plugin } => {
                 self.upgrade_group(name, plugin.as_ref(), &command.actor, position.time_ms)
@@ -69,7 +48,9 @@ impl CatalogState {
                 self.note_activation(*group, record, settings.as_deref())
             }
             Change::CancelUpgrade { name } => self.cancel_upgrade(name, position.time_ms),
-            Change::ChangeMembers { name, edit } => self.change_members(name, edit, position.time_ms),
+            Change::ChangeMembers { name, edit } => {
+                self.check_has_state(name).and_then(|()| self.change_members(name, edit, position.time_ms))
+            }
             Change::CompleteMembersChange { group, number } => {
                 self.complete_members_change(*group, *number, position.time_ms)
             }
@@ -81,7 +62,9 @@ impl CatalogState {
             Change::ChangeOwnVoters { voters, changes } => self.change_own_voters(voters, *changes),
             Change::DeleteGroup { name } => self.delete_group(name, position.time_ms),
             Change::RemoveNode { node } => self.remove_node(*node),
-            Change::RaiseLevel { level, cluster, readers } => self.raise_level(*level, *cluster, readers),
+            Change::RaiseLevel { level, cluster, readers, is_new } => {
+                self.raise_level(*level, *cluster, readers, *is_new)
+            }
             Change::Access(change) => self.change_access(change, &command.actor, position),
         }?;
         // A number is given out once: whoever had it may have left something on a disk.
@@ -91,6 +74,20 @@ impl CatalogState {
             self.remember(AuditRecord { position, actor: command.actor.clone(), change, requester, tenant });
         }
         Ok(reply)
+    }
+
+    fn change_lifecycle(&mut self, change: &LifecycleChange, time_ms: u64) -> Changed {
+        match change {
+            LifecycleChange::SoftDelete(name) => self.soft_delete(name, time_ms),
+            LifecycleChange::Undelete(name) => self.undelete(name),
+            LifecycleChange::SetRetention { retention_ms } => self.set_retention(*retention_ms),
+            LifecycleChange::Expire => self.expire(time_ms),
+            LifecycleChange::Evict(name) => self.evict(name, time_ms),
+            LifecycleChange::BeginImport(new) => self.begin_import(new, time_ms),
+            LifecycleChange::RenewImport(name) => self.renew_import(name, time_ms),
+            LifecycleChange::StateUploaded(name) => self.state_uploaded(name, time_ms),
+            LifecycleChange::FinishImport(name) => self.finish_import(name, time_ms),
+        }
     }
 
     fn remember(&mut self, record: AuditRecord) {
@@ -200,70 +197,6 @@ impl CatalogState {
         Ok((CatalogReply::PluginRemoved(reference.clone()), Some(change)))
     }
 
-    fn create_group(
-        &mut self,
-        name: &GroupName,
-        plugin: &PluginReference,
-        (nodes, witnesses): (&[NodeId], &[NodeId]),
-        (execution, limits): (ExecutionVersion, &GroupLimits),
-        (checkpoints, freeze_after_traps): (CheckpointMode, u32),
-        time_ms: u64,
-    ) -> Changed {
-        if *name == catalog_group().name {
-            return Err(CatalogError::NameTaken { name: name.clone(), id: GroupId::CATALOG });
-        }
-        if let Some(group) = self.group_named(name) {
-            return Err(CatalogError::NameTaken { name: name.clone(), id: group.id });
-        }
-        let published = self.known_plugin(plugin)?;
-        limits.validate()?;
-        check_room("groups", self.groups.len(), GROUPS_MAX)?;
-        self.check_group_quotas(name, limits)?;
-        check_voters(nodes.len(), witnesses.len())?;
-        let engine_fingerprint = self.fingerprint_of(nodes, execution)?;
-        self.check_witnesses(nodes, witnesses)?;
-
-        let id = GroupId(next(self.last_group, "groups")?);
-        let mut last_replica = self.last_replica;
-        let mut members = Vec::with_capacity(nodes.len() + witnesses.len());
-        let voters = nodes.iter().map(|node| (*node, MemberRole::Voter));
-        for (node, role) in voters.chain(witnesses.iter().map(|node| (*node, MemberRole::Witness))) {
-            last_replica = next(last_replica, "replicas")?;
-            members.push(Member { replica: ReplicaId(last_replica), node, role });
-        }
-        let group = Group {
-            id,
-            name: name.clone(),
-            // The names in it are shared with all other groups that run it.
-            plugin: published.reference.clone(),
-            digest: published.digest,
-            kind: published.kind,
-            engine_fingerprint,
-            founders: members.clone(),
-            members,
-            changes: 0,
-            change: None,
-            epoch: 0,
-            initial_plugin: published.digest,
-            upgrades_asked: 0,
-            upgrades: Vec::new(),
-            freeze_after_traps,
-            alarms: Vec::new(),
-            execution,
-            limits: limits.clone(),
-            initial_settings: None,
-            checkpoints,
-            created_ms: time_ms,
-        };
-        self.last_group = id.0;
-        self.last_replica = last_replica;
-        let taken = Arc::make_mut(&mut self.groups).insert(id, Arc::new(group.clone()));
-        assert!(taken.is_none(), "number {id} was given to a group before");
-        Arc::make_mut(&mut self.names).insert(name.clone(), id);
-        let change = format!("group {name} created as number {id}, running {plugin}");
-        Ok((CatalogReply::Group(group), Some(change)))
-    }
-
     fn set_checkpoints(&mut self, name: &GroupName, checkpoints: CheckpointMode) -> Changed {
         let before = self.known_group_named(name)?;
         let change = (before.checkpoints != checkpoints)
@@ -274,55 +207,9 @@ impl CatalogState {
         }
         Ok((CatalogReply::Group(group), change))
     }
-
-    /// The engine of the first of these nodes, if they can hold a group on this execution version together.
-    fn fingerprint_of(&self, nodes: &[NodeId], execution: ExecutionVersion) -> Result<String, CatalogError> {
-        let mut first: Option<&Node> = None;
-        for (place, id) in nodes.iter().enumerate() {
-            let node = self.active_node(*id)?;
-            if nodes[..place].contains(id) {
-                return Err(unfit(format!("node {id} is named twice")));
-            }
-            let first = *first.get_or_insert(node);
-            if execution.depends_on_engine() && node.engine_fingerprint != first.engine_fingerprint {
-                let cause = format!(
-                    "nodes {} and {id} run different engines ({} and {}), on which a plugin may behave \
-                    differently",
-                    first.id, first.engine_fingerprint, node.engine_fingerprint
-                );
-                return Err(unfit(cause));
-            }
-        }
-        first
-            .map(|node| node.engine_fingerprint.clone())
-            .ok_or_else(|| unfit("a group has at least one replica"))
-    }
-
-    /// Whether a new group with data on these nodes can have these witnesses. They run nothing, so any engine
-    /// will do.
-    fn check_witnesses(&self, nodes: &[NodeId], witnesses: &[NodeId]) -> Result<(), CatalogError> {
-        for (place, id) in witnesses.iter().enumerate() {
-            self.active_node(*id)?;
-            if nodes.contains(id) || witnesses[..place].contains(id) {
-                return Err(unfit(format!("node {id} is named twice")));
-            }
-        }
-        Ok(())
-    }
-
-    fn delete_group(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let group = self.known_group_named(name)?;
-        let tombstone = Tombstone { id: group.id, name: name.clone(), deleted_ms: time_ms };
-        Arc::make_mut(&mut self.groups).remove(&tombstone.id);
-        Arc::make_mut(&mut self.names).remove(name);
-        self.forget_pause(tombstone.id);
-        push_bounded(&mut self.tombstones, tombstone.clone(), TOMBSTONES_MAX);
-        let change = format!("group {name}, number {}, deleted", tombstone.id);
-        Ok((CatalogReply::GroupDeleted(tombstone), Some(change)))
-    }
 }
 
-fn push_bounded<T>(records: &mut Arc<VecDeque<Arc<T>>>, record: T, max: usize) {
+pub(super) fn push_bounded<T>(records: &mut Arc<VecDeque<Arc<T>>>, record: T, max: usize) {
     let records = Arc::make_mut(records);
     records.push_back(Arc::new(record));
     while records.len() > max {

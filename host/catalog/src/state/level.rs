@@ -1,7 +1,7 @@
 //! What all nodes can read, and which cluster they are.
 
 use super::{CatalogState, apply::Changed};
-use crate::CatalogReply;
+use crate::{CatalogReply, limits::DELETE_RETENTION_MS_DEFAULT};
 use quorate_types::{ClusterId, Level, NodeId};
 
 impl CatalogState {
@@ -18,12 +18,22 @@ impl CatalogState {
     }
 
     /// A node that registered while this was on its way may be an older one.
-    pub(super) fn raise_level(&mut self, level: Level, cluster: ClusterId, readers: &[NodeId]) -> Changed {
+    pub(super) fn raise_level(
+        &mut self,
+        level: Level,
+        cluster: ClusterId,
+        readers: &[NodeId],
+        is_new: bool,
+    ) -> Changed {
         let is_read = self.nodes().all(|node| readers.contains(&node.id));
         if level <= self.level || !is_read {
             return Ok((CatalogReply::Level(self.level), None));
         }
         self.level = level;
+        // In an upgraded cluster, users may rely on a deletion removing the data.
+        if is_new && level >= Level::BACKUPS {
+            self.delete_retention_ms = DELETE_RETENTION_MS_DEFAULT;
+        }
         let cluster = *self.cluster.get_or_insert(cluster);
         let text = format!("all nodes read level {level}; the cluster is {cluster}");
         Ok((CatalogReply::Level(level), Some(text)))

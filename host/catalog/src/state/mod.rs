@@ -3,6 +3,9 @@
 mod access;
 mod apply;
 mod broken;
+mod creation;
+mod deletion;
+mod imports;
 mod known;
 mod level;
 mod members;
@@ -29,6 +32,7 @@ pub struct CatalogState {
     /// How many times the catalog itself was recovered.
     epoch: u64,
     level: Level,
+    delete_retention_ms: u64,
     cluster: Option<ClusterId>,
     own: Arc<OwnMembers>,
     nodes: Arc<BTreeMap<NodeId, Arc<Node>>>,

@@ -426,7 +426,10 @@ fn the_page_says_what_each_method_needs() {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/roles.md");
     let page = std::fs::read_to_string(&path).expect("the page is there");
     let (before, _) = page.split_once(TABLE_HEAD).expect("the page has the table");
-    let rows = Act::ALL.iter().map(|act| format!("| `{}` | {} |\n", act.method(), act.needs()));
+    let rows = Act::ALL.iter().map(|act| {
+        let backup = if act.is_for_backups() { ", or backup" } else { "" };
+        format!("| `{}` | {}{backup} |\n", act.method(), act.needs())
+    });
     let expected = format!("{before}{TABLE_HEAD}{}", rows.collect::<String>());
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {
         std::fs::write(&path, expected).expect("the page can be written");

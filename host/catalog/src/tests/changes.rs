@@ -3,7 +3,7 @@ use super::fixtures::{
     register_as, remove_plugin, to_publish,
 };
 use crate::{
-    CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NodeStatus, Requester,
+    CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup, NodeStatus, Requester,
     limits::{
         ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_KEPT_MS, AUDIT_RECORDS_MAX, FINGERPRINT_BYTES_MAX,
         GROUP_REPLICAS_MAX, NODES_MAX, PLUGINS_MAX, TOMBSTONES_MAX,
@@ -160,7 +160,7 @@ fn numbers_are_given_out_in_order_and_never_again() {
 fn a_group_has_what_it_was_created_with() {
     let mut state = furnished();
     let limits = GroupLimits { fuel_per_command: 77_777, ..GroupLimits::default() };
-    let create = Change::CreateGroup {
+    let create = Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
@@ -169,7 +169,7 @@ fn a_group_has_what_it_was_created_with() {
         limits: limits.clone(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
-    };
+    });
     let reply = change(&mut state, create).expect("in order");
     let group = group(&state, "acme/a");
     assert_eq!(reply, CatalogReply::Group(group.clone()));
@@ -221,7 +221,7 @@ fn nodes_that_cannot_hold_a_group_together_are_refused() {
 #[test]
 fn a_limit_past_the_ceiling_is_refused_by_name() {
     let mut state = furnished();
-    let change = Change::CreateGroup {
+    let change = Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
@@ -230,7 +230,7 @@ fn a_limit_past_the_ceiling_is_refused_by_name() {
         limits: GroupLimits { memory_bytes_max: u64::MAX, ..GroupLimits::default() },
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Inline,
-    };
+    });
     let error = refused(&mut state, change);
     assert!(
         matches!(&error, CatalogError::LimitOutside { name, .. } if name == "memory_bytes_max"),

@@ -1,8 +1,8 @@
 //! A catalog to change, and short words for changes.
 
 use crate::{
-    CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Group, MembersEdit, NodeStatus,
-    PluginToPublish,
+    CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Group, MembersEdit, NewGroup,
+    NodeStatus, PluginToPublish,
 };
 use quorate_replica::ports::{ActivationRecord, GroupLimits};
 use quorate_types::{
@@ -55,7 +55,7 @@ pub(super) fn remove_plugin(reference: &str) -> Change {
 }
 
 pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
-    Change::CreateGroup {
+    Change::CreateGroup(NewGroup {
         name: name.parse().expect("a name"),
         plugin: plugin.parse().expect("a reference"),
         nodes: ids(nodes),
@@ -64,7 +64,7 @@ pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
-    }
+    })
 }
 
 pub(super) fn delete(name: &str) -> Change {
@@ -140,7 +140,7 @@ pub(super) fn remove_node(node: u64) -> Change {
 
 /// These nodes read what this version does.
 pub(super) fn raise(readers: &[u64]) -> Change {
-    Change::RaiseLevel { level: Level::READ, cluster: cluster(7), readers: ids(readers) }
+    Change::RaiseLevel { level: Level::READ, cluster: cluster(7), readers: ids(readers), is_new: false }
 }
 
 /// The cluster that a node with this folder has founded.

@@ -25,7 +25,12 @@ fn what_all_nodes_read_is_made_use_of_and_the_first_id_stays() {
     assert_eq!(state, named);
     must(
         &mut state,
-        [Change::RaiseLevel { level, cluster: cluster(8), readers: vec![NodeId(1), NodeId(2)] }],
+        [Change::RaiseLevel {
+            level,
+            cluster: cluster(8),
+            readers: vec![NodeId(1), NodeId(2)],
+            is_new: false,
+        }],
     );
     assert_eq!((state.level(), state.cluster()), (level, Some(cluster(7))));
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));

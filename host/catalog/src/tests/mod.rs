@@ -3,6 +3,7 @@ mod broken;
 mod changes;
 mod fixtures;
 mod level;
+mod lifecycle;
 mod machine;
 mod members;
 mod reconcile;

@@ -5,7 +5,7 @@ use super::{
     fixtures::{activated, cancel, create, furnished, group, must, publish, register_as, rollback, upgrade},
 };
 use crate::{
-    AccessChange, CatalogCommand, CatalogError, CatalogState, Change, Quotas,
+    AccessChange, CatalogCommand, CatalogError, CatalogState, Change, NewGroup, Quotas,
     limits::{RECONFIGURATIONS_MAX, UPGRADES_MAX},
 };
 use prost::Message;
@@ -161,15 +161,17 @@ fn timer_retries_need_a_finalized_cluster() {
     const RETRY: &str = "timer_retry_ms_max";
     // An older node cannot decode the name, whatever the value is.
     assert_eq!(reconfigure(None, &[(RETRY, 0)]).level(), Level::SAFEGUARDS);
-    let create = |timer_retry_ms_max| Change::CreateGroup {
-        name: "acme/a".parse().unwrap(),
-        plugin: "acme/kv@1".parse().unwrap(),
-        nodes: Vec::new(),
-        witnesses: Vec::new(),
-        execution: ExecutionVersion::V1,
-        limits: quorate_types::GroupLimits { timer_retry_ms_max, ..Default::default() },
-        checkpoints: quorate_types::CheckpointMode::Inline,
-        freeze_after_traps: 0,
+    let create = |timer_retry_ms_max| {
+        Change::CreateGroup(NewGroup {
+            name: "acme/a".parse().unwrap(),
+            plugin: "acme/kv@1".parse().unwrap(),
+            nodes: Vec::new(),
+            witnesses: Vec::new(),
+            execution: ExecutionVersion::V1,
+            limits: quorate_types::GroupLimits { timer_retry_ms_max, ..Default::default() },
+            checkpoints: quorate_types::CheckpointMode::Inline,
+            freeze_after_traps: 0,
+        })
     };
     assert_eq!((create(0).level(), create(1).level()), (Level::FIRST, Level::SAFEGUARDS));
 }

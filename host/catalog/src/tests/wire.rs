@@ -3,7 +3,7 @@ use super::fixtures::{
     note_broken, note_recovery, prepared, publish, raise, register, remove_node, remove_plugin, rollback,
     set_members, to_publish, upgrade, voters,
 };
-use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change};
+use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::catalog::v1;
@@ -88,7 +88,7 @@ fn commands_read_back_as_they_were_written() {
 #[test]
 fn every_limit_of_a_group_is_carried() {
     let mut change = create("acme/a", "acme/kv@1", &[1]);
-    let Change::CreateGroup { limits, .. } = &mut change else { panic!("it creates a group") };
+    let Change::CreateGroup(NewGroup { limits, .. }) = &mut change else { panic!("it creates a group") };
     limits.timer_retry_ms_max = 1;
     let mut wire = v1::Command::from(&CatalogCommand { actor: "ada".into(), change, requester: None });
     let Some(v1::command::Change::CreateGroup(create)) = &mut wire.change else {

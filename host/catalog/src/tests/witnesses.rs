@@ -3,12 +3,12 @@ use super::fixtures::{
     change, complete, create, drain, edit, furnished, group, ids, learners, must, register_as, set_members,
     voters, witnesses,
 };
-use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, reconcile};
+use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, NewGroup, reconcile};
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
 
 fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
-    Change::CreateGroup {
+    Change::CreateGroup(NewGroup {
         execution: quorate_types::ExecutionVersion::V1,
         name: "acme/a".parse().expect("a name"),
         plugin: "acme/kv@1".parse().expect("a reference"),
@@ -17,7 +17,7 @@ fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: quorate_types::CheckpointMode::Inline,
-    }
+    })
 }
 
 /// The group `acme/a` with data on nodes 1 and 2 and a witness on node 3, of four.

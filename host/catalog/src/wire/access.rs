@@ -51,6 +51,7 @@ impl From<&Grant> for v1::Grant {
             Grant::Tenant { role: TenantRole::Publish, .. } => v1::Role::Publish,
             Grant::Tenant { role: TenantRole::Admin, .. } | Grant::Admin => v1::Role::Admin,
             Grant::Operator => v1::Role::Operator,
+            Grant::Backup { .. } => v1::Role::Backup,
         };
         Self { tenant: grant.tenant().map(ToString::to_string).unwrap_or_default(), role: role.into() }
     }
@@ -64,6 +65,8 @@ impl TryFrom<Option<v1::Grant>> for Grant {
         let role = match (grant.tenant.is_empty(), grant.role()) {
             (true, v1::Role::Operator) => return Ok(Self::Operator),
             (true, v1::Role::Admin) => return Ok(Self::Admin),
+            (true, v1::Role::Backup) => return Ok(Self::Backup { tenant: None }),
+            (false, v1::Role::Backup) => return Ok(Self::Backup { tenant: Some(parse(&grant.tenant)?) }),
             (false, v1::Role::Read) => TenantRole::Read,
             (false, v1::Role::Write) => TenantRole::Write,
             (false, v1::Role::Publish) => TenantRole::Publish,
@@ -239,6 +242,9 @@ impl From<&AccessChange> for v1::ChangeAccess {
             AccessChange::ChangeToken { token, grant } => {
                 Change::ChangeToken(v1::ChangeToken { token: token.0, grant: Some(grant.into()) })
             }
+            AccessChange::ImportTokens(tokens) => {
+                Change::ImportTokens(v1::ImportTokens { tokens: tokens.iter().map(Into::into).collect() })
+            }
             AccessChange::RevokeToken { token } => Change::RevokeToken(token.0),
             AccessChange::SetSecurity { step } => Change::SetSecurity(wire_step(*step)),
             AccessChange::NoteSecurityKept { node } => Change::NoteSecurityKept(node.0),
@@ -272,6 +278,9 @@ impl TryFrom<v1::ChangeAccess> for AccessChange {
             Change::ChangeToken(change) => {
                 Self::ChangeToken { token: TokenId(change.token), grant: change.grant.try_into()? }
             }
+            Change::ImportTokens(import) => Self::ImportTokens(
+                import.tokens.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            ),
             Change::RevokeToken(token) => Self::RevokeToken { token: TokenId(token) },
             Change::SetSecurity(wanted) => {
                 let wanted = v1::SecurityStep::try_from(wanted).unwrap_or_default();

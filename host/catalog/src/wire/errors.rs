@@ -56,6 +56,9 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::QuotaExceeded { tenant, quota, value, max } => {
                 Reason::QuotaExceeded(v1::QuotaExceeded { tenant: tenant.to_string(), quota, value, max })
             }
+            CatalogError::NotUndeletable { name } => Reason::NotUndeletable(name.to_string()),
+            CatalogError::ImportIncomplete { name } => Reason::ImportIncomplete(name.to_string()),
+            CatalogError::TokenConflict { token } => Reason::TokenConflict(token.0),
             CatalogError::Full { what, max } => Reason::Full(v1::Full { what, max }),
         };
         Self { reason: Some(reason) }
@@ -109,6 +112,9 @@ impl TryFrom<v1::Refusal> for CatalogError {
                 value: of.value,
                 max: of.max,
             },
+            Reason::NotUndeletable(name) => Self::NotUndeletable { name: parse(&name)? },
+            Reason::ImportIncomplete(name) => Self::ImportIncomplete { name: parse(&name)? },
+            Reason::TokenConflict(token) => Self::TokenConflict { token: TokenId(token) },
             Reason::Full(full) => Self::Full { what: full.what, max: full.max },
         })
     }

@@ -1,8 +1,8 @@
 //! What the catalog holds.
 
 use super::{
-    checkpoints, digest, digest_bytes, execution, kind, malformed, members, nodes, numbers, optional, parse,
-    status, wire_checkpoints, wire_kind, wire_status,
+    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, numbers,
+    optional, parse, status, wire_checkpoints, wire_kind, wire_status,
 };
 use crate::{AuditRecord, CatalogError, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
@@ -94,6 +94,8 @@ impl From<&Group> for v1::Group {
             limits: Some((&group.limits).into()),
             initial_settings: group.initial_settings.as_deref().map(Into::into),
             checkpoints: wire_checkpoints(group.checkpoints),
+            phase: lifecycle::wire_phase(&group.phase),
+            origin: group.origin.as_deref().map(Into::into),
             created_ms: group.created_ms,
         }
     }
@@ -129,6 +131,8 @@ impl TryFrom<v1::Group> for Group {
             limits: group.limits.ok_or_else(|| malformed("a group has no limits"))?.into(),
             initial_settings: optional(group.initial_settings)?.map(Arc::new),
             checkpoints,
+            phase: lifecycle::phase(group.phase),
+            origin: optional(group.origin)?.map(Arc::new),
             created_ms: group.created_ms,
         })
     }
@@ -148,7 +152,12 @@ impl From<v1::OwnMembers> for OwnMembers {
 
 impl From<&Tombstone> for v1::Tombstone {
     fn from(tombstone: &Tombstone) -> Self {
-        Self { id: tombstone.id.0, name: tombstone.name.to_string(), deleted_ms: tombstone.deleted_ms }
+        Self {
+            id: tombstone.id.0,
+            name: tombstone.name.to_string(),
+            deleted_ms: tombstone.deleted_ms,
+            lead_ms: tombstone.lead_ms,
+        }
     }
 }
 
@@ -157,7 +166,12 @@ impl TryFrom<v1::Tombstone> for Tombstone {
 
     fn try_from(tombstone: v1::Tombstone) -> Result<Self, CatalogError> {
         let name = parse(&tombstone.name)?;
-        Ok(Self { id: GroupId(tombstone.id), name, deleted_ms: tombstone.deleted_ms })
+        Ok(Self {
+            id: GroupId(tombstone.id),
+            name,
+            deleted_ms: tombstone.deleted_ms,
+            lead_ms: tombstone.lead_ms,
+        })
     }
 }
 

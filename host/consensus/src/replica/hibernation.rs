@@ -56,6 +56,7 @@ pub(crate) fn wakes(event: &GroupInput) -> bool {
         | GroupInput::Restored { .. }
         | GroupInput::Fetched { .. }
         | GroupInput::SnapshotSent { .. }
+        | GroupInput::HoldLog { .. }
         | GroupInput::SnapshotTaken(_)
         | GroupInput::SnapshotSendable(_) => false,
     }

@@ -128,6 +128,10 @@ pub(crate) struct Replica {
     commit_notices: CommitNotices,
     /// The least index of a snapshot that was asked for, and the ticks since.
     snapshot_wanted: Option<(u64, usize)>,
+    /// The entries after this index must not be compacted.
+    log_held_after: Option<u64>,
+    /// The size of the entries that only the hold keeps, in bytes.
+    pub(crate) held_log_bytes: u64,
     /// Whether to campaign as soon as this step's inputs are taken in.
     campaigns_now: bool,
 }
@@ -169,6 +173,7 @@ impl Replica {
             GroupInput::SnapshotSent { id, delivered } => self.snapshot_sent(id, delivered),
             GroupInput::SnapshotTaken(point) => self.snapshot_taken(point, effects),
             GroupInput::SnapshotSendable(point) => self.snapshot_sendable(point),
+            GroupInput::HoldLog { after } => self.hold_log(after, effects),
         }
         Ok(())
     }

@@ -101,6 +101,8 @@ impl Replica {
             checked_commit: commit,
             commit_notices: CommitNotices::default(),
             snapshot_wanted: None,
+            log_held_after: None,
+            held_log_bytes: 0,
             // There is nobody else to ask.
             campaigns_now: is_sole_voter,
         };

@@ -75,6 +75,7 @@ impl Replica {
         let Some(restoring) = self.restoring.take() else { return };
         self.raw.advance_apply_to(index.max(self.raw.raft.raft_log.applied));
         self.applying.applied(index);
+        self.held_log_bytes = 0;
         let log = self.raw.mut_store();
         log.saw_time(time_ms);
         log.offer_snapshot(restoring.point);
@@ -99,6 +100,14 @@ impl Replica {
         }
     }
 
+    /// Moves or ends the hold on the log, and catches up on the compaction that it has delayed.
+    pub(crate) fn hold_log(&mut self, after: Option<u64>, effects: &mut Vec<Effect>) {
+        self.log_held_after = after;
+        if self.held_log_bytes > 0 {
+            self.cut_log(effects);
+        }
+    }
+
     fn cut_log(&mut self, effects: &mut Vec<Effect>) {
         if self.restoring.is_some() {
             return;
@@ -109,7 +118,9 @@ impl Replica {
         let by_bytes = log.newest_bytes_begin(snapshot.index, bytes_max);
         // Otherwise a follower whose transfer outlasts the interval between snapshots needs one after another.
         let in_flight = self.snapshot_transfers.iter().map(|transfer| transfer.index);
-        let through = in_flight.fold(snapshot.index.saturating_sub(margin), u64::min).max(by_bytes);
+        let unneeded = in_flight.fold(snapshot.index.saturating_sub(margin), u64::min).max(by_bytes);
+        let through = self.log_held_after.map_or(unneeded, |held| held.min(unneeded));
+        self.held_log_bytes = log.bytes_between(through, unneeded);
         if through <= log.truncated().index {
             return;
         }

@@ -351,3 +351,36 @@ fn a_leader_after_a_snapshot_stamps_no_earlier_than_the_snapshot() {
     assert!(lone.now.wall_ms < 77_000);
     assert!(stamps.iter().all(|(_, body)| body.time_ms() >= Some(77_000)), "{stamps:?}");
 }
+
+fn hold(after: Option<u64>) -> Input {
+    Input::group(GROUP, GroupInput::HoldLog { after })
+}
+
+#[test]
+fn a_hold_delays_compaction_until_it_advances_or_ends() {
+    let mut lone = busy(10);
+    let point = |index| LogPoint { index, term: 2 };
+    lone.step(vec![hold(Some(20))]);
+    assert_eq!(lone.shard.held_logs(), [], "without a snapshot, the log is needed anyway");
+    assert_eq!(cuts(&lone.step(vec![taken(90, 2)])), [point(20)]);
+    assert_eq!(lone.shard.held_logs(), [(GROUP, 1 << 20)]);
+    assert_eq!(cuts(&lone.step(vec![hold(Some(50))])), [point(50)]);
+    assert_eq!(cuts(&lone.step(vec![hold(None)])), [point(80)]);
+    assert_eq!(lone.shard.held_logs(), []);
+}
+
+#[test]
+fn a_hold_survives_opening_the_replica_and_overrides_the_byte_margin() {
+    let mut config = super::lone::config();
+    config.log_margin_bytes_max = 4 << 20;
+    let mut lone = Lone::closed(config);
+    let start = RaftState::bootstrap(GROUP, ReplicaId(1), voters([1]));
+    lone.step_and_persist(vec![hold(Some(5)), Input::Open(Box::new(start))]);
+    for request in 1..=10 {
+        let command = Command::new(vec![7; 1 << 20]);
+        lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
+        lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
+    }
+    assert_eq!(cuts(&lone.step(vec![taken(12, 2)])), [LogPoint { index: 5, term: 2 }]);
+    assert_eq!(lone.shard.held_logs(), [(GROUP, 4 << 20)], "entries 6 to 8, rounded up");
+}

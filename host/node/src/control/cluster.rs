@@ -3,7 +3,7 @@
 
 use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Look, NodeIdentity, View};
 use crate::{finalization, planted::planted};
-use quorate_catalog::{Change, NodeStatus};
+use quorate_catalog::{Change, LifecycleChange, NodeStatus};
 use quorate_types::{Level, Member, NodeId};
 use std::time::Duration;
 
@@ -34,7 +34,16 @@ impl Cluster {
         if let Some(catalog) = view.leading.iter().find(|replica| replica.group.is_catalog()) {
             raise_level(view, identity, catalog, look);
             let_newcomers_vote(view, identity, catalog, look);
+            expire_groups(view, look);
         }
+    }
+}
+
+/// Removes deleted groups and stalled imports when their time is up. The catalog checks again, by its log time.
+fn expire_groups(view: &View<'_>, look: &mut Look<'_>) {
+    let mut expiries = view.catalog.groups().filter_map(|group| group.phase.expires_ms());
+    if expiries.any(|at_ms| at_ms <= view.wall_ms) && look.may_change(view, ChangeId::Expiry) {
+        look.change(ChangeId::Expiry, Change::Lifecycle(LifecycleChange::Expire));
     }
 }
 

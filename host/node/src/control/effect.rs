@@ -114,6 +114,8 @@ pub enum ChangeId {
     Level,
     /// Nodes that were added to the configuration are to vote in the catalog.
     OwnVoters,
+    /// Deleted groups or stalled imports have expired.
+    Expiry,
     /// This node has compiled the version that this group is to run, or cannot.
     Prepared(GroupId),
     /// The replica of this group on this node is broken.

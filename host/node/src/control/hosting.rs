@@ -236,13 +236,18 @@ impl Hosting {
         for (id, held) in &self.held {
             let group = view.catalog.group(*id).filter(|group| *held == group.replica_on(view.node));
             let (Some(group), Some(replica)) = (group, held) else { continue };
+            if planted!(RemoveDeletedEarly) && group.phase.is_deleted() {
+                look.push(ControlEffect::Remove { group: *id, replica: *replica });
+            }
             let is_idle = matches!(self.states.get(id), None | Some(ReplicaState::Starting { .. }));
             if !is_idle || !self.tasks.may_begin(*id) {
                 continue;
             }
             let plugin = self.state_plugins.get(id).copied().unwrap_or_else(|| group.code());
             let plugin = (!group.is_witness(*replica)).then_some(plugin);
-            let why = if plugin.is_none_or(|code| plugins.is_here(view, group, code.plugin, look)) {
+            let why = if group.phase.awaits_state() {
+                "waiting for the imported state"
+            } else if plugin.is_none_or(|code| plugins.is_here(view, group, code.plugin, look)) {
                 self.tasks.begin(*id);
                 look.push(ControlEffect::Open { group: group.clone(), replica: *replica, plugin });
                 "its plugin is being compiled"

@@ -1,7 +1,7 @@
 //! What a node decides, from what it finds.
 
 use super::*;
-use quorate_catalog::{CatalogCommand, CatalogState, Change, MembersEdit, PluginToPublish};
+use quorate_catalog::{CatalogCommand, CatalogState, Change, MembersEdit, NewGroup, PluginToPublish};
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
 use quorate_replica::ports::{AppliedPoint, GroupLimits};
 use quorate_types::{
@@ -84,7 +84,7 @@ impl Node {
         }
         node.change(Change::PublishPlugin(plugin(1)));
         node.change(Change::PublishPlugin(plugin(2)));
-        node.change(Change::CreateGroup {
+        node.change(Change::CreateGroup(NewGroup {
             name: "acme/a".parse().expect("a name"),
             plugin: plugin(1).reference,
             nodes: (1..=3).map(NodeId).collect(),
@@ -93,7 +93,7 @@ impl Node {
             limits: GroupLimits::default(),
             checkpoints: CheckpointMode::Inline,
             freeze_after_traps: 0,
-        });
+        }));
         node
     }
 
@@ -139,6 +139,7 @@ impl Node {
     fn decide(&mut self, is_fresh: bool) -> Vec<ControlEffect> {
         let mut effects = Vec::new();
         let view = View {
+            wall_ms: 0,
             node: self.id,
             catalog: &self.catalog,
             is_fresh,
@@ -587,7 +588,7 @@ fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
     node.reads.remove(&NodeId(3));
     assert_eq!(node.changes_cluster(), None, "it may be older");
     node.reads.extend(third.map(|reads| (NodeId(3), reads)));
-    let Some(Change::RaiseLevel { level, cluster, readers }) = node.changes_cluster() else {
+    let Some(Change::RaiseLevel { level, cluster, readers, is_new: false }) = node.changes_cluster() else {
         panic!("all read it")
     };
     assert_eq!((level, readers.len()), (Level::AUTOMATIC_MAX, 4));

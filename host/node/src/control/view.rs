@@ -12,6 +12,8 @@ use std::{
 pub struct View<'a> {
     /// This node.
     pub node: NodeId,
+    /// Its wall clock, in milliseconds since the Unix epoch.
+    pub wall_ms: u64,
     /// The catalog as this node has applied it.
     pub catalog: &'a CatalogState,
     /// Whether that is as new as the [`Refresh`](super::ControlEffect::Refresh) that this answers.

@@ -7,6 +7,7 @@
 
 mod allowance;
 mod division;
+mod eviction;
 mod fullness;
 mod giving_way;
 mod management;
@@ -15,6 +16,7 @@ mod meter;
 mod parts;
 
 pub use division::Division;
+pub use eviction::Eviction;
 pub use fullness::{Fullness, StoredStep, can_be_full};
 pub use giving_way::{Load, decide_who_gives_way};
 pub use management::{Admitted, ManagementQueue};

@@ -70,7 +70,7 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
-        // First of all: what a session knows it tells, whatever has become of the group since.
+        // Checked first, so that a cached result is returned even if the group is now frozen.
         if let Some(answered) = self.of_entry.answer(self.sessions, &self.start.limits, task) {
             // A machine never hears of tasks that are about a session alone.
             if matches!(task, Task::Once(..)) {

@@ -25,7 +25,8 @@ pub struct ActivationRecord {
     pub index: u64,
     /// When, by the leader's stamp.
     pub time_ms: u64,
-    /// Why the group runs what it ran before; none: it runs the plugin from there on.
+    /// Why the group runs what it ran before; none: it runs the plugin from there on. The text is stored
+    /// in the applied point, so rewording it changes replicated bytes.
     pub failure: Option<String>,
 }
 

@@ -44,9 +44,7 @@ enum Requested<'a> {
 fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<StateMigration, String> {
     if before.kind() != next.kind() {
         let (before, next) = (before.kind(), next.kind());
-        return Err(format!(
-            "the new version is a {next} machine, but the group has the state of a {before} machine"
-        ));
+        return Err(format!("it is a {next} machine, and the group has the state of a {before} machine"));
     }
     let (from, to) = (before.state_version(), next.state_version());
     if from == to {
@@ -55,8 +53,7 @@ fn migration(before: &dyn Plugin, next: &dyn Plugin, whole: bool) -> Result<Stat
         Ok(StateMigration::Migrate { from })
     } else {
         Err(format!(
-            "the plugin uses state version {to} and the group has state version {from}, but the plugin \
-             does not export `upgrade`"
+            "its state has version {to}, the group's has version {from}, and it does not export `upgrade`"
         ))
     }
 }
@@ -156,7 +153,7 @@ impl Replica {
             // Told twice, or of one that another has overtaken: what came of the last one stays what is
             // known.
             let record = ActivationRecord {
-                failure: Some(format!("upgrade {} of the group was already activated", last.number)),
+                failure: Some(format!("upgrade {} of the group was activated before", last.number)),
                 ..with(None).1.as_ref().clone()
             };
             let mut result = self.ordered(point, digest)?;

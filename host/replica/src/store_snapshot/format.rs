@@ -18,11 +18,11 @@ use std::{
 const MAGIC: [u8; MAGIC_BYTES] = *b"quorkv\0\x01";
 const MAGIC_BYTES: usize = 8;
 /// What stands before the pairs of a block: their length and their checksum.
-const BLOCK_HEADER_BYTES: usize = 8;
+pub(super) const BLOCK_HEADER_BYTES: usize = 8;
 const END_BYTES: usize = 16;
 /// The most a block may claim to hold: more than the largest pair any group allows, little enough to be read
 /// at once.
-const BLOCK_BYTES_MAX: u32 = 64 << 20;
+pub(super) const BLOCK_BYTES_MAX: u32 = 64 << 20;
 
 /// How far a stream has come that is being written.
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,6 +70,11 @@ impl Block {
         let mut block = BytesMut::with_capacity(BLOCK_HEADER_BYTES.saturating_add(bytes));
         block.put_bytes(0, BLOCK_HEADER_BYTES);
         Self { bytes: block, pairs: 0 }
+    }
+
+    /// A block of so many encoded pairs, which follow [`BLOCK_HEADER_BYTES`] of space for its header.
+    pub(super) fn of_encoded(bytes: BytesMut, pairs: u64) -> Self {
+        Self { bytes, pairs }
     }
 
     /// Adds a pair. The lengths fit, or the block's does not.

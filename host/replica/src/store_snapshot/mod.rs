@@ -3,6 +3,7 @@
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub(crate) mod pairs;
 mod stream;
 #[cfg(test)]
 mod tests;

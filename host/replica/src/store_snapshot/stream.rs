@@ -117,6 +117,11 @@ impl StoreStream {
         Ok(true)
     }
 
+    /// Whether the current piece is a block of pairs, and not the beginning or the end.
+    pub(super) fn is_at_block(&self) -> bool {
+        matches!(&self.next.follows, Follows::PairsFrom(key) if !key.is_empty())
+    }
+
     /// The piece that was made last.
     pub(super) fn piece(&self) -> &Bytes {
         &self.piece

@@ -110,7 +110,7 @@ fn a_plugin_that_leaves_some_of_the_state_unread_does_not_get_it() {
     let mut host = host(MachineKind::Memory, &[0]);
     host.apply(&["add a 1", "half-load"]);
     let failure = record(&host.append(activation(true))).failure.clone().expect("it is refused");
-    assert!(failure.contains("did not read the entire saved state"), "{failure}");
+    assert!(failure.contains("did not read the state to its end"), "{failure}");
     assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"));
     assert_eq!(host.get("a"), "1");
     is_the_same_everywhere(&mut host);
@@ -177,7 +177,7 @@ fn a_plugin_that_cannot_take_the_state_over_is_not_asked() {
         host.apply(&["add a 1"]);
         let result = host.append(activate(3, digest(0)));
         let failure = record(&result).failure.clone().expect("it knows no versions");
-        assert!(failure.contains("uses state version 0 and the group has state version 2"), "{failure}");
+        assert!(failure.contains("its state has version 0, the group's has version 2"), "{failure}");
         assert_eq!(host.replica.plugin_digest(), digest(2));
         assert_eq!(text(&host.apply_one("add a 1")), "2");
         is_the_same_everywhere(&mut host);

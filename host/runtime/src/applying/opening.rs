@@ -162,6 +162,8 @@ impl ReplicaOpener {
         // The mailbox is set once, here.
         let _ = shared.apply.set(Arc::downgrade(&apply));
         shared.set_checkpoint_mode(checkpoint_mode);
+        // Overdue timers must not fire before the control task has checked whether the group is paused.
+        shared.set_paused(!shared.group.is_catalog());
         self.registry.insert(Arc::new(LocalReplica { shared, apply }));
         self.handles.inbox.feedback(inputs);
         Ok(())

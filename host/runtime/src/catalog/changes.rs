@@ -30,6 +30,15 @@ impl Catalog {
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
         self.requests.router.entered(deadline).await?;
+        // Older nodes cannot parse a detached name, and would reach a different outcome.
+        let is_detached = self
+            .cluster
+            .catalog_state()
+            .group_name_in(&change)
+            .is_some_and(|name| name.detached_id().is_some());
+        if is_detached {
+            self.require_finalized(Level::BACKUPS, "retaining deleted groups", deadline).await?;
+        }
         let command = self.command(change).encode();
         let mut named = None;
         // Connected peers include the replacements of listed nodes.
@@ -233,6 +242,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::NameTaken { name, .. } => RequestError::NameTaken { name },
         CatalogError::NothingBefore { name } => RequestError::NothingToRollBack { name },
         CatalogError::ChangeInProgress { name } => RequestError::ChangeInProgress { name },
+        CatalogError::NotUndeletable { name } => RequestError::UndeleteRefused { name },
         CatalogError::NoUpgrade { name } => RequestError::NoUpgrade { name },
         CatalogError::KindChanged { group, reference } => RequestError::UpgradeRefused {
             name: group,
@@ -256,6 +266,8 @@ fn catalog_error(error: CatalogError) -> RequestError {
             RequestError::QuotaExceeded { quota, max: Some(max), why }
         }
         CatalogError::OtherFolder { .. }
+        | CatalogError::ImportIncomplete { .. }
+        | CatalogError::TokenConflict { .. }
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
         | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { why },

@@ -11,7 +11,8 @@ use crate::{
 use quorate_catalog::Group;
 use quorate_node::{
     control::ControlInput,
-    opening::{NotOpened, ReplicaSpec},
+    importing::open_failure,
+    opening::{NotOpened, ReplicaSpec, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_storage::{DataFolder, NewReplica, RaftBatch};
@@ -61,11 +62,7 @@ impl Hosting {
     }
 
     pub(super) async fn create(&self, group: Group, replica: ReplicaId) {
-        let new = if group.is_founder(replica) {
-            NewReplica::bootstrap(group.id, replica, group.founders.clone())
-        } else {
-            NewReplica::joining(group.id, replica)
-        };
+        let new = NewReplica::from_start(new_log(&group, replica));
         let plugin = (!group.is_witness(replica)).then_some(group.digest);
         let mut batch = RaftBatch::new();
         batch.create(NewReplica { plugin, ..new });
@@ -85,9 +82,11 @@ impl Hosting {
         if self.stopping.is_cancelled() {
             return;
         }
-        let (id, name) = (group.id, group.name.clone());
+        let (id, name, phase) = (group.id, group.name.clone(), group.phase.clone());
         let opened = match plugin {
-            Some(plugin) => self.open_with_plugin(group, plugin).await,
+            Some(plugin) => {
+                self.open_with_plugin(group, plugin).await.map_err(|failure| open_failure(&phase, failure))
+            }
             None => {
                 let opener = self.opener.clone();
                 opened(spawn_blocking(move || opener.open_witness(&group)).await)

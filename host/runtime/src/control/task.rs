@@ -117,6 +117,7 @@ impl ControlTask {
         let catalog = self.cluster.catalog_state();
         self.follow(&catalog);
         let view = View {
+            wall_ms: clock::now().wall_ms,
             node: self.cluster.node(),
             catalog: &catalog,
             is_fresh,
@@ -154,6 +155,11 @@ impl ControlTask {
         for replica in self.registry.all() {
             if let Some(group) = catalog.group(replica.shared.group) {
                 replica.shared.set_checkpoint_mode(group.checkpoints);
+                replica.shared.set_paused(catalog.is_paused(&group.name));
+                if group.phase.is_deleted() {
+                    // Repeated, because a watch may have resolved the name just before the deletion.
+                    replica.shared.events.end();
+                }
             }
         }
     }

@@ -5,7 +5,7 @@ use crate::{
     catalog::Catalog,
     plugins::{PluginBytes, PluginCache, PluginFailure, Preferences},
 };
-use quorate_types::{ExecutionVersion, Level, PluginDigest};
+use quorate_types::{CodeId, ExecutionVersion, Level, PluginDigest};
 use std::sync::Arc;
 use tokio::time::timeout;
 
@@ -17,6 +17,17 @@ pub(crate) struct ExecutionChoice {
 }
 
 impl ExecutionChoice {
+    /// The state version of a plugin, which is fetched and compiled if necessary.
+    pub(crate) async fn state_version(&self, code: CodeId, deadline: Deadline) -> Result<u32, RequestError> {
+        self.of(code.plugin, deadline).await?;
+        let plugin = self
+            .plugins
+            .get(code)
+            .await
+            .map_err(|error| RequestError::InvalidArgument { what: "the plugin", why: error.to_string() })?;
+        Ok(plugin.state_version())
+    }
+
     pub(super) async fn of(
         &self,
         plugin: PluginDigest,

@@ -1,5 +1,6 @@
 //! Groups: created where there is room, found by name, shown, deleted.
 
+mod deletion;
 mod execution_choice;
 mod node_choice;
 
@@ -16,10 +17,11 @@ use crate::{
     requests::{Requests, Router},
     view::{CreateGroup, GroupView},
 };
-use quorate_catalog::{Allowed, CatalogReply, Change, Group, catalog_group};
+use quorate_catalog::{Allowed, CatalogReply, Change, Group, NewGroup, catalog_group};
 use quorate_consensus::{Order, Request};
 use quorate_types::{
-    CheckpointMode, GroupId, GroupLimits, GroupName, Level, MachineKind, NodeId, PluginReference,
+    CheckpointMode, GroupId, GroupLimits, GroupName, Level, MachineKind, NodeId, PluginDigest,
+    PluginReference,
 };
 use std::{
     collections::BTreeSet,
@@ -31,7 +33,7 @@ use std::{
 };
 
 /// Replicas of a group whose creator does not say how many.
-const REPLICAS_DEFAULT: usize = 3;
+pub(crate) const REPLICAS_DEFAULT: usize = 3;
 /// The longest wait for the catalog when groups are listed.
 pub(crate) const CATALOG_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -74,8 +76,49 @@ impl Groups {
     ///
     /// # Errors
     /// When the name is taken, the plugin is not published, or the nodes do not suffice.
-    pub async fn create(&self, create: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
-        let asked = create.clone();
+    pub async fn create(&self, asked: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
+        self.published(&asked.plugin, deadline).await?;
+        if self.cluster.catalog_state().group_named(&asked.name).is_some() {
+            // What this node has applied may be old, and that group be deleted by now.
+            self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        }
+        if let Some(group) = self.cluster.catalog_state().group_named(&asked.name).cloned() {
+            return self.created_before(&asked, &group, deadline).await;
+        }
+        let change = Change::CreateGroup(self.place(asked.clone(), deadline).await?);
+        let changed = match self.catalog.change(change, deadline).await {
+            // By another node, of which this one had not heard.
+            Err(RequestError::NameTaken { name }) => {
+                let group = self.catalog.find_group(&name, deadline).await?;
+                return self.created_before(&asked, &group, deadline).await;
+            }
+            changed => changed?,
+        };
+        let CatalogReply::Group(group) = changed else {
+            return Err(RequestError::unexpected_reply());
+        };
+        tracing::info!(group = %group.name, id = %group.id, plugin = %group.plugin, "group created");
+        self.wait_for_leader(&group, deadline).await?;
+        Ok(self.catalog.group_view(&group))
+    }
+
+    async fn published(
+        &self,
+        plugin: &PluginReference,
+        deadline: Deadline,
+    ) -> Result<(MachineKind, PluginDigest), RequestError> {
+        let found = self
+            .catalog
+            .find(deadline, |state| state.plugin(plugin).map(|plugin| (plugin.kind, plugin.digest)));
+        found.await?.ok_or_else(|| plugin_not_found(plugin))
+    }
+
+    /// Chooses the nodes and the remaining settings of a new group.
+    pub(crate) async fn place(
+        &self,
+        create: CreateGroup,
+        deadline: Deadline,
+    ) -> Result<NewGroup, RequestError> {
         let CreateGroup {
             name,
             plugin,
@@ -88,18 +131,7 @@ impl Groups {
             checkpoints,
             freeze_after_traps,
         } = create;
-        let published = self
-            .catalog
-            .find(deadline, |state| state.plugin(&plugin).map(|plugin| (plugin.kind, plugin.digest)))
-            .await?;
-        let (kind, digest) = published.ok_or_else(|| plugin_not_found(&plugin))?;
-        if self.cluster.catalog_state().group_named(&name).is_some() {
-            // What this node has applied may be old, and that group be deleted by now.
-            self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        }
-        if let Some(group) = self.cluster.catalog_state().group_named(&name).cloned() {
-            return self.created_before(&asked, &group, deadline).await;
-        }
+        let (kind, digest) = self.published(&plugin, deadline).await?;
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }
@@ -128,30 +160,7 @@ impl Groups {
         if limits.timer_retry_ms_max > 0 {
             self.catalog.require_finalized(Level::SAFEGUARDS, "retrying timers", deadline).await?;
         }
-        let change = Change::CreateGroup {
-            name,
-            plugin,
-            nodes,
-            witnesses,
-            execution,
-            limits,
-            checkpoints,
-            freeze_after_traps,
-        };
-        let changed = match self.catalog.change(change, deadline).await {
-            // By another node, of which this one had not heard.
-            Err(RequestError::NameTaken { name }) => {
-                let group = self.catalog.find_group(&name, deadline).await?;
-                return self.created_before(&asked, &group, deadline).await;
-            }
-            changed => changed?,
-        };
-        let CatalogReply::Group(group) = changed else {
-            return Err(RequestError::unexpected_reply());
-        };
-        tracing::info!(group = %group.name, id = %group.id, plugin = %group.plugin, "group created");
-        self.wait_for_leader(&group, deadline).await?;
-        Ok(self.catalog.group_view(&group))
+        Ok(NewGroup { name, plugin, nodes, witnesses, execution, limits, checkpoints, freeze_after_traps })
     }
 
     /// What a request to create a group comes to that exists: the same as the first time, if it is the same
@@ -210,21 +219,6 @@ impl Groups {
         }
         let change = Change::SetCheckpoints { name: name.clone(), checkpoints: mode };
         self.catalog.change_group(change, deadline).await
-    }
-
-    /// Deletes a group and its data on every node.
-    ///
-    /// # Errors
-    /// When there is no such group, or nobody leads the catalog.
-    pub async fn delete(&self, name: &GroupName, deadline: Deadline) -> Result<GroupId, RequestError> {
-        let change = Change::DeleteGroup { name: name.clone() };
-        match self.catalog.change(change, deadline).await? {
-            CatalogReply::GroupDeleted(tombstone) => {
-                tracing::info!(group = %name, id = %tombstone.id, "group deleted");
-                Ok(tombstone.id)
-            }
-            _ => Err(RequestError::unexpected_reply()),
-        }
     }
 
     /// One group, with the replica this node holds of it.
@@ -314,7 +308,9 @@ impl Groups {
 /// Whether a group is what this request would have created.
 fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
     let fits = |are_witnesses: bool, count: Option<usize>, named: &[NodeId]| {
-        let members = group.founders.iter().filter(|member| member.role.is_witness() == are_witnesses);
+        // An imported group has only one founder.
+        let first = if group.origin.is_some() { &group.members } else { &group.founders };
+        let members = first.iter().filter(|member| member.role.is_witness() == are_witnesses);
         let nodes: BTreeSet<NodeId> = members.map(|member| member.node).collect();
         if named.is_empty() {
             count.is_none_or(|count| count == nodes.len())

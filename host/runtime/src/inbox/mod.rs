@@ -40,6 +40,8 @@ pub(crate) enum ShardItem {
     Statuses(oneshot::Sender<Vec<ReplicaStatus>>),
     /// Asks what the shard does, and which replicas are behind.
     Survey(oneshot::Sender<Survey>),
+    /// Asks how many bytes the log holds keep in each group.
+    HeldLogs(oneshot::Sender<Vec<(GroupId, u64)>>),
     /// Closes a replica and has it removed.
     Retire(Retirement),
 }
@@ -198,22 +200,21 @@ impl ShardInbox {
 
     /// Asks how all replicas are. The answer never comes when the node shuts down.
     pub(crate) fn statuses(&self) -> oneshot::Receiver<Vec<ReplicaStatus>> {
-        let (sender, receiver) = oneshot::channel();
-        let mut waiting = self.waiting.lock();
-        if !waiting.stopped {
-            waiting.items.push(ShardItem::Statuses(sender));
-        }
-        self.waiting.wake(waiting);
-        receiver
+        self.ask(ShardItem::Statuses)
     }
 
     /// Asks what the shard does, and which replicas are behind. The answer never comes when the node shuts
     /// down.
     pub(crate) fn survey(&self) -> oneshot::Receiver<Survey> {
+        self.ask(ShardItem::Survey)
+    }
+
+    /// Asks the shard a question. There is no answer during shutdown.
+    pub(crate) fn ask<T>(&self, question: fn(oneshot::Sender<T>) -> ShardItem) -> oneshot::Receiver<T> {
         let (sender, receiver) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         if !waiting.stopped {
-            waiting.items.push(ShardItem::Survey(sender));
+            waiting.items.push(question(sender));
         }
         self.waiting.wake(waiting);
         receiver

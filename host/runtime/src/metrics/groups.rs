@@ -4,6 +4,7 @@ use super::{Family, Labels, NodeMetrics};
 use crate::{
     cluster::is_majority_gone, counters::label, inbox::Survey, replicas::LocalReplica, view::ReplicaState,
 };
+use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaLag;
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{
@@ -51,12 +52,22 @@ impl Counts {
 
 impl NodeMetrics {
     pub(super) fn replicas(&self, survey: Option<&Survey>) -> Vec<Family> {
-        let replicas = self.registry.all();
+        // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
+        let catalog = self.cluster.catalog_state();
+        let replicas = self.registry.all_that(|replica| !catalog.is_detached(replica.shared.group));
+        let survey = survey.map(|(work, lags)| (*work, reported_lags(&catalog, lags)));
+        let survey = survey.as_ref();
         let mut counts = Counts::of(&replicas, &self.cluster.reachable());
-        for witness in self.registry.witnesses() {
+        for witness in
+            self.registry.witnesses().into_iter().filter(|witness| !catalog.is_detached(witness.group))
+        {
             if witness.failure().is_some() { counts.failed += 1 } else { counts.running += 1 }
         }
-        self.views.not_running().iter().for_each(|(_, _, state)| counts.add(state));
+        self.views
+            .not_running()
+            .iter()
+            .filter(|(group, ..)| !catalog.is_detached(*group))
+            .for_each(|(_, _, state)| counts.add(state));
         let states = [("running", counts.running), ("starting", counts.starting), ("failed", counts.failed)];
         let mut families = vec![
             Family::gauges(
@@ -158,4 +169,16 @@ fn shard((work, lags): &Survey, without_majority: u64) -> Vec<Family> {
             most(|lag| lag.follower_max),
         ),
     ]
+}
+
+/// The lags of the groups in service. A follower that has acknowledged nothing lags only by its group's own entries, and
+/// not by the indexes that a restore skipped.
+fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag> {
+    let corrected = |lag: &ReplicaLag| {
+        let skipped =
+            catalog.group(lag.group).and_then(|group| group.origin.as_ref()).map_or(0, |origin| origin.index);
+        let own = |entries: u64| entries.checked_sub(skipped).unwrap_or(entries);
+        ReplicaLag { follower_max: own(lag.follower_max), unapplied: own(lag.unapplied), ..*lag }
+    };
+    lags.iter().filter(|lag| !catalog.is_detached(lag.group)).map(corrected).collect()
 }

@@ -74,7 +74,9 @@ impl CatchUp {
             sleep(RETRY_PAUSE).await;
         }
         let catalog = self.cluster.catalog_state();
-        let own = catalog.groups().filter(|group| group.replica_on(self.cluster.node()).is_some());
+        // An import may wait for its client indefinitely, and a deleted group serves no clients.
+        let active = catalog.groups().filter(|group| group.phase.is_active());
+        let own = active.filter(|group| group.replica_on(self.cluster.node()).is_some());
         let mut behind: Vec<GroupId> = own.map(|group| group.id).collect();
         loop {
             self.behind.store(behind.len(), Ordering::Relaxed);

@@ -39,7 +39,7 @@ impl Nodes {
         let catalog = self.cluster.catalog_state();
         let mut version =
             ClusterVersion { level: catalog.level(), blockers: Vec::new(), groups: BTreeMap::new() };
-        for group in catalog.groups() {
+        for group in catalog.groups().filter(|group| group.phase.is_active()) {
             *version.groups.entry(group.execution).or_default() += 1;
         }
         if !version.is_finalized() {

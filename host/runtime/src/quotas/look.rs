@@ -5,13 +5,13 @@ use crate::{
     Deadline, clock,
     replicas::{Caller, LocalReplica},
 };
-use quorate_catalog::{CatalogState, Tenant, catalog_group};
+use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
 use quorate_node::{
     applying::ApplyInput,
-    quotas::{Fullness, Measuring, Meter, Parts, can_be_full},
+    quotas::{Eviction, Fullness, Measuring, Meter, Parts, can_be_full},
 };
 use quorate_types::{
-    MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
+    GroupName, MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
@@ -26,7 +26,7 @@ struct Known {
     looked: Duration,
     parts: Parts,
     /// For the quotas on stored bytes and on plugin memory.
-    fullness: BTreeMap<TenantName, (Fullness, Fullness)>,
+    fullness: BTreeMap<TenantName, (Fullness, Fullness, Eviction)>,
     measuring: Measuring,
 }
 
@@ -65,7 +65,11 @@ impl TenantQuotas {
         self.uploads.set_weights(weights.clone());
         self.inbox.set_weights(weights);
         limit(&state, &known.parts, now, &meters);
-        fill(&state, known, now, &leading);
+        for group in fill(&state, known, now, &leading) {
+            // A failure is retried at the next look.
+            let evict = Change::Lifecycle(LifecycleChange::Evict(group));
+            let _ = self.catalog.change(evict, Deadline::after(TELL_TIMEOUT)).await;
+        }
         self.note_remote_activity().await;
     }
 
@@ -90,7 +94,7 @@ impl TenantQuotas {
         }
         let replicas = self.registry.all_that(|replica| replica.shared.kind == MachineKind::Memory);
         let mut sums = BTreeMap::<&str, u64>::new();
-        for replica in &replicas {
+        for replica in replicas.iter().filter(|replica| !state.is_detached(replica.shared.group)) {
             let full = replica.shared.progress().applied.full;
             *sums.entry(replica.shared.info.name.tenant()).or_default() +=
                 full.map_or(0, |full| full.current_bytes());
@@ -173,16 +177,24 @@ fn limit(state: &CatalogState, parts: &Parts, now: Duration, meters: &[(String, 
 }
 
 /// Marks groups as full while their tenant exceeds its quota on stored bytes or, for memory machines, on plugin memory.
-fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leading) {
+/// Returns the deleted groups that must be purged to free storage.
+fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leading) -> Vec<GroupName> {
+    let mut evicting = Vec::new();
     known.fullness.retain(|tenant, _| leading.contains_key(tenant));
-    let Some(shares) = known.parts.shares(now) else { return };
+    let Some(shares) = known.parts.shares(now) else { return evicting };
     for (tenant, groups) in leading {
         let record = state.access().tenant(tenant.as_str());
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
-        let (of_storage, of_memory) = known.fullness.entry(tenant.clone()).or_default();
+        let (of_storage, of_memory, eviction) = known.fullness.entry(tenant.clone()).or_default();
         let storage = of_storage.look(share.stored, record.quotas.stored_bytes_max);
         let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
         let memory = of_memory.look(in_memory, record.quotas.per_node_max.memory_bytes);
+        // Full groups stay full until the tenant is somewhat below its quota.
+        let has_full_group = groups.iter().any(|group| group.shared.progress().applied.full.is_some());
+        let needs_storage = record.quotas.stored_bytes_max.is_some_and(|max| share.stored.measured > max)
+            || (has_full_group && storage.is_full.is_none());
+        let candidate = needs_storage.then(|| state.deleted_groups(tenant.as_str()).into_iter().next());
+        evicting.extend(eviction.measure(candidate.flatten()));
         for group in groups.iter().filter(|group| can_be_full(group.shared.kind, state.level())) {
             let step = match group.shared.kind {
                 MachineKind::Store => storage,
@@ -203,4 +215,5 @@ fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leadin
             }
         }
     }
+    evicting
 }

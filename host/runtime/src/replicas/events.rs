@@ -178,6 +178,12 @@ impl Events {
         *self.watched() = None;
     }
 
+    /// Whether replication to this replica has stalled.
+    pub(crate) fn is_stalled(&self) -> bool {
+        let _watched = self.watched();
+        self.is_stalled.load(Ordering::Relaxed)
+    }
+
     /// Ends all watches and refuses new ones while replication has stalled, so that clients move to another node.
     pub(crate) fn set_stalled(&self, is_stalled: bool) {
         let mut watched = self.watched();

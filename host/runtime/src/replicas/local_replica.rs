@@ -25,7 +25,7 @@ use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, NodeId, Replic
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
-        atomic::{AtomicBool, AtomicU64},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -67,6 +67,8 @@ pub(crate) struct ReplicaShared {
     pub(crate) kind: MachineKind,
     /// The way in which the replica proposes checkpoints while it leads, as apply was last told.
     checkpoint_mode: Mutex<CheckpointMode>,
+    /// Whether the apply worker was last told to hold the timers.
+    is_paused: AtomicBool,
     /// Entries that ask something of the machine between two comparisons of the replicas.
     pub(crate) check_entries: u64,
     node: NodeId,
@@ -115,6 +117,7 @@ impl ReplicaShared {
             command_bytes_max: AtomicU64::new(limits.command_bytes_max),
             kind,
             checkpoint_mode: Mutex::default(),
+            is_paused: AtomicBool::new(false),
             check_entries,
             node,
             snapshots,
@@ -166,6 +169,13 @@ impl ReplicaShared {
         if *told != mode {
             *told = mode;
             self.tell_apply(ApplyInput::CheckpointMode(mode));
+        }
+    }
+
+    /// Holds or releases the group's timers.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        if self.is_paused.swap(is_paused, Ordering::Relaxed) != is_paused {
+            self.tell_apply(ApplyInput::Paused(is_paused));
         }
     }
 

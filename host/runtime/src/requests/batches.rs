@@ -66,7 +66,7 @@ struct Batch {
     unanswered: usize,
     /// When they came, if it is measured how long they take.
     begun: Option<std::time::Instant>,
-    /// Has the requests forgotten with this.
+    /// Unregisters the waiters when dropped.
     _waiting: Waiting,
 }
 
@@ -192,8 +192,8 @@ impl Batches {
         refused
     }
 
-    /// What became of commands, as soon as that is known of some. Waits for ever while there are none. Given
-    /// up, it loses nothing.
+    /// What became of commands, as soon as that is known of some. Waits for ever while there are none. This
+    /// method is cancellation safe.
     pub async fn next(&mut self) -> Vec<BatchedOutcome> {
         loop {
             let mut outcomes = tokio::select! {

@@ -1,6 +1,6 @@
 //! Keeps what a node knows of rights up to date while nobody calls.
 
-use super::{CONFIRM_WAIT_MAX, Rights, pauses::Pauses};
+use super::{CONFIRM_WAIT_MAX, Rights};
 use crate::{Deadline, NodeConfig, blocking::run_blocking, clock};
 use quorate_catalog::{AccessChange, Change};
 use quorate_tls::TlsSettings;
@@ -16,7 +16,7 @@ impl Rights {
     /// token, for as long as the node runs.
     pub(crate) async fn keep_fresh(self: Arc<Self>, stopping: CancellationToken) {
         let keep = async {
-            let (mut is_told, mut pauses) = (false, Pauses::default());
+            let mut is_told = false;
             loop {
                 self.confirmed.keep().await;
                 if self.confirmed.is_there() && !std::mem::replace(&mut is_told, true) {
@@ -24,7 +24,6 @@ impl Rights {
                 }
                 self.keep_security().await;
                 self.tell_security().await;
-                pauses.tell(&self.state(), &self.catalog.registry);
                 tokio::time::sleep(LOOK_INTERVAL).await;
             }
         };

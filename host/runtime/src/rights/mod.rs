@@ -5,7 +5,6 @@
 
 mod confirmed;
 mod fresh;
-mod pauses;
 mod refusals;
 mod strangers;
 mod tenants;

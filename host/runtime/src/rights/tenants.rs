@@ -181,7 +181,12 @@ impl Tenants {
     ) -> Result<CatalogReply, RequestError> {
         let level = change.level();
         if level > Level::AUTOMATIC_MAX {
-            self.catalog.require_finalized(level, "this quota", deadline).await?;
+            let feature = match change {
+                AccessChange::ChangeTenant { .. } => "this quota",
+                AccessChange::ImportTokens(_) => "restoring tokens",
+                _ => "this role",
+            };
+            self.catalog.require_finalized(level, feature, deadline).await?;
         }
         let what = match level {
             Level::TENANTS => "tenants and tokens",

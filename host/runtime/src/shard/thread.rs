@@ -254,11 +254,12 @@ impl Stepped {
         if let Some(config) = config::changed(&mut thread.config) {
             thread.shard.set_log_margin(config.log_margin_entries);
         }
-        let (mut statuses, mut retired) = (Vec::new(), Vec::new());
+        let (mut statuses, mut held_logs, mut retired) = (Vec::new(), Vec::new(), Vec::new());
         for item in items.drain(..) {
             match item {
                 ShardItem::Input(input) => inputs.push(input),
                 ShardItem::Statuses(reply) => statuses.push(reply),
+                ShardItem::HeldLogs(reply) => held_logs.push(reply),
                 ShardItem::Survey(reply) => {
                     // The caller may have gone.
                     let _ = reply.send((thread.shard.work(), thread.shard.lags().collect()));
@@ -309,6 +310,9 @@ impl Stepped {
         for reply in statuses {
             // The caller may have gone.
             let _ = reply.send(thread.shard.statuses().collect());
+        }
+        for reply in held_logs {
+            let _ = reply.send(thread.shard.held_logs());
         }
         true
     }

@@ -159,6 +159,8 @@ impl RunningNode {
         tasks.spawn(node.parts.node.quotas.clone().have_busy_tenants_give_way(stopping.clone()));
         tasks.spawn(node.parts.node.rights.refusals.clone().keep(stopping.clone()));
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
+        let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(holds));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }

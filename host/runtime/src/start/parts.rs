@@ -4,10 +4,12 @@ use super::shared::Shared;
 use crate::{
     NodeHandle,
     applying::{ApplyHandles, ReplicaOpener},
+    backups::{Backups, Holds, TransferPool},
     catalog::Catalog,
     clock,
     control::{ControlTask, HeldPlugins, Hosting},
     groups::{ExecutionChoice, Groups, NodeChoice},
+    imports::Imports,
     leadership::Leadership,
     members::Members,
     metrics::NodeMetrics,
@@ -163,6 +165,21 @@ impl Shared {
         });
         let refusals = Arc::new(RefusalTrail::new(folder.clone(), self.metrics.clone()));
         let rights = Rights::new(cluster.clone(), catalog.clone(), folder.clone(), refusals, self.security);
+        let groups = Arc::new(Groups {
+            cluster: cluster.clone(),
+            catalog: catalog.clone(),
+            requests: requests.clone(),
+            router: router.clone(),
+            views: views.clone(),
+            choice: NodeChoice { cluster: cluster.clone(), started: clock::monotonic() },
+            execution: ExecutionChoice {
+                catalog: catalog.clone(),
+                plugins: plugins.clone(),
+                bytes: bytes.clone(),
+            },
+            quotas: quotas.clone(),
+            has_caught_up: AtomicBool::new(false),
+        });
         Node {
             config: self.live_config.clone(),
             reloader: Reloader::new(ReloadTargets {
@@ -180,20 +197,25 @@ impl Shared {
             traces: self.traces.clone(),
             quotas: quotas.clone(),
             requests: requests.clone(),
-            groups: Groups {
-                cluster: cluster.clone(),
+            imports: Imports {
                 catalog: catalog.clone(),
-                requests: requests.clone(),
-                router: router.clone(),
-                views: views.clone(),
-                choice: NodeChoice { cluster: cluster.clone(), started: clock::monotonic() },
-                execution: ExecutionChoice {
-                    catalog: catalog.clone(),
-                    plugins: plugins.clone(),
-                    bytes: bytes.clone(),
-                },
+                groups: groups.clone(),
                 quotas: quotas.clone(),
-                has_caught_up: AtomicBool::new(false),
+                control: control.clone(),
+                folder: folder.clone(),
+                background: self.background.clone(),
+                uploading: Default::default(),
+            },
+            groups,
+            backups: Backups {
+                transfers: Arc::new(TransferPool::new(self.live_config.clone(), self.background.clone())),
+                holds: Arc::new(Holds::new(self.inbox.clone())),
+                catalog: catalog.clone(),
+                router: router.clone(),
+                store: folder.raft(),
+                plugins: bytes.clone(),
+                engine_fingerprint: engine.fingerprint().as_str().to_owned(),
+                audit: Default::default(),
             },
             members: Members {
                 cluster: cluster.clone(),

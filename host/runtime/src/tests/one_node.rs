@@ -212,7 +212,10 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
         node.groups.resolve(&allowed("acme/none"), soon()).await.map_err(reason),
         Err("GROUP_NOT_FOUND")
     );
-    assert_eq!(node.groups.delete(&name("acme/none"), soon()).await.map_err(reason), Err("GROUP_NOT_FOUND"));
+    assert_eq!(
+        node.groups.delete(&name("acme/none"), true, soon()).await.map_err(reason),
+        Err("GROUP_NOT_FOUND")
+    );
     let catalog = node.requests.submit(GroupId::CATALOG, command("a"), soon()).await.map_err(reason);
     assert_eq!(catalog, Err("GROUP_NOT_FOUND"), "the catalog is not for clients");
 
@@ -271,7 +274,10 @@ async fn a_deleted_group_is_gone_from_the_disk_and_its_name_is_free() {
     let first = cluster.group("acme/counter", counter()).await.id;
     cluster.submit(first, "a").await;
     let node = cluster.node(1);
-    assert_eq!(node.groups.delete(&name("acme/counter"), soon()).await.expect("deleted"), first);
+    assert_eq!(
+        node.groups.delete(&name("acme/counter"), true, soon()).await.expect("deleted"),
+        (first, None)
+    );
     until("the replica is removed", || async { cluster.replica(1, first).await.is_none().then_some(()) })
         .await;
     let gone = node.requests.submit(first, command("a"), soon()).await.map_err(|error| error.reason());
@@ -294,11 +300,12 @@ async fn a_restarted_node_shows_its_replicas_as_running() {
     let group = cluster.group("acme/counter", counter()).await.id;
     cluster.stop(1).await;
     cluster.run(1).await;
-    let replica = until("the replica runs", || async {
-        cluster.replica(1, group).await.filter(|replica| replica.state == ReplicaState::Running)
+    // The log's end and the applied index are sampled at different moments.
+    until("the replica runs with its log", || async {
+        let replica = cluster.replica(1, group).await?;
+        (replica.state == ReplicaState::Running && replica.log_last >= replica.applied).then_some(())
     })
     .await;
-    assert!(replica.log_last >= replica.applied);
     cluster.stop_all().await;
 }
 

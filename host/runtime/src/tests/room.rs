@@ -69,11 +69,13 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
         0,
         "what it had applied can be asked for"
     );
-    node.groups.delete(&name("acme/counter-3"), soon()).await.expect("it goes");
+    node.groups.delete(&name("acme/counter-3"), true, soon()).await.expect("it goes");
     let submitted = waking.await.expect("no panic").expect("an answer, once there was room");
     assert_eq!(count(submitted.outcome), 1);
-    let replica = cluster.replica(1, sleeper).await.expect("the replica");
-    assert_eq!(replica.state, ReplicaState::Running);
+    until("the replica runs", || async {
+        cluster.replica(1, sleeper).await.filter(|replica| replica.state == ReplicaState::Running)
+    })
+    .await;
 
     // A tenant that has more memory than it may keeps what it has, and no further instance for queries alone.
     let acme = || "acme".parse().expect("a name");

@@ -385,7 +385,7 @@ async fn a_group_deleted_while_a_node_is_away_does_not_come_back_with_it() {
     cluster.submit(group, "a1").await;
     cluster.converge(group).await;
     cluster.stop(3).await;
-    cluster.node(1).groups.delete(&name("acme/shelf"), soon()).await.expect("deleted");
+    cluster.node(1).groups.delete(&name("acme/shelf"), true, soon()).await.expect("deleted");
     cluster.run(3).await;
     for number in 1..=3 {
         until("the replica is removed", || async {
@@ -418,7 +418,7 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
     })
     .await;
     cluster.stop(3).await;
-    cluster.node(1).groups.delete(&name("acme/counter"), soon()).await.expect("deleted");
+    cluster.node(1).groups.delete(&name("acme/counter"), true, soon()).await.expect("deleted");
     cluster.stop(1).await;
     cluster.stop(2).await;
     cluster.run(3).await;

@@ -2,6 +2,7 @@
 
 use super::{
     audit::AuditCommand,
+    backup::BackupCommand,
     certificates::CertificatesCommand,
     completions::CompletionsArguments,
     demo::DemoArguments,
@@ -10,6 +11,7 @@ use super::{
     nodes::NodeCommand,
     plugins::PluginCommand,
     query::QueryArguments,
+    replay::ReplayArguments,
     security::ClusterCommand,
     start::{DevArguments, ServeArguments},
     submit::SubmitArguments,
@@ -37,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: OutputFormat,
     /// Filter for the log on standard error: a level (error, warn, info, debug, trace), or levels per
-    /// module, such as `warn,quorate_server=debug`. [default: info for serve, otherwise warn]
+    /// module, such as `warn,quorate_server=debug`. [default: info for serve and backup run, otherwise warn]
     #[arg(long, global = true, value_name = "FILTER")]
     pub(crate) log: Option<String>,
     /// Log format.
@@ -118,16 +120,21 @@ pub(crate) enum Command {
     Query(QueryArguments),
     /// Stream a group's events.
     Watch(WatchArguments),
+    /// Replay a group's archived history offline: list, query, bisect, or test a plugin.
+    Replay(Box<ReplayArguments>),
     /// Inspect, reload, drain and remove nodes.
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Back up and restore groups, tenants and clusters.
+    #[command(subcommand)]
+    Backup(Box<BackupCommand>),
     /// Manage tenants and their quotas.
     #[command(subcommand)]
     Tenant(TenantCommand),
     /// Manage authentication tokens.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Inspect and finalize rolling upgrades, and enable or disable authentication.
+    /// Manage rolling upgrades, authentication and the retention of deleted groups.
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Read the audit log.

@@ -134,7 +134,7 @@ pub(super) async fn activate(arguments: &NodeActivateArguments, output: Output) 
 /// What a node holds, in the order of the groups; the catalog's own last, which only leaves if it votes
 /// there.
 async fn leaving(client: &Client, node: u64) -> Result<Vec<Leaving>, Failure> {
-    let mut groups = client.list_groups(None).await?;
+    let mut groups = client.list_all_groups(None).await?;
     groups.sort_by_key(|group| group.id);
     let catalog = client.describe_group(CATALOG).await?.group;
     let mut all = Vec::new();

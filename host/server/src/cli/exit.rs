@@ -19,21 +19,28 @@ pub(crate) enum Exit {
 
 /// What the exit codes mean, as the help shows it.
 pub(crate) const HELP: &str = "\
+Example, with `quorate dev` running in another terminal:
+  quorate plugin example counter
+  quorate plugin upload demo/counter@1 counter.wasm
+  quorate group create demo/visits --plugin demo/counter@1
+  quorate submit demo/visits 'add 3'
+  quorate query demo/visits get
+
 Exit codes:
   0  success
   1  failure
   2  invalid command line or configuration file
   3  the plugin rejected a command or a query
   4  unknown outcome: the command may or may not have been applied
-  5  the plugin trapped
+  5  the plugin trapped: it crashed or exceeded a limit
 With submit --lines, the most severe code is returned, in this order: 4, 1, 5, 3, 0.
 
 `quorate help errors CODE` explains an error.
 
 Environment:
   QUORATE_SERVER       comma-separated node addresses; overridden by --server
-  QUORATE_TOKEN        the authentication token, if the cluster requires one; overridden by --token-file
-  QUORATE_AUTHORITIES  a file of trusted CA certificates, which enables TLS; overridden by --authorities";
+  QUORATE_TOKEN        the authentication token; overridden by --token-file
+  QUORATE_AUTHORITIES  a file of trusted CAs, which enables TLS; overridden by --authorities";
 
 impl Exit {
     /// The same, or a failure if all was done.

@@ -1,5 +1,7 @@
 //! `quorate group`
 
+pub(super) mod deletion;
+mod fork;
 mod leadership;
 mod members;
 mod pause;
@@ -17,7 +19,7 @@ use super::{
     failure::Failure,
     limits,
     output::Output,
-    report::{GroupDeleted, GroupList, GroupReport, GroupRow, MembersReport, ReplicaReport, UpgradeRow},
+    report::{GroupList, GroupReport, GroupRow, MembersReport, ReplicaReport, UpgradeRow},
     server,
 };
 use clap::{Args, Subcommand};
@@ -38,8 +40,10 @@ pub(crate) enum GroupCommand {
     List(GroupListArguments),
     /// Show details of a group and its replicas.
     Describe(GroupNameArguments),
-    /// Delete a group and all its data. This cannot be undone.
-    Delete(GroupNameArguments),
+    #[command(flatten)]
+    Deletion(deletion::DeletionCommand),
+    /// Copy a running or deleted group into a new group.
+    Fork(Box<fork::ForkArguments>),
     /// Change the execution version or limits of groups.
     Set(settings::GroupSetArguments),
     #[command(flatten)]
@@ -66,7 +70,8 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::Create(arguments) => create(*arguments, output).await,
         GroupCommand::List(arguments) => list(arguments, output).await,
         GroupCommand::Describe(arguments) => describe(&arguments, output).await,
-        GroupCommand::Delete(arguments) => delete(&arguments, output).await,
+        GroupCommand::Deletion(command) => deletion::run(command, output).await,
+        GroupCommand::Fork(arguments) => fork::run(*arguments, output).await,
         GroupCommand::Set(arguments) => settings::run(&arguments, output).await,
         GroupCommand::Snapshots(command) => snapshots::run(command, output).await,
         GroupCommand::Leadership(command) => leadership::run(command, output).await,
@@ -121,6 +126,9 @@ pub(crate) struct GroupListArguments {
     /// Filter by tenant.
     #[arg(long)]
     pub(crate) tenant: Option<String>,
+    /// Include deleted groups and unfinished restores, which are named tenant/name~ID.
+    #[arg(long)]
+    pub(crate) all: bool,
     #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
@@ -155,7 +163,11 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
 async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let tenant = arguments.tenant.as_deref();
-    let mut groups = client.list_groups(tenant).await?;
+    let mut groups = if arguments.all {
+        client.list_all_groups(tenant).await?
+    } else {
+        client.list_groups(tenant).await?
+    };
     let nodes = if groups.iter().any(|group| group.leader_node == 0 || group.members.len() == 1) {
         // The groups are listed without them as well.
         client.list_nodes().await.map(|response| response.nodes).unwrap_or_default()
@@ -195,13 +207,6 @@ async fn describe(arguments: &GroupNameArguments, output: Output) -> Result<(), 
         replicas: replicas.into_iter().map(ReplicaReport::from).collect(),
         silent_nodes,
     })
-}
-
-async fn delete(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
-    let client = server::client(&arguments.server, ClientConfig::default())?;
-    let name = arguments.name.to_string();
-    let id = client.delete_group(&name).await?;
-    output.print(&GroupDeleted { name, id })
 }
 
 /// What is known of a group: what one node says, and of the other replicas what their own nodes say.

@@ -54,7 +54,7 @@ pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// them.
 const TRIAL_INSTANCES: u32 = 16;
 /// How much compiled code the user's cache keeps. A plugin in Python has 60 MiB.
-const COMPILED_BYTES_MAX: u64 = 512 << 20;
+pub(super) const COMPILED_BYTES_MAX: u64 = 512 << 20;
 /// How long an interrupted compiler may take to exit before its files are removed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 

@@ -3,6 +3,7 @@
 mod anew;
 mod arguments;
 mod audit;
+mod backup;
 mod certificates;
 mod cluster_upgrade;
 mod completions;
@@ -34,6 +35,7 @@ mod plugin_test;
 mod plugins;
 mod query;
 mod reload;
+mod replay;
 mod report;
 mod security;
 mod server;
@@ -92,8 +94,10 @@ pub fn main() -> ExitCode {
     for warning in &arguments.warnings {
         output::note(&format!("warning: {warning}"));
     }
-    if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
+    if matches!(arguments.command, Command::Serve(_) | Command::Dev(_) | Command::Replay(_)) {
         malloc::bound();
+    }
+    if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
         anew::restore_process_name();
         let ended = run(arguments, output, LogOf::Node);
         logging::end(ended.as_ref().err().map(|failure| output.failure(failure)).as_deref());
@@ -111,6 +115,7 @@ pub fn main() -> ExitCode {
 fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Failure> {
     let log = match arguments.command {
         Command::Serve(_) => LOG_OF_NODES,
+        Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => LOG_OF_NODES,
         Command::Dev(_) => LOG_OF_DEV,
         _ => LOG_OF_COMMANDS,
     };
@@ -145,6 +150,8 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Submit(arguments) => return submit::run(arguments, output).await,
         Command::Query(arguments) => return query::run(arguments, output).await,
         Command::Watch(arguments) => watch::run(arguments, output).await?,
+        Command::Backup(command) => return backup::run(*command, output).await,
+        Command::Replay(arguments) => return replay::run(&arguments, output).await,
         Command::Tenant(command) => return tenants::run(command, output).await,
         Command::Token(command) => tokens::run(command, output).await?,
         Command::Cluster(command) => return security::run(command, output).await,

@@ -117,7 +117,10 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
     if !status.registered || !node.reachable {
         return waiting("it has not rejoined the cluster".to_owned());
     }
-    if let Some(stopped) = status.replicas.iter().find(|replica| replica.state() != ReplicaState::Running) {
+    let is_detached =
+        |name: &str| name.parse::<quorate_types::GroupName>().is_ok_and(|name| name.detached_id().is_some());
+    let mut in_service = status.replicas.iter().filter(|replica| !is_detached(&replica.group_name));
+    if let Some(stopped) = in_service.find(|replica| replica.state() != ReplicaState::Running) {
         return waiting(format!("its replica of {} is not running: {}", name(stopped), stopped.state_reason));
     }
     if status.release.is_empty() {

@@ -28,11 +28,11 @@ pub(crate) enum PluginCommand {
     Example(PluginExampleArguments),
     /// Build a plugin from source.
     Build(PluginBuildArguments),
-    /// Run a test script against a component.
+    /// Run a test script against a compiled plugin.
     Test(PluginTestArguments),
-    /// Validate a component locally, with the checks that an upload performs.
+    /// Validate a compiled plugin locally, with the checks that an upload performs.
     Check(PluginCheckArguments),
-    /// Upload a component and publish it as a plugin version.
+    /// Upload a compiled plugin (.wasm) and publish it as a version.
     Upload(PluginUploadArguments),
     /// List published plugins.
     List(PluginListArguments),

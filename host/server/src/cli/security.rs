@@ -28,6 +28,8 @@ pub(crate) enum ClusterCommand {
     Secure(ClusterSecureArguments),
     /// Disable authentication, so that clients are served with or without a token.
     Open(ClusterArguments),
+    /// Show or set how long deleted groups can be undeleted.
+    DeleteRetention(super::group::deletion::RetentionArguments),
     #[command(flatten)]
     Upgrade(super::cluster_upgrade::UpgradeCommand),
 }
@@ -64,6 +66,9 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
             let report = look(&client).await?;
             output.print(&report)?;
             Ok(if report.nodes.iter().all(|node| node.error.is_none()) { Exit::Done } else { Exit::Failed })
+        }
+        ClusterCommand::DeleteRetention(arguments) => {
+            super::group::deletion::retention(&arguments, output).await.map(|()| Exit::Done)
         }
         ClusterCommand::Upgrade(command) => super::cluster_upgrade::run(command, output).await,
         ClusterCommand::Secure(arguments) => secure(&arguments, output).await,

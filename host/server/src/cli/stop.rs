@@ -6,12 +6,18 @@ use std::{
     fs, future,
     io::{self, Read},
     thread,
+    time::{Duration, Instant},
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// Cancelled by the first SIGTERM, SIGINT or SIGHUP. The second ends the process at once.
 pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
+    stop_on_signals_debounced(Duration::ZERO)
+}
+
+/// Like [`stop_on_signals`], but ignores the signals that follow the first within `debounce`.
+pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<CancellationToken, Failure> {
     let hear = |kind| {
         let failed =
             |error| Failure::new(reason::INTERNAL, format!("failed to install signal handlers: {error}"));
@@ -25,15 +31,18 @@ pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {
     let stop = CancellationToken::new();
     let cancelled = stop.clone();
     tokio::spawn(async move {
-        let mut was_asked = false;
+        let mut first: Option<Instant> = None;
         loop {
             let name = tokio::select! {
                 _ = terminate.recv() => "SIGTERM",
                 _ = interrupt.recv() => "SIGINT",
                 () = heard(hang_up.as_mut()) => "SIGHUP",
             };
+            if first.is_some_and(|first| first.elapsed() < debounce) {
+                continue;
+            }
             // Not when it stops for another reason: who ends its input may well send a signal, too.
-            if std::mem::replace(&mut was_asked, true) {
+            if first.replace(Instant::now()).is_some() {
                 tracing::warn!("stopped immediately by a second {name}");
                 logging::end(None);
                 std::process::exit(i32::from(Exit::Failed.code()));

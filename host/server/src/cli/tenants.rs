@@ -133,7 +133,7 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = &arguments.name;
     found(&client, name).await?;
-    let groups = client.list_groups(Some(name.as_str())).await?.into_iter().map(|group| group.name);
+    let groups = client.list_all_groups(Some(name.as_str())).await?.into_iter().map(|group| group.name);
     let plugins = client.list_plugins(Some(name.as_str())).await?.into_iter().map(|plugin| plugin.reference);
     let tokens = client.list_tokens(Some(name.as_str())).await?.into_iter().map(|token| token.id);
     let report = TenantDeleted {

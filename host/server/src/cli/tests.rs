@@ -59,7 +59,9 @@ fn usage_names_arguments_in_the_order_in_which_they_are_given() {
 fn no_argument_takes_what_nobody_else_may_see() {
     // Everybody on a machine sees the arguments of its processes.
     fn check(command: &clap::Command) {
-        let is_of_token = |argument: &&clap::Arg| argument.get_id().as_str().contains("token");
+        let is_of_token = |argument: &&clap::Arg| {
+            argument.get_id().as_str().contains("token") && argument.get_action().takes_values()
+        };
         for argument in command.get_arguments().filter(is_of_token) {
             let names = argument.get_value_names().into_iter().flatten().map(ToString::to_string);
             assert_eq!(names.collect::<Vec<_>>(), ["FILE"], "{} {}", command.get_name(), argument.get_id());

@@ -55,6 +55,8 @@ pub(crate) enum RoleArgument {
     Admin,
     /// Cluster-wide only: manage nodes, members, leaders and snapshots, without access to tenant data.
     Operator,
+    /// Back up the tenant, or all tenants if none is given. Reads all their data, and changes nothing.
+    Backup,
 }
 
 impl From<RoleArgument> for TokenRole {
@@ -65,6 +67,7 @@ impl From<RoleArgument> for TokenRole {
             RoleArgument::Publish => Self::Publish,
             RoleArgument::Admin => Self::Admin,
             RoleArgument::Operator => Self::Operator,
+            RoleArgument::Backup => Self::Backup,
         }
     }
 }
@@ -228,14 +231,14 @@ async fn recover(arguments: TokenRecoverArguments, output: Output) -> Result<(),
 
 /// A new file for a token, which only its owner may read. It is there before the token is made: a token that
 /// cannot be kept is lost, and so is the one that it replaces.
-struct TokenFile {
+pub(super) struct TokenFile {
     path: PathBuf,
     file: File,
     has_token: bool,
 }
 
 impl TokenFile {
-    fn create(path: PathBuf) -> Result<Self, Failure> {
+    pub(super) fn create(path: PathBuf) -> Result<Self, Failure> {
         match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
             Ok(file) => Ok(Self { path, file, has_token: false }),
             Err(error) => {
@@ -246,7 +249,7 @@ impl TokenFile {
         }
     }
 
-    fn keep(&mut self, text: &str) -> io::Result<()> {
+    pub(super) fn keep(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.file, "{text}")?;
         self.file.sync_all()?;
         self.has_token = true;
@@ -303,6 +306,7 @@ impl From<Token> for TokenReport {
             TokenRole::Publish => "publish",
             TokenRole::Admin => "admin",
             TokenRole::Operator => "operator",
+            TokenRole::Backup => "backup",
         };
         Self {
             id: token.id,

@@ -17,7 +17,7 @@ listen = "0.0.0.0:7300"
 # The address advertised to other nodes and clients. Default: this node's address in [[nodes]].
 advertise = "one.example:7300"
 
-# The initial nodes, the same on all that bootstrap the cluster. A joining node lists nodes to contact.
+# The initial nodes, listed identically on each of them. A joining node lists nodes to contact.
 [[nodes]]
 id = 1
 address = "one.example:7300"
@@ -25,7 +25,7 @@ address = "one.example:7300"
 [http]
 # The address used in HTTP redirects to this node. Default: its advertised address.
 advertise = "one.example:7300"
-# Allowed host names, such as a load balancer's. IP addresses and names in [[nodes]] are always allowed.
+# Allowed host names, such as a load balancer's, besides IP addresses and names in [[nodes]].
 hosts = []
 # Allowed browser origins (CORS), such as "https://console.example". All others are refused.
 origins = []

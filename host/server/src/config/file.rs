@@ -40,6 +40,9 @@ pub(super) struct ConfigFile {
     /// How replicas are kept from being wrong.
     #[serde(default)]
     pub(super) replicas: Section,
+    /// Limits on exports and log archiving.
+    #[serde(default)]
+    pub(super) backups: Section,
 }
 
 /// A table of keys that all have a default.

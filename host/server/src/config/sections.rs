@@ -13,9 +13,14 @@ const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
 
 impl Source<'_> {
     pub(super) fn sections(&self, file: &ConfigFile, node: &mut NodeConfig) -> Result<(), ConfigError> {
-        let ConfigFile { timeouts, limits, snapshots, replicas, .. } = file;
-        let sections =
-            [("timeouts", timeouts), ("limits", limits), ("snapshots", snapshots), ("replicas", replicas)];
+        let ConfigFile { timeouts, limits, snapshots, replicas, backups, .. } = file;
+        let sections = [
+            ("timeouts", timeouts),
+            ("limits", limits),
+            ("snapshots", snapshots),
+            ("replicas", replicas),
+            ("backups", backups),
+        ];
         for (name, section) in sections {
             for (key, value) in section {
                 self.set(name, key, value, node)?;

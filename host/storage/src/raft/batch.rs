@@ -28,7 +28,9 @@ impl NewReplica {
         Self::from_start(RaftState::joining(group, replica))
     }
 
-    fn from_start(start: RaftState) -> Self {
+    /// A replica that begins with this log, which has no entries.
+    #[must_use]
+    pub fn from_start(start: RaftState) -> Self {
         let RaftState { group, replica, truncated, configuration, hard_state, .. } = start;
         Self { group, replica, truncated, configuration, hard_state, plugin: None }
     }

@@ -16,6 +16,7 @@ mod folders;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod group_folder;
+mod import;
 mod incoming;
 mod incoming_tables;
 mod manifest;
@@ -31,6 +32,7 @@ mod tests;
 mod writer;
 
 pub(crate) use folders::SnapshotFolders;
+pub use import::{ImportFailure, SnapshotImport};
 pub use incoming::IncomingSnapshot;
 pub use incoming_tables::IncomingTables;
 pub use manifest::{MANIFEST_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};

@@ -14,7 +14,7 @@ mod transfer;
 
 pub(crate) use concurrency::ConcurrencyLimit;
 pub(crate) use receive::{Receives, Receiving};
-pub(crate) use throttle::Throttle;
+pub use throttle::Throttle;
 pub use transfer::{
     ALL_BYTES, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
     SnapshotTransfer,

@@ -8,7 +8,7 @@ use std::{
 
 /// Spreads bytes over time: all transfers to a node share one, and all transfers of this node another.
 #[derive(Debug)]
-pub(crate) struct Throttle {
+pub struct Throttle {
     /// 0 is no limit.
     bytes_per_second_max: Arc<AtomicU64>,
     /// When the bytes that were let through before have gone.
@@ -22,7 +22,9 @@ const CHUNKS_PER_SECOND_MIN: u64 = 4;
 const CHUNK_BYTES_MIN: u64 = 4 * 1024;
 
 impl Throttle {
-    pub(crate) fn new(bytes_per_second_max: u64) -> Self {
+    /// A throttle with this rate; 0 disables the limit.
+    #[must_use]
+    pub fn new(bytes_per_second_max: u64) -> Self {
         Self { bytes_per_second_max: Arc::new(bytes_per_second_max.into()), free_at: Mutex::new(None) }
     }
 
@@ -32,7 +34,7 @@ impl Throttle {
     }
 
     /// Changes the rate, also for transfers in progress.
-    pub(crate) fn set_rate(&self, bytes_per_second_max: u64) {
+    pub fn set_rate(&self, bytes_per_second_max: u64) {
         self.bytes_per_second_max.store(bytes_per_second_max, Ordering::Relaxed);
     }
 
@@ -47,7 +49,7 @@ impl Throttle {
     }
 
     /// Waits until these bytes may go.
-    pub(crate) async fn pass(&self, bytes: usize) {
+    pub async fn pass(&self, bytes: usize) {
         let wait = self.reserve(Instant::now(), bytes);
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;

@@ -223,7 +223,7 @@ impl BusyTenant {
                 loop {
                     count(client.create_group(request.clone()).await.is_ok());
                     count(client.list_groups(Some("busy")).await.is_ok());
-                    count(client.delete_group(&name).await.is_ok());
+                    count(client.purge_group(&name).await.is_ok());
                 }
             };
             work.calls.spawn_on(calls, self.runtime.handle());

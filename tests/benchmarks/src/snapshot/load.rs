@@ -26,7 +26,7 @@ const SYNC_PAUSE: Duration = Duration::from_millis(10);
 const NAP: Duration = Duration::from_millis(2);
 
 /// One client that submits small commands, one after the other.
-pub(super) struct Load {
+pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     commands: tokio::task::JoinHandle<Vec<Duration>>,
     syncs: JoinHandle<Vec<Duration>>,
@@ -37,9 +37,9 @@ pub(super) struct Load {
 }
 
 /// What came of it.
-pub(super) struct Measured {
+pub(crate) struct Measured {
     /// How long commands took.
-    pub(super) commands: Vec<Duration>,
+    pub(crate) commands: Vec<Duration>,
     /// How long a small synced write took.
     pub(super) syncs: Vec<Duration>,
     /// How late a thread woke that slept.
@@ -49,13 +49,13 @@ pub(super) struct Measured {
 }
 
 impl Measured {
-    pub(super) fn p99(&self) -> Duration {
+    pub(crate) fn p99(&self) -> Duration {
         percentile(&self.commands, 99)
     }
 }
 
 impl Load {
-    pub(super) fn start(client: &Client, folder: &Path, processes: &[u32]) -> Self {
+    pub(crate) fn start(client: &Client, folder: &Path, processes: &[u32]) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let (client, stopped) = (client.clone(), stop.clone());
         let commands = tokio::spawn(async move {
@@ -86,7 +86,7 @@ impl Load {
         Self { stop, commands, syncs, late, processes, cpu, begun: Instant::now() }
     }
 
-    pub(super) async fn end(self) -> Measured {
+    pub(crate) async fn end(self) -> Measured {
         self.stop.store(true, Ordering::Relaxed);
         let took = self.begun.elapsed();
         let used = |(process, before): (&u32, &Duration)| process::cpu_time(*process).saturating_sub(*before);

@@ -1,5 +1,6 @@
 //! What was released goes on working: each kind of it has a module.
 
+mod backup_archive;
 mod client;
 mod command_line;
 mod configuration;
@@ -15,4 +16,5 @@ mod metrics;
 mod nacos_states;
 mod plugin_files;
 mod released_nodes;
+mod restored_plugins;
 mod rolling_upgrade;

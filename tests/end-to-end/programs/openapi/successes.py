@@ -138,7 +138,10 @@ def is_removed():
 
 until("nothing is left on the node", is_removed)
 json("Nodes.Remove", node=GONE)
-json("Groups.Delete", name="test/lost")
+assert json("Groups.DeleteRetention", retentionMs="3600000")["retentionMs"] == "3600000"
+assert json("Groups.Delete", name="test/lost")["retainedUntilMs"] != "0"
+assert json("Groups.Undelete", name="test/lost")["group"]["name"] == "test/lost"
+json("Groups.Delete", name="test/lost", purge=True)
 
 known = {operation.ok().definition.raw["operationId"] for operation in schema.get_all_operations()}
 assert known - succeeded == STREAMS, f"without a success: {known - succeeded}"

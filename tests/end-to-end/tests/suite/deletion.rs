@@ -25,7 +25,7 @@ async fn with_groups() -> Cluster {
 /// Deletes a group at a node that holds a replica of it, and returns its number.
 async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
     let number = cluster.replica(node, group).await.expect("a replica").group;
-    let request = DeleteGroupRequest { name: format!("test/{group}") };
+    let request = DeleteGroupRequest { name: format!("test/{group}"), purge: true };
     let mut may_be_done = false;
     wait::until(&format!("{group} is deleted"), async || {
         let mut client = GroupsClient::new(cluster.channel(node).await);

@@ -159,7 +159,10 @@ async fn a_deleted_group_is_gone_and_its_name_is_free() {
     cluster.create("count", "counter").await;
     cluster.reply("count", "add 5").await;
     let mut client = GroupsClient::new(cluster.channel(2).await);
-    let deleted = client.delete(DeleteGroupRequest { name: "test/count".to_owned() }).await.expect("deleted");
+    let deleted = client
+        .delete(DeleteGroupRequest { name: "test/count".to_owned(), purge: true })
+        .await
+        .expect("deleted");
     let number = deleted.into_inner().id;
     for node in [1, 2, 3] {
         let gone = wait::until("the group is gone", || async {

@@ -92,7 +92,7 @@ async fn management_calls_are_paced_only_while_another_tenant_is_active() {
     let refused_of_flood = async |name: &str| {
         cluster.reply("steady", "add 1").await;
         let calls = (0..CALLS).map(|_| async {
-            let mut request = tonic::Request::new(DeleteGroupRequest { name: name.to_owned() });
+            let mut request = tonic::Request::new(DeleteGroupRequest { name: name.to_owned(), purge: true });
             request.set_timeout(Duration::from_secs(1));
             groups.clone().delete(request).await.expect_err("there is no such group")
         });

@@ -3,6 +3,7 @@
 //! One test binary, so that the harness is linked once. Run by `cargo xtask test`.
 
 mod background_checkpoints;
+mod backups;
 mod batches;
 mod catalog_members;
 mod certificates;

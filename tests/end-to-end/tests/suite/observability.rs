@@ -74,7 +74,9 @@ async fn metrics_are_there_from_the_first_scrape_on_and_keep_to_the_conventions(
     texts(&dashboard, "query", &mut queries);
     let named: BTreeSet<String> = named(&expressions).union(&named(&queries.join(" "))).cloned().collect();
     assert!(named.len() > 30, "{named:?}");
-    let missing: Vec<_> = named.difference(&shown).collect();
+    // The tests of `backup run` check the metrics of that service.
+    let missing: Vec<_> =
+        named.difference(&shown).filter(|name| !name.starts_with("quorate_backup_")).collect();
     assert!(missing.is_empty(), "{missing:?}");
     // The source is chosen by whoever looks, so that the file works in any installation.
     let mut sources = Vec::new();

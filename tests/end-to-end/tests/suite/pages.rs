@@ -39,7 +39,10 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages of which nothing is run here, and why.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 11] = [
+    ("docs/operate/backup.md", "`backups::manual` follows it"),
+    ("docs/operate/disaster-recovery.md", "`backups::manual` causes each disaster, and follows it"),
+    ("docs/operate/replay.md", "`backups::replay` follows it"),
     ("docs/operate/upgrade.md", "`rolling_upgrade` in tests/compatibility follows it"),
     ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),
     ("docs/operate/containers.md", "`kubernetes` follows it, on local processes"),

@@ -39,7 +39,7 @@ async fn what_is_unknown_or_taken_is_named_by_a_reason() {
         assert_eq!(reason_of(&refused), expected, "{shown}: {refused:?}");
     }
     let refused = client
-        .delete(DeleteGroupRequest { name: "test/nothing".to_owned() })
+        .delete(DeleteGroupRequest { name: "test/nothing".to_owned(), purge: false })
         .await
         .expect_err("no such group");
     assert_eq!(reason_of(&refused), reason::GROUP_NOT_FOUND);

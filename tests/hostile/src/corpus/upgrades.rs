@@ -260,7 +260,7 @@ fn versions() -> Vec<Case> {
         store_after(
             "a new version of another kind",
             &snapshots::counter(),
-            Err("the new version is a memory machine, but the group has the state of a store machine"),
+            Err("it is a memory machine, and the group has the state of a store machine"),
         ),
         contained(
             "a new version of a state that it cannot know",

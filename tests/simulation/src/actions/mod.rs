@@ -1,5 +1,6 @@
 //! What people and chance do to a cluster.
 
+mod backups;
 mod clients;
 mod corruption;
 mod freezing;
@@ -16,6 +17,7 @@ mod stops;
 mod versions;
 mod watches;
 
+pub(crate) use backups::Backups;
 pub(crate) use corruption::VOTERS_MIN;
 pub(crate) use reads::Reads;
 pub(crate) use recovery::Disaster;
@@ -33,7 +35,7 @@ use crate::{
     plan::Plan,
     planted::Bug,
 };
-use quorate_catalog::{Change, PluginToPublish};
+use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
 use quorate_consensus::{Input, Request};
 use quorate_placement::{NodeFacts, Wanted, place, place_witnesses};
 use quorate_types::{CheckpointMode, ExecutionVersion, GroupId, Level, MachineKind, NodeId, ReplicaId};
@@ -355,12 +357,12 @@ impl Simulation {
             return unknown.into_iter().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
         }
         let deletes = self.random.actions.chance(40);
-        let count = catalog.groups().count() as u64;
+        let count = catalog.groups().filter(|group| group.phase == Phase::Active).count() as u64;
         if deletes && self.faults.has(FaultKind::Groups) && count > 1 {
             let names: Vec<_> = catalog.groups().map(|group| group.name.clone()).collect();
             if let Some(name) = self.random.actions.pick(&names) {
                 self.coverage.groups_deleted += 1;
-                self.recreation.deleted.push(name.clone());
+                self.recreation.deleted.push(name.base());
                 self.change_catalog(Change::DeleteGroup { name });
             }
         } else if count < self.plan.groups {
@@ -401,7 +403,9 @@ impl Simulation {
             .deleted
             .pop()
             .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a name"));
-        self.change_catalog(Change::CreateGroup {
+        // With backups, the first group has them, because only their snapshots have tails.
+        let has_background_checkpoints = self.groups_named.is_multiple_of(2) != self.plan.backups.is_some();
+        self.change_catalog(Change::CreateGroup(NewGroup {
             name,
             plugin: reference(kind, 1),
             nodes,
@@ -409,11 +413,11 @@ impl Simulation {
             execution,
             limits: Plan::limits(),
             freeze_after_traps,
-            checkpoints: if self.groups_named.is_multiple_of(2) {
+            checkpoints: if has_background_checkpoints {
                 CheckpointMode::Background
             } else {
                 CheckpointMode::Inline
             },
-        });
+        }));
     }
 }

@@ -51,6 +51,11 @@ impl Simulation {
         self.gone.contains(&id) || self.disaster.as_ref().is_some_and(|disaster| disaster.down.contains(&id))
     }
 
+    /// Whether the group is waiting for its recovery.
+    pub(super) fn has_lost_majority(&self, group: GroupId) -> bool {
+        self.disaster.as_ref().is_some_and(|disaster| disaster.group == group)
+    }
+
     /// Whether the operator has asked this replica to go on without those that are lost.
     pub(crate) fn recovers(&self, id: NodeId, group: GroupId) -> bool {
         self.disaster.as_ref().is_some_and(|disaster| {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{disk::WrittenSnapshot, random::mix, trace::fingerprint};
 use bytes::Bytes;
-use quorate_consensus::{Command, EntryBody};
+use quorate_consensus::{Command, EntryBody, LogPoint};
 use quorate_replica::ports::{AppliedPoint, Call, Outcome};
 use quorate_types::{GroupId, MachineKind};
 use std::collections::BTreeMap;
@@ -18,12 +18,17 @@ const FIRST: u64 = 2;
 pub(super) struct Applied {
     pub(super) point: AppliedPoint,
     calls: Vec<Call>,
-    state: u64,
+    pub(super) state: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Reference {
+    /// The beginning of an imported group.
+    start: Option<Applied>,
+    initial_model: Model,
     applied: Vec<Applied>,
+    /// Entries that a recovery discarded. An archive may still have them.
+    abandoned: Vec<Applied>,
     model: Model,
     snapshots: BTreeMap<u64, u64>,
     /// The last entry with a command that adds to the number that corruption makes wrong.
@@ -31,13 +36,42 @@ pub(super) struct Reference {
 }
 
 impl Reference {
+    pub(super) fn begin_at(&mut self, model: Model, point: AppliedPoint) {
+        self.start = Some(Applied { point, calls: Vec::new(), state: model.fingerprint() });
+        (self.initial_model, self.model) = (model.clone(), model);
+    }
+
+    /// The point at which the group was imported.
+    pub(super) fn start(&self) -> Option<&AppliedPoint> {
+        self.start.as_ref().map(|start| &start.point)
+    }
+
+    /// The index of the first entry.
+    fn first(&self) -> u64 {
+        self.start().map_or(FIRST, |start| start.index + 1)
+    }
+
+    /// Every point that a client may have seen.
+    pub(super) fn points(&self) -> impl Iterator<Item = &AppliedPoint> {
+        self.start.iter().chain(&self.applied).chain(&self.abandoned).map(|applied| &applied.point)
+    }
+
+    /// Finds an applied entry, even if a recovery has discarded it.
+    pub(super) fn in_any_epoch(&self, LogPoint { index, term }: LogPoint) -> Option<&Applied> {
+        let mut candidates = self.at(index).into_iter().chain(&self.abandoned);
+        candidates.find(|applied| (applied.point.index, applied.point.term) == (index, term))
+    }
+
     /// Whether such a command came behind this entry.
     pub(super) fn probed_behind(&self, index: u64) -> bool {
         self.probed.is_some_and(|probed| probed > index)
     }
 
     pub(super) fn at(&self, index: u64) -> Option<&Applied> {
-        self.applied.get(usize::try_from(index.checked_sub(FIRST)?).ok()?)
+        match index.checked_sub(self.first()) {
+            Some(place) => self.applied.get(usize::try_from(place).ok()?),
+            None => self.start.as_ref().filter(|start| start.point.index == index),
+        }
     }
 
     /// Forgets all from `end` on, and applies the others once more.
@@ -46,11 +80,11 @@ impl Reference {
         end: u64,
         bodies: impl Iterator<Item = &'a EntryBody>,
     ) -> Result<(), (Invariant, String)> {
-        let kept = usize::try_from(end.saturating_sub(FIRST)).unwrap_or(usize::MAX);
+        let kept = usize::try_from(end.saturating_sub(self.first())).unwrap_or(usize::MAX);
         if kept < self.applied.len() {
-            self.applied.truncate(kept);
+            self.abandoned.extend(self.applied.drain(kept..));
             self.snapshots.split_off(&end);
-            self.model = Model::default();
+            self.model = self.initial_model.clone();
             for (body, applied) in bodies.zip(&self.applied) {
                 self.model
                     .apply(body, &applied.calls, &applied.point)
@@ -85,7 +119,7 @@ impl Checks {
                 }
                 return if known.point == *point { Ok(()) } else { Err(differs(who, &known.point, point)) };
             }
-            let next = FIRST + u64::try_from(reference.applied.len()).unwrap_or(u64::MAX);
+            let next = reference.first() + u64::try_from(reference.applied.len()).unwrap_or(u64::MAX);
             if index != next {
                 let what = format!("{who}: entry {index} is applied, and nobody has applied entry {next}");
                 return Err((Invariant::AppliedOnce, what));
@@ -109,6 +143,10 @@ impl Checks {
     /// loaded a snapshot. `state` is a number for its numbers, where they can be seen.
     pub(crate) fn stands_at(&mut self, group: GroupId, who: &str, point: &AppliedPoint, state: Option<u64>) {
         self.check(group, |checks| {
+            // A joining replica is at index 0 until it receives a snapshot.
+            if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
+                return Err((Invariant::WholeGroup, format!("{who}: it starts without the imported state")));
+            }
             if point.index < FIRST {
                 return Ok(());
             }
@@ -165,7 +203,7 @@ impl Checks {
     /// The index and ordinal of the first command after this one that emitted an event.
     pub(crate) fn next_event(&self, group: GroupId, after: (u64, u32)) -> Option<(u64, u32)> {
         let reference = &self.groups.get(&group)?.reference;
-        let entries = (after.0.max(FIRST)..).map_while(|index| reference.at(index));
+        let entries = (after.0.max(reference.first())..).map_while(|index| reference.at(index));
         let mut calls =
             entries.flat_map(|entry| (0..).map(|ordinal| (entry.point.index, ordinal)).zip(&entry.calls));
         calls.find(|(place, call)| *place > after && !call.events.is_empty()).map(|(place, _)| place)

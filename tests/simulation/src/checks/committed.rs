@@ -4,14 +4,17 @@ use super::{Checks, Invariant};
 use crate::trace::fingerprint;
 use bytes::Bytes;
 use quorate_consensus::{Command, CommittedEntry, EntryBody, LogEntry, LogPoint, RequestId};
+use quorate_replica::ports::AppliedPoint;
 use quorate_types::GroupId;
 use std::collections::BTreeMap;
 
-/// The index of the first entry of any group.
+/// The index of the first entry of a group that was not imported.
 pub(super) const FIRST: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Committed {
+    /// The index after which the log of an imported group begins.
+    imported_at: Option<u64>,
     /// Of every entry that any disk ever had: its content, and the term of the one before.
     logs: BTreeMap<LogPoint, (u64, u64)>,
     /// From the first on: the term and the content.
@@ -23,20 +26,34 @@ pub(super) struct Committed {
     promised: BTreeMap<(u64, usize), Bytes>,
 }
 
-fn place(index: u64) -> Option<usize> {
-    usize::try_from(index.checked_sub(FIRST)?).ok()
-}
-
 impl Committed {
+    pub(super) fn begin_after(&mut self, point: &AppliedPoint) {
+        (self.imported_at, self.time_ms) = (Some(point.index), point.time_ms);
+    }
+
+    fn first(&self) -> u64 {
+        self.imported_at.map_or(FIRST, |index| index + 1)
+    }
+
+    fn place(&self, index: u64) -> Option<usize> {
+        usize::try_from(index.checked_sub(self.first())?).ok()
+    }
+
+    pub(super) fn contains(&self, point: LogPoint) -> bool {
+        self.place(point.index)
+            .and_then(|place| self.entries.get(place))
+            .is_some_and(|(term, ..)| *term == point.term)
+    }
+
     /// The last entry that a replica of an earlier term knew to be committed.
     pub(super) fn known_before(&self, term: u64) -> Option<(u64, u64)> {
         let index = self.known.range(..term).map(|(_, index)| *index).max()?;
-        self.entries.get(place(index)?).map(|(term, ..)| (index, *term))
+        self.entries.get(self.place(index)?).map(|(term, ..)| (index, *term))
     }
 
     /// The first committed entry that this log does not have.
     pub(super) fn first_missing(&self, term_at: impl Fn(u64) -> Option<u64>, begins: u64) -> u64 {
-        let known = (FIRST..).zip(&self.entries);
+        let known = (self.first()..).zip(&self.entries);
         let mut missing =
             known.filter(|(index, (term, ..))| *index >= begins && term_at(*index) != Some(*term));
         missing.next().map_or_else(|| self.end(), |(index, _)| index)
@@ -44,13 +61,13 @@ impl Committed {
 
     /// Behind the last entry that is committed.
     fn end(&self) -> u64 {
-        FIRST + u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
+        self.first() + u64::try_from(self.entries.len()).unwrap_or(u64::MAX)
     }
 
     /// Forgets all from `end` on; how many entries that are.
     pub(super) fn cut(&mut self, end: u64) -> u64 {
         let lost = self.end().saturating_sub(end);
-        self.entries.truncate(place(end).unwrap_or(0));
+        self.entries.truncate(self.place(end).unwrap_or(0));
         for index in self.known.values_mut() {
             *index = (*index).min(end - 1);
         }
@@ -66,7 +83,7 @@ impl Committed {
     fn commit(&mut self, entry: &CommittedEntry) -> Result<(), (Invariant, String)> {
         let CommittedEntry { index, term, body } = entry;
         let content = fingerprint(&body.encode());
-        let place = place(*index).filter(|place| *place <= self.entries.len());
+        let place = self.place(*index).filter(|place| *place <= self.entries.len());
         let Some(place) = place else {
             let what = format!("entry {index} is handed to apply, and the ones before it never were");
             return Err((Invariant::AppliedOnce, what));
@@ -171,7 +188,7 @@ impl Checks {
         let ordinal = usize::try_from(ordinal).unwrap_or(usize::MAX);
         self.check(group, |checks| {
             let committed = &mut checks.committed;
-            match place(index).and_then(|place| committed.entries.get(place)) {
+            match committed.place(index).and_then(|place| committed.entries.get(place)) {
                 Some((_, _, body)) => check_kept(index, body, ordinal, command),
                 None => {
                     committed.promised.insert((index, ordinal), command.clone());
@@ -197,8 +214,7 @@ impl Checks {
 
     /// How far a group is committed, as anybody ever knew.
     pub(crate) fn committed_up_to(&self, group: GroupId) -> u64 {
-        let entries = self.groups.get(&group).map_or(0, |checks| checks.committed.entries.len());
-        FIRST - 1 + u64::try_from(entries).unwrap_or(u64::MAX)
+        self.groups.get(&group).map_or(FIRST, |checks| checks.committed.end()) - 1
     }
 
     /// The newest configuration that is committed.

@@ -1,9 +1,11 @@
 //! What must always hold, checked as things happen.
 
 mod applied;
+mod backups;
 mod committed;
 mod corruption;
 mod leaders;
+mod lifecycle;
 mod model;
 mod recovery;
 mod session_model;
@@ -12,10 +14,12 @@ mod version_model;
 
 use applied::Reference;
 pub(crate) use applied::number;
+pub(crate) use backups::exported_numbers;
 use committed::Committed;
 use corruption::Corruption;
 use leaders::Leaders;
-pub(crate) use model::pairs_fingerprint;
+use lifecycle::Lifecycles;
+pub(crate) use model::{Numbers, pairs_fingerprint};
 use quorate_types::{GroupId, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -82,6 +86,20 @@ invariants! {
     IsolatedWatchesEnd = "isolated nodes end their watches";
     /// A re-created group or tenant accepts no session of its predecessor, and shows none of its audit records.
     NothingInherited = "re-created objects inherit nothing";
+    /// The archive holds only committed entries, and never mixes the histories before and after a recovery.
+    OneHistory = "only committed history is archived";
+    /// Every listed index restores to the model's state, and stays listed for the retention period.
+    Restorable = "every listed index restores";
+    /// No entry is compacted under a hold, and holds are bounded in time and in bytes.
+    Holds = "holds are honored and bounded";
+    /// A name leads to a group whose replicas all have the imported state, or to none.
+    WholeGroup = "a name leads to a whole group";
+    /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
+    IndexesRise = "a name's indexes never decrease";
+    /// The replicas of an imported group agree with each other and with the source's state, also after traps.
+    ForksAgree = "replicas of a fork agree";
+    /// A deleted group keeps its record and its replicas until it expires or is purged.
+    Undelete = "undelete loses nothing";
     /// A witness votes and holds no content.
     Witness = "witnesses only vote";
     /// A group that lost a majority goes on with its survivors, and those it went on without neither lead nor
@@ -142,6 +160,10 @@ struct GroupChecks {
     stamp: Option<Stamp>,
     /// The highest index that an operation that is finished has seen.
     finished: u64,
+    /// The term of every entry that was ever archived, by epoch and index.
+    archived_terms: BTreeMap<(u64, u64), u64>,
+    /// The number of voters that the group's import requested.
+    requested_voters: usize,
 }
 
 /// All that has been seen.
@@ -151,6 +173,7 @@ pub(crate) struct Checks {
     /// Replicas that their groups went on without.
     fenced: BTreeSet<(GroupId, ReplicaId)>,
     corruption: Corruption,
+    lifecycles: Lifecycles,
     pub(crate) step: u64,
     violation: Option<Violation>,
 }
@@ -175,7 +198,13 @@ impl Checks {
         group: GroupId,
         check: impl FnOnce(&mut GroupChecks) -> Result<(), (Invariant, String)>,
     ) {
-        if let Err((invariant, what)) = check(self.groups.entry(group).or_default()) {
+        let checks = self.groups.entry(group).or_default();
+        if let Err((mut invariant, what)) = check(checks) {
+            if checks.reference.start().is_some()
+                && matches!(invariant, Invariant::ReplicasEqual | Invariant::SnapshotsEqual)
+            {
+                invariant = Invariant::ForksAgree;
+            }
             self.violate(invariant, format!("group {group}: {what}"));
         }
     }

@@ -8,10 +8,13 @@ use quorate_consensus::{Activation, EntryBody, Order};
 use quorate_replica::ports::{AppliedPoint, Call, Outcome};
 use std::collections::BTreeMap;
 
+/// The state of the simulated machine.
+pub(crate) type Numbers = BTreeMap<String, i64>;
+
 /// The numbers of one group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Model {
-    numbers: BTreeMap<String, i64>,
+    numbers: Numbers,
     fingerprint: u64,
     time_ms: u64,
     sessions: SessionModel,
@@ -23,7 +26,7 @@ fn pair_fingerprint(name: &str, number: i64) -> u64 {
 }
 
 /// A number for these numbers by name, whatever their order.
-fn numbers_fingerprint<'a>(numbers: impl IntoIterator<Item = (&'a str, i64)>) -> u64 {
+pub(super) fn numbers_fingerprint<'a>(numbers: impl IntoIterator<Item = (&'a str, i64)>) -> u64 {
     numbers.into_iter().fold(0, |sum, (name, number)| sum.wrapping_add(pair_fingerprint(name, number)))
 }
 
@@ -46,6 +49,14 @@ pub(super) fn text_fingerprint(content: &Bytes) -> Option<u64> {
 }
 
 impl Model {
+    /// The model of an imported group, which starts without sessions.
+    pub(super) fn imported(numbers: &Numbers, version: u32, time_ms: u64) -> Self {
+        let mut model = Self { time_ms, ..Self::default() };
+        model.version.running = version;
+        numbers.iter().for_each(|(name, number)| model.set(name, Some(*number)));
+        model
+    }
+
     pub(super) fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
@@ -153,6 +164,11 @@ impl Model {
                 let sum = self.numbers.get(name).copied().unwrap_or(0) + amount;
                 self.set(name, Some(sum));
                 Some(sum.to_string())
+            }
+            ["draw"] => {
+                let drawn = super::number(reply).ok_or("the drawn number is malformed")?;
+                self.set("drawn", Some(self.numbers.get("drawn").unwrap_or(&0) + drawn));
+                None
             }
             ["time"] => Some(time_ms.to_string()),
             ["reply", ..] => {

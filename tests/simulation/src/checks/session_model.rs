@@ -6,13 +6,13 @@ use quorate_types::SessionId;
 use std::collections::BTreeMap;
 
 /// The sessions of one group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SessionModel {
     open: BTreeMap<SessionId, Open>,
     given: Vec<SessionId>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     timeout_ms: u64,
     used_ms: u64,

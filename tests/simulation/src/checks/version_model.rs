@@ -7,7 +7,7 @@ use quorate_types::{GroupSettings, MachineKind, SettingsEdit};
 use std::sync::Arc;
 
 /// The version of one group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct VersionModel {
     pub(super) running: u32,
     /// The last upgrade of which something came.

@@ -96,7 +96,7 @@ impl Simulation {
         let catalog = self.catalog();
         let mut all: Vec<GroupId> = vec![GroupId::CATALOG];
         all.extend(catalog.groups().map(|group| group.id));
-        let mut sick = None;
+        let mut sick = self.unsettled_lifecycle();
         for group in all {
             if let Some(why) = self.sickness_of(group, groups.entry(group).or_default()) {
                 sick = Some(format!("group {group}: {why}\n{}", self.describe(group)));

@@ -108,6 +108,7 @@ impl Simulation {
             failed: BTreeSet::new(),
             controller,
             refresh: None,
+            holds: Default::default(),
             clocks: Default::default(),
             not_compiled: BTreeMap::new(),
             compiled: Default::default(),

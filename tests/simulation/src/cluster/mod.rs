@@ -6,11 +6,11 @@ mod heal;
 mod life;
 
 use crate::{
-    actions::{Disaster, Reads, Recreation, Sessions, Watcher},
+    actions::{Backups, Disaster, Reads, Recreation, Sessions, Watcher},
     checks::{Checks, Invariant},
     control::Asked,
     events::{Event, Queue},
-    faults::Faults,
+    faults::{FaultKind, Faults},
     history::History,
     network::Network,
     node::{Node, Running, Transfers},
@@ -58,6 +58,7 @@ pub(crate) struct Simulation {
     pub(crate) sessions: Sessions,
     pub(crate) reads: Reads,
     pub(crate) recreation: Recreation,
+    pub(crate) backups: Backups,
     /// Watchers that will resume.
     pub(crate) disconnected: Vec<Watcher>,
     pub(crate) transfers: Transfers,
@@ -94,8 +95,9 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     pub(crate) fn new(settings: Settings) -> Self {
-        let plan = Plan::draw(settings.seed);
+        let mut plan = Plan::draw(settings.seed);
         let faults = Faults::draw(settings.seed, &settings.without);
+        plan.backups = plan.backups.filter(|_| faults.has(FaultKind::Backups));
         let mut simulation = Self {
             drift_ppm_max: faults.drift_ppm_max,
             faults,
@@ -109,6 +111,7 @@ impl Simulation {
             sessions: Sessions::default(),
             reads: Reads::default(),
             recreation: Recreation::default(),
+            backups: Backups::default(),
             disconnected: Vec::new(),
             transfers: Transfers::default(),
             amounts: 0,
@@ -136,6 +139,9 @@ impl Simulation {
         }
         simulation.push(Duration::ZERO, Event::Act);
         simulation.push(UNDISTURBED, Event::Upset);
+        if simulation.plan.backups.is_some() {
+            simulation.push(Duration::ZERO, Event::BackupRound);
+        }
         simulation
     }
 
@@ -158,6 +164,7 @@ impl Simulation {
         }
         if self.checks.violation().is_none() {
             self.checks.check_promises();
+            self.verify_archive();
             let (histories, undecided) = self.history.check(&mut self.checks);
             self.coverage.histories += histories;
             self.coverage.histories_undecided += undecided;
@@ -236,6 +243,7 @@ impl Simulation {
             Event::Answer { request, .. } => self.answer_question(request),
             Event::ReadDue { read, turn, .. } => self.read_due(read, turn),
             Event::Operate => self.operate(),
+            Event::BackupRound => self.backup_round(),
             Event::Act => self.act(),
             Event::Upset => self.upset(),
             // Of a life that is over.

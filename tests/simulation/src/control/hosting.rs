@@ -8,7 +8,7 @@ use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftState};
 use quorate_node::{
     control::{ControlInput, NotCompiled},
-    opening::NotOpened,
+    opening::{NotOpened, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
@@ -30,6 +30,7 @@ impl Simulation {
     pub(crate) fn look(&mut self, id: NodeId) {
         self.end_late_refresh(id);
         self.learn_cluster(id);
+        self.limit_holds(id);
         let Some(pause) = self.run_controller(id, false) else { return };
         let life = self.node(id).life;
         self.push(pause, Event::Look { node: id, life });
@@ -101,11 +102,9 @@ impl Simulation {
     }
 
     fn create_replica(&mut self, id: NodeId, group: &Group, replica: ReplicaId) -> Result<ReplicaId, String> {
-        let new = if group.is_founder(replica) {
-            RaftState::bootstrap(group.id, replica, group.founders.clone())
-        } else {
-            let is_witness = group.is_witness(replica);
-            RaftState { is_witness, ..RaftState::joining(group.id, replica) }
+        let new = RaftState {
+            is_witness: group.is_witness(replica),
+            ..new_log(&self.with_planted_origin(group), replica)
         };
         let is_made = self.node(id).disk.create(&new);
         is_made.then_some(replica).ok_or_else(|| "it was removed, or another one is there".to_owned())

@@ -39,10 +39,11 @@ impl Simulation {
             statuses.filter_map(|replica| Some((replica.group, self.status(id, replica.group)?))).collect();
         let now = self.now;
         let node = self.node(id);
-        let now = node.clock.monotonic(now);
+        let (now, wall_ms) = (node.clock.monotonic(now), node.clock.wall_ms(now));
         let running = node.running.as_mut()?;
         let view = View {
             node: id,
+            wall_ms,
             catalog: &catalog,
             is_fresh,
             leading: &leading,
@@ -123,6 +124,7 @@ impl Simulation {
                 self.host(id, group, replica, HostWork::Open(plugin));
             }
             ControlEffect::Remove { group, replica } => {
+                self.check_retained(id, group, replica);
                 if !self.retire(id, group, replica) {
                     let removed = Err("something is being done about its group".to_owned());
                     self.tell_controller(id, ControlInput::Removed { group, removed });

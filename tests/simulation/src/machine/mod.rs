@@ -1,12 +1,13 @@
 //! The machine that groups run: numbers by name, in native code whose cost depends on its instance's history,
 //! as a WebAssembly plugin's does. It has versions: each says which it is when it is asked (`version`), and
-//! no two cost the same.
+//! no two cost the same. The command `draw` adds a number that depends on the group's ID and name and on the index, as
+//! a plugin's random numbers do.
 
 mod versions;
 
 pub(crate) use versions::{Compiled, VERSIONS, Versions, digest, reference, state_version, with_digest};
 
-use crate::disk::lock;
+use crate::{disk::lock, random::mix, trace::fingerprint};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -118,13 +119,16 @@ impl Plugin for HeldPlugin {
         if !self.observing.load(Ordering::Relaxed) && self.kind() == MachineKind::Memory {
             *lock(&self.applying) = Some(shared.clone());
         }
-        Ok(Box::new(HeldInstance { shared, version: self.version, costs: self.costs }))
+        let identity = mix(&[group.id.0, fingerprint(group.name.to_string().as_bytes())]);
+        Ok(Box::new(HeldInstance { shared, identity, version: self.version, costs: self.costs }))
     }
 }
 
 /// An instance of one version.
 struct HeldInstance {
     shared: SharedInstance,
+    /// A hash of the group's ID and name.
+    identity: u64,
     version: u32,
     costs: ExecutionVersion,
 }
@@ -161,13 +165,19 @@ impl Instance for HeldInstance {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let asks_for_version = command.as_ref() == b"version";
-        let asked = if asks_for_version { &Bytes::from_static(b"time") } else { command };
-        let (mut call, store) = lock(&self.shared).apply(position, asked, store)?;
-        match &mut call.outcome {
+        let (asked, own_reply) = match command.as_ref() {
+            b"version" => (Bytes::from_static(b"time"), Some(u64::from(self.version))),
+            b"draw" => {
+                let drawn = mix(&[self.identity, position.index]) % 1_000;
+                (format!("add drawn {drawn}").into(), Some(drawn))
+            }
+            _ => (command.clone(), None),
+        };
+        let (mut call, store) = lock(&self.shared).apply(position, &asked, store)?;
+        match (&mut call.outcome, own_reply) {
             // It is charged for all that it might have burnt.
-            Outcome::Trapped(_) => return Ok((call, store)),
-            Outcome::Reply(reply) if asks_for_version => *reply = self.version.to_string().into(),
+            (Outcome::Trapped(_), _) => return Ok((call, store)),
+            (Outcome::Reply(reply), Some(own)) => *reply = own.to_string().into(),
             _ => {}
         }
         call.fuel += VERSION_FUEL * u64::from(self.version) + u64::from(self.costs.number());

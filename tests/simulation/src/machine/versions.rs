@@ -63,6 +63,14 @@ impl Versions {
         Self { compiled, is_full, observing, fails, applying, always, always_execution }
     }
 
+    /// All versions of one kind, already compiled.
+    pub(crate) fn all(kind: MachineKind) -> Self {
+        let plugins = (1..=VERSIONS).map(|version| digest(kind, version));
+        let codes =
+            plugins.flat_map(|plugin| ExecutionVersion::ALL.map(|execution| CodeId { plugin, execution }));
+        Self::new(Arc::new(Mutex::new(codes.collect())), Arc::default(), None, None)
+    }
+
     /// The plugin with this code, compiled or not.
     pub(crate) fn held(&self, code: CodeId) -> Option<HeldPlugin> {
         let (kind, version) = with_digest(code.plugin)?;

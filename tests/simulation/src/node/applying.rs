@@ -179,6 +179,9 @@ impl Simulation {
         let digest = u64::from_le_bytes(*point.digest.0.first_chunk().unwrap_or(&[0; 8]));
         self.trace.add(&[5, id.0, group.0, point.index, digest]);
         self.check_changes(id, group, &applied.entry.body);
+        if group.is_catalog() {
+            self.check_lifecycles(id, &applied.entry.body, &point);
+        }
         if !self.is_excused(id, group) {
             let calls: Vec<Call> = applied.result.commands.clone();
             self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point);

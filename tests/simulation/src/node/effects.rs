@@ -123,6 +123,7 @@ impl Simulation {
             }
             Effect::CutLog { group, truncated, configuration } => {
                 self.coverage.logs_cut += 1;
+                self.check_cut(id, group, truncated.index);
                 self.write(id, LogWork::Cut { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {

@@ -1,9 +1,11 @@
 //! A node: its disk and clocks, which outlive it, and what runs, which does not.
 
 mod applying;
+mod backups;
 mod changes;
 mod disk_errors;
 mod effects;
+mod holds;
 mod log_terms;
 mod logs;
 mod observing;
@@ -13,6 +15,7 @@ mod transfers;
 mod twins;
 mod witness;
 
+pub(crate) use backups::Export;
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
 pub(crate) use transfers::Transfers;
@@ -79,6 +82,7 @@ pub(crate) struct Running {
     /// Whether the shard is about to look into its inbox.
     pub(crate) wakes: bool,
     pub(crate) log: LogQueue,
+    pub(crate) holds: holds::Holds,
     pub(crate) catalog: CatalogHandle,
     pub(crate) replicas: BTreeMap<GroupId, Local>,
     pub(crate) witnesses: BTreeMap<GroupId, LocalWitness>,

@@ -154,6 +154,28 @@ bugs! {
     AnySuccessor = "any-successor";
     /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
     FinalizeUnasked = "finalize-unasked";
+    /// A backup client receives entries that are not committed yet.
+    ArchiveUncommitted = "archive-uncommitted";
+    /// A backup client's cursor is continued with the entries of another history.
+    FollowAcrossRecovery = "follow-across-recovery";
+    /// A manifest is written before its chunks.
+    ManifestBeforeChunks = "manifest-before-chunks";
+    /// Retention also deletes the newest base from before its window.
+    PruneNeededBase = "prune-needed-base";
+    /// Log holds do not reach the shard.
+    IgnoreHold = "ignore-hold";
+    /// Log holds neither expire nor respect the byte limit.
+    EndlessHold = "endless-hold";
+    /// The first replica of an import starts like that of a new, empty group.
+    ImportFoundsEmpty = "import-founds-empty";
+    /// An import gets its name with only its first replica.
+    NameBeforeMembers = "name-before-members";
+    /// An imported group continues the indexes and terms of its source.
+    KeepSourceIndex = "keep-source-index";
+    /// A snapshot is imported with its tail, whose commands then run under the new identity.
+    ImportWithTail = "import-with-tail";
+    /// Nodes destroy the replicas of a deleted group during its retention period.
+    RemoveDeletedEarly = "remove-deleted-early";
 }
 
 impl Bug {
@@ -182,6 +204,12 @@ impl Bug {
             Self::RepeatIsNew => Some(PlantedBug::RepeatIsNew),
             Self::AnySuccessor => Some(PlantedBug::AnySuccessor),
             Self::FinalizeUnasked => Some(PlantedBug::FinalizeUnasked),
+            Self::ArchiveUncommitted => Some(PlantedBug::ArchiveUncommitted),
+            Self::FollowAcrossRecovery => Some(PlantedBug::FollowAcrossRecovery),
+            Self::IgnoreHold => Some(PlantedBug::IgnoreHold),
+            Self::EndlessHold => Some(PlantedBug::EndlessHold),
+            Self::ImportFoundsEmpty => Some(PlantedBug::ImportFoundsEmpty),
+            Self::RemoveDeletedEarly => Some(PlantedBug::RemoveDeletedEarly),
             _ => None,
         }
     }

@@ -2,6 +2,7 @@
 //! they send it. A test with requests made from the document holds it to what a node takes.
 
 use crate::{PAGE_SIZE_MAX, tenancy::WEIGHTS, validate};
+use quorate_catalog::limits::DELETE_RETENTION_MS_MAX;
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{NAME_PART_BYTES_MAX, VERSION_BYTES_MAX};
 use serde_json::{Value, json};
@@ -78,7 +79,11 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
             let names: Vec<&str> = GroupLimits::BOUNDS.iter().map(|(name, _)| *name).collect();
             Rule::required().with(json!({ "enum": names }))
         }
-        (_, "name" | "group") => Rule::required().with(pattern(format!("^{0}/{0}$", part()))),
+        ("CreateGroupRequest", "name") | (_, "group") => {
+            Rule::required().with(pattern(format!("^{0}/{0}$", part())))
+        }
+        (_, "name") => Rule::required().with(pattern(format!("^{0}/{0}(~(0|[1-9][0-9]{{0,18}}))?$", part()))),
+        ("DeleteRetentionRequest", "retention_ms") => Rule::range(0..=DELETE_RETENTION_MS_MAX),
         (_, "plugin") => Rule::required().with(pattern(format!("^{0}/{0}@{1}$", part(), version()))),
         ("CreateTokenRequest", "role")
         | ("SetSecurityRequest", "step")

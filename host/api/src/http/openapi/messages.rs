@@ -1,7 +1,7 @@
 //! The schemas of messages, from the descriptors that are compiled into the binary.
 
 use super::fields::{self, Rule};
-use crate::http::methods::{Methods, is_unary};
+use crate::http::methods::{Methods, accepts_json};
 use prost_reflect::{
     EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
@@ -72,7 +72,7 @@ fn or_null(mut schema: Value) -> Value {
 
 impl Messages {
     pub(super) fn of(methods: &Methods) -> Self {
-        let unary = || methods.all().map(|(_, method)| method).filter(|method| is_unary(method));
+        let unary = || methods.all().map(|(_, method)| method).filter(|method| accepts_json(method));
         let of_paths = ANSWERS_OF_PATHS.iter().filter_map(|name| methods.pool.get_message_by_name(name));
         Self {
             asked: with_inner(unary().map(MethodDescriptor::input).collect()),

@@ -5,7 +5,7 @@ mod fields;
 mod messages;
 mod paths;
 
-use super::methods::{Methods, is_unary};
+use super::methods::{Methods, accepts_json};
 use messages::{Direction, Messages, comment};
 use prost_reflect::MethodDescriptor;
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ fn operation(method: &MethodDescriptor, messages: &Messages) -> Value {
 pub(super) fn document(methods: &Methods, asks_for_tokens: bool) -> Value {
     let messages = Messages::of(methods);
     let mut paths = paths::operations();
-    for (path, method) in methods.all().filter(|(_, method)| is_unary(method)) {
+    for (path, method) in methods.all().filter(|(_, method)| accepts_json(method)) {
         paths.insert(path.clone(), operation(method, &messages));
     }
     let token = json!({ "token": [] });
@@ -94,10 +94,10 @@ mod tests {
             let told: Vec<&String> = operations.as_object().expect("operations").keys().collect();
             assert_eq!(told, [&method], "{path}");
         }
-        let unary = methods.all().filter(|(_, method)| is_unary(method));
+        let unary = methods.all().filter(|(_, method)| accepts_json(method));
         assert!(
             unary.count() >= 25
-                && methods.all().all(|(path, method)| paths.contains_key(path) == is_unary(method))
+                && methods.all().all(|(path, method)| paths.contains_key(path) == accepts_json(method))
         );
         let submit = &paths["/quorate.v1.Groups/Create"]["post"];
         assert!(

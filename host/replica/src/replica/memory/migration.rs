@@ -92,8 +92,8 @@ impl MemoryMachine {
             return Ok(Err(failure));
         }
         if !lent.was_read().map_err(ReplicaFault::while_doing(doing))? {
-            let why = "it did not read the entire saved state, so the rest would be lost: read everything \
-             that the previous version saves, or change the state version and migrate the state";
+            let why = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
+                       writes, or give the state another version and migrate it";
             return Ok(Err(CallFailure::Refused(why.to_owned())));
         }
         let info = writer.finish().map_err(ReplicaFault::while_doing("finishing a snapshot"))?;

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod migration;
+mod wake;
 
 use super::{ReplicaStart, background::Pending};
 use crate::{

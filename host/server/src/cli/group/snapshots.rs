@@ -18,7 +18,7 @@ use serde::Serialize;
 pub(crate) enum SnapshotsCommand {
     /// Take a snapshot of a group now.
     Snapshot(GroupNameArguments),
-    /// Set the checkpoint mode of a group that runs a memory machine.
+    /// Choose how a plugin with in-memory state saves it: inline or in the background.
     Checkpoints(CheckpointsArguments),
 }
 

@@ -16,7 +16,7 @@ use serde::Serialize;
 pub(crate) enum TrapsCommand {
     /// Unfreeze a group, so that it accepts commands again.
     Unfreeze(GroupNameArguments),
-    /// Set the number of consecutive traps that freezes a group.
+    /// Set how many consecutive plugin crashes (traps) make a group refuse commands.
     Poison(PoisonArguments),
 }
 

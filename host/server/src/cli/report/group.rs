@@ -1,5 +1,9 @@
 use super::{
-    MembersReport, ReplicaReport, UpgradeRow, kind_name, members::role_name, or_dash, replica::time,
+    MembersReport, ReplicaReport, UpgradeRow, kind_name,
+    lifecycle::{Detached, Source},
+    members::role_name,
+    or_dash,
+    replica::time,
     some_node,
 };
 use crate::{
@@ -27,6 +31,10 @@ pub(crate) struct GroupRow {
     /// Whether it takes no commands and no queries for now.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     paused: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detached: Option<Detached>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source: Option<Source>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     alarms: Vec<AlarmRow>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -92,6 +100,8 @@ impl From<v1::Group> for GroupRow {
             // Nodes from before execution versions send 0.
             execution: group.execution.max(1),
             checkpoints: checkpoints(&group),
+            detached: Detached::of(&group),
+            source: Source::of(&group),
             id: group.id,
             plugin_digest: hex(&group.plugin_digest),
             leader_node: some_node(group.leader_node),
@@ -130,7 +140,7 @@ impl GroupRow {
         let open = self.alarms.iter().filter(|alarm| alarm.ended_ms.is_none()).map(|alarm| alarm.node);
         let nodes: BTreeSet<u64> = open.chain(self.node_alarms.iter().map(|alarm| alarm.node)).collect();
         let nodes: Vec<String> = nodes.iter().map(u64::to_string).collect();
-        match (nodes.is_empty(), self.paused) {
+        match (nodes.is_empty(), self.paused && self.detached.is_none()) {
             (true, true) => "paused".to_owned(),
             (true, false) => "-".to_owned(),
             (false, paused) => format!("node {}{}", nodes.join(","), if paused { ", paused" } else { "" }),
@@ -204,7 +214,12 @@ impl Report for GroupList {
                 &group.alarm(),
             ]);
         }
-        let text = table_text(&table);
+        let mut text = table_text(&table);
+        for (name, detached) in
+            self.groups.iter().filter_map(|group| Some((&group.name, group.detached.as_ref()?)))
+        {
+            let _ = write!(text, "\n{name} is {}", detached.text());
+        }
         match self.alone() {
             Some(alone) => format!("{text}\n\n{alone}"),
             None => text,
@@ -243,7 +258,12 @@ impl Report for GroupReport {
             group.plugin_digest,
             group.leader_node.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
         );
-        if group.paused {
+        if let Some(source) = &group.source {
+            let _ = writeln!(text, "source  {}", source.text());
+        }
+        if let Some(detached) = &group.detached {
+            let _ = writeln!(text, "phase   {}", detached.text());
+        } else if group.paused {
             text += "paused  commands and queries are refused until the group or its tenant is resumed\n";
         }
         if let Some(last) = self.upgrades.last() {
@@ -289,20 +309,5 @@ impl Report for GroupReport {
             let _ = write!(text, "\n  {name:<width$}  {value}");
         }
         text
-    }
-}
-
-/// `group delete`
-#[derive(Debug, Serialize)]
-pub(crate) struct GroupDeleted {
-    /// The group.
-    pub(crate) name: String,
-    /// The number that it had.
-    pub(crate) id: u64,
-}
-
-impl Report for GroupDeleted {
-    fn human(&self) -> String {
-        format!("deleted group {} (ID {})", self.name, self.id)
     }
 }

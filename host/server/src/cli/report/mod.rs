@@ -6,6 +6,7 @@ mod demo;
 mod drain;
 mod event;
 mod group;
+mod lifecycle;
 mod members;
 mod node;
 mod plugin;
@@ -20,7 +21,7 @@ pub(crate) use built::{
 };
 pub(crate) use drain::{ActivateReport, DrainReport, MoveReport};
 pub(crate) use event::EventReport;
-pub(crate) use group::{GroupDeleted, GroupList, GroupReport, GroupRow};
+pub(crate) use group::{GroupList, GroupReport, GroupRow};
 pub(crate) use members::{MembersReport, MembersTaken, role_name};
 pub(crate) use node::{NodeList, NodeRemoved, NodeReport, NodeStatusList};
 pub(crate) use plugin::{PluginList, PluginReport};

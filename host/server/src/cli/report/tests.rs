@@ -75,6 +75,7 @@ fn group() -> v1::Group {
         changes: 0,
         change: None,
         upgrades_asked: 0,
+        ..Default::default()
     }
 }
 
@@ -142,7 +143,7 @@ fn plugins_are_listed_as_a_table_and_as_json() {
 fn groups_are_listed_as_a_table_and_as_json() {
     let list = GroupList { groups: vec![group().into()], open_nodes: vec![1, 2] };
     let text = list.human();
-    assert_eq!(text.lines().nth(1), Some(" acme/users  7       acme/kv@1  store  1,2    2       node 2"));
+    assert_eq!(text.lines().nth(1), Some(" acme/users  7   acme/kv@1  store  1,2    2       node 2"));
     let json = json_of(&list);
     assert_eq!(json["groups"][0]["leader_node"], 2);
     assert_eq!(json["groups"][0]["members"][1], json!({"replica": 12, "node": 2, "role": "voter"}));

@@ -1,0 +1,208 @@
+//! The archiving state of one history.
+
+use super::{Poll, Position};
+use crate::{History, Mark};
+use quorate_types::NodeId;
+
+/// Bounds of the exponential backoff after a failed export.
+const BACKOFF_MS_MIN: u64 = 1_000;
+const BACKOFF_MS_MAX: u64 = 300_000;
+
+/// Work for the caller. At most one action of each kind is in flight for a history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Archive a base. Call [`Follower::export_started`] when its position is known, and then
+    /// [`Follower::exported`] or [`Follower::export_failed`].
+    Export {
+        /// The nodes to try, in order.
+        sources: Vec<NodeId>,
+        /// Whether the node must keep the entries after the export, because no cursor holds them yet.
+        holds_log: bool,
+    },
+    /// Archive one log object, and call [`Follower::fetched`].
+    Fetch {
+        /// The last archived entry.
+        after: Position,
+        /// The nodes to try, in order, until one has the next entry.
+        sources: Vec<NodeId>,
+    },
+}
+
+/// The result of an [`Action::Fetch`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fetched {
+    /// The entries up to this position are durable, and the replica had no more.
+    All(Position),
+    /// The entries up to this position are durable, and more may follow.
+    Part(Position),
+    /// No source delivered the next entry, and at least one reported that it never will.
+    Gap,
+    /// Nothing is known to be stored. The next poll retries.
+    Failed,
+}
+
+/// Decides when one history needs a base or a log object, and tracks how far it is restorable.
+///
+/// Entries are archived only if they continue a durable base, but a scheduled base never delays them. A recovery
+/// starts a new history, which needs a new follower.
+#[derive(Clone, Debug, Default)]
+pub struct Follower {
+    is_continuous: bool,
+    /// The end of the newest base, and the last time at which that was the group's last entry.
+    base: Option<Mark>,
+    restorable: Option<Mark>,
+    /// The last entry of the log that continues a base. `None` before the first base and after a gap.
+    log: Option<Position>,
+    /// The position of the state that is being exported.
+    export_state: Option<Position>,
+    fetch: Option<Fetch>,
+    is_exporting: bool,
+    backoff_ms: u64,
+    retry_at_ms: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Fetch {
+    after: Position,
+    sources: Vec<NodeId>,
+    /// What the leader confirmed in the poll that caused this fetch.
+    goal: Option<Mark>,
+    /// When that poll was sent.
+    polled_ms: u64,
+}
+
+impl Follower {
+    /// A follower of a history that is not in the archive. It archives the log only if `is_continuous`.
+    #[must_use]
+    pub fn new(is_continuous: bool) -> Self {
+        Self { is_continuous, ..Self::default() }
+    }
+
+    /// A follower that continues an archived history. `tip` is its last restorable entry.
+    #[must_use]
+    pub fn resume(is_continuous: bool, history: &History, tip: Position) -> Self {
+        // The end of the range is not used, because it includes the timestamps of entries.
+        let marks = history.marks.iter().filter(|mark| mark.index <= tip.index).map(|mark| mark.time_ms);
+        let base_ms =
+            history.newest_base().map_or(0, |base| base.taken_ms.min(tip.time_ms.max(base.time_ms)));
+        let time_ms = marks.fold(base_ms, u64::max);
+        Self {
+            base: history.newest_base().map(|base| Mark { index: base.end, time_ms: base.taken_ms }),
+            restorable: Some(Mark { index: tip.index, time_ms }),
+            log: is_continuous.then_some(tip),
+            ..Self::new(is_continuous)
+        }
+    }
+
+    /// The cursor to send to every replica, so that it keeps the later entries.
+    #[must_use]
+    pub fn cursor(&self) -> Option<Position> {
+        self.log.or(self.export_state)
+    }
+
+    /// The newest restorable index, and the time up to which it includes every acknowledged command.
+    #[must_use]
+    pub fn restorable(&self) -> Option<Mark> {
+        self.restorable
+    }
+
+    /// Whether the log is archived up to `time_ms`, and up to the newest base.
+    #[must_use]
+    pub fn is_flushed(&self, time_ms: u64) -> bool {
+        self.log
+            .zip(self.restorable)
+            .is_some_and(|(log, mark)| log.index >= mark.index && mark.time_ms >= time_ms)
+    }
+
+    /// Whether an action is in flight.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        self.is_exporting || self.fetch.is_some()
+    }
+
+    pub(super) fn is_exporting_first_base(&self) -> bool {
+        self.is_exporting && self.base.is_none()
+    }
+
+    /// The last time at which the newest base was current, or 0 if there is none.
+    pub(super) fn base_ms(&self) -> u64 {
+        self.base.map_or(0, |base| base.time_ms)
+    }
+
+    /// Handles a poll that was sent at `now_ms`. A base is due unless one was current at or after `due_ms`.
+    pub fn polled(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
+        let confirmed = poll.confirmed_index().map(|index| Mark { index, time_ms: now_ms });
+        for mark in [&mut self.base, &mut self.restorable].into_iter().flatten() {
+            if confirmed.is_some_and(|confirmed| confirmed.index <= mark.index) {
+                mark.time_ms = mark.time_ms.max(now_ms);
+            }
+        }
+        let mut actions = Vec::new();
+        if let Some(after) = self.log
+            && self.fetch.is_none()
+            && confirmed.is_none_or(|confirmed| confirmed.index > after.index)
+        {
+            let sources = poll.sources_after(after.index);
+            actions.extend(self.start_fetch(Fetch { after, sources, goal: confirmed, polled_ms: now_ms }));
+        }
+        let holds_log = self.is_continuous && self.log.is_none();
+        let is_due = holds_log || self.base.is_none_or(|base| base.time_ms < due_ms);
+        if is_due && !self.is_exporting && now_ms >= self.retry_at_ms && poll.is_available() {
+            self.is_exporting = true;
+            actions.push(Action::Export { sources: poll.sources(), holds_log });
+        }
+        actions
+    }
+
+    fn start_fetch(&mut self, fetch: Fetch) -> Option<Action> {
+        self.fetch = (!fetch.sources.is_empty()).then_some(fetch);
+        self.fetch.as_ref().map(|fetch| Action::Fetch { after: fetch.after, sources: fetch.sources.clone() })
+    }
+
+    /// Handles the result of a fetch. Returns the next fetch if a backlog remains.
+    pub fn fetched(&mut self, result: Fetched) -> Option<Action> {
+        let fetch = self.fetch.take()?;
+        match result {
+            Fetched::All(end) | Fetched::Part(end) => {
+                self.log = Some(end);
+                let reached = fetch.goal.filter(|goal| goal.index <= end.index);
+                // A timestamp shows progress through a backlog, unless it comes from a clock that is ahead.
+                let stamped_ms = if end.time_ms <= fetch.polled_ms { end.time_ms } else { 0 };
+                self.advance(end, reached.map_or(stamped_ms, |goal| goal.time_ms));
+            }
+            Fetched::Gap => self.log = None,
+            Fetched::Failed => {}
+        }
+        let Fetched::Part(after) = result else { return None };
+        self.start_fetch(Fetch { after, ..fetch })
+    }
+
+    /// Records the position of an export's state, so that polls hold the later entries however long the export takes.
+    pub fn export_started(&mut self, state: Position) {
+        self.export_state = (self.is_continuous && self.is_exporting).then_some(state);
+    }
+
+    /// Handles a durable base that ends at `end`, and whose export was requested at `taken_ms`.
+    pub fn exported(&mut self, end: Position, taken_ms: u64) {
+        (self.is_exporting, self.export_state, self.backoff_ms) = (false, None, 0);
+        self.base = Some(Mark { index: end.index, time_ms: taken_ms });
+        self.advance(end, taken_ms);
+        if self.is_continuous {
+            // An intact log must not skip ahead to the base, because that would leave a gap.
+            self.log.get_or_insert(end);
+        }
+    }
+
+    /// Handles a failed export. A later poll retries it.
+    pub fn export_failed(&mut self, now_ms: u64) {
+        (self.is_exporting, self.export_state) = (false, None);
+        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        self.retry_at_ms = now_ms.saturating_add(self.backoff_ms);
+    }
+
+    fn advance(&mut self, end: Position, confirmed_ms: u64) {
+        let mark = self.restorable.get_or_insert(Mark { index: 0, time_ms: 0 });
+        mark.index = mark.index.max(end.index);
+        mark.time_ms = mark.time_ms.max(confirmed_ms);
+    }
+}

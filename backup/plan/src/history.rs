@@ -1,0 +1,189 @@
+//! The restorable ranges of one history.
+
+use crate::{BaseName, HistoryId, LogName, Mark, Part, Target};
+use std::{collections::BTreeSet, ops::RangeInclusive};
+
+/// The archived objects of one history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct History {
+    /// The history's identity.
+    pub id: HistoryId,
+    /// The bases, by index.
+    pub bases: BTreeSet<BaseName>,
+    /// The log objects, by first index. In a [summary](Self::is_summary), one name can stand for many objects.
+    pub logs: BTreeSet<LogName>,
+    /// The marks, by index.
+    pub marks: BTreeSet<Mark>,
+    /// The total size of all objects.
+    pub stored_bytes: u64,
+    /// The start times of the backups that uploaded the chunks. Chunks are too many to keep by name.
+    pub(crate) chunk_times: BTreeSet<u64>,
+    pub(crate) has_retired: bool,
+    /// In a summary, the last of the log objects whose names were merged.
+    pub(crate) last_merged: Option<LogName>,
+}
+
+/// A span in which every index and every time can be restored. All bounds are inclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Range {
+    /// The first index, which is that of a base.
+    pub first: u64,
+    /// The last index.
+    pub last: u64,
+    /// The earliest time.
+    pub from_ms: u64,
+    /// The latest time.
+    pub until_ms: u64,
+}
+
+impl Range {
+    /// The distance to the target, in the target's unit; 0 if the range covers it.
+    #[must_use]
+    pub fn distance(&self, target: Target) -> u64 {
+        let (low, value, high) = match target {
+            Target::Latest => return 0,
+            Target::Time(time) => (self.from_ms, time, self.until_ms),
+            Target::Before(time) => (self.from_ms, time, u64::MAX),
+            Target::Index(index) => (self.first, index, self.last),
+        };
+        low.saturating_sub(value).max(value.saturating_sub(high))
+    }
+}
+
+impl History {
+    /// A history without objects.
+    #[must_use]
+    pub fn new(id: HistoryId) -> Self {
+        Self {
+            id,
+            bases: BTreeSet::new(),
+            logs: BTreeSet::new(),
+            marks: BTreeSet::new(),
+            stored_bytes: 0,
+            chunk_times: BTreeSet::new(),
+            has_retired: false,
+            last_merged: None,
+        }
+    }
+
+    /// Records a listed object of `bytes` bytes.
+    pub fn add(&mut self, part: Part, bytes: u64) {
+        self.stored_bytes = self.stored_bytes.saturating_add(bytes);
+        match part {
+            Part::Base(base) => _ = self.bases.insert(base),
+            Part::Log(log) => _ = self.logs.insert(log),
+            Part::Mark(mark) => _ = self.marks.insert(mark),
+            Part::Chunk(chunk) => _ = self.chunk_times.insert(chunk.taken_ms),
+            Part::Retired { .. } => self.has_retired = true,
+        }
+    }
+
+    /// Whether there are only remains of unfinished or expired backups.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.promised().next().is_none()
+    }
+
+    /// The restorable ranges, in order. Within a range, the log is complete.
+    #[must_use]
+    pub fn ranges(&self) -> Vec<Range> {
+        let mut ranges: Vec<Range> = Vec::new();
+        let mut logs = self.logs.iter().peekable();
+        for base in &self.bases {
+            if ranges.last().is_some_and(|range| base.index <= range.last) {
+                continue;
+            }
+            let mut range =
+                Range { first: base.index, last: base.index, from_ms: base.time_ms, until_ms: base.time_ms };
+            while let Some(log) = logs.next_if(|log| log.first <= range.last + 1) {
+                range.last = range.last.max(log.last);
+                range.until_ms = range.until_ms.max(log.time_ms);
+            }
+            let marks =
+                Mark { index: range.first, time_ms: 0 }..=Mark { index: range.last, time_ms: u64::MAX };
+            range.until_ms = self.marks.range(marks).map(|mark| mark.time_ms).fold(range.until_ms, u64::max);
+            ranges.push(range);
+        }
+        ranges
+    }
+
+    /// The range that contains `index`.
+    #[must_use]
+    pub fn range_of(&self, index: u64) -> Option<Range> {
+        self.ranges().into_iter().find(|range| (range.first..=range.last).contains(&index))
+    }
+
+    /// The base with the shortest replay to `index`; `None` if the index cannot be restored.
+    #[must_use]
+    pub fn base_for(&self, index: u64) -> Option<BaseName> {
+        self.range_of(index)?;
+        self.bases.iter().rfind(|base| base.index <= index).copied()
+    }
+
+    /// The base that was taken last.
+    #[must_use]
+    pub fn newest_base(&self) -> Option<BaseName> {
+        self.bases.iter().max_by_key(|base| base.taken_ms).copied()
+    }
+
+    /// The fewest log objects that hold the entries `first..=last`, in order.
+    ///
+    /// # Errors
+    /// Returns the first index that no object holds.
+    pub fn logs_for(&self, first: u64, last: u64) -> Result<Vec<LogName>, u64> {
+        let (mut chosen, mut next) = (Vec::new(), first);
+        let mut logs = self.logs.iter().peekable();
+        while next <= last {
+            let candidates = std::iter::from_fn(|| logs.next_if(|log| log.first <= next));
+            let best = candidates.max_by_key(|log| log.last).filter(|log| log.last >= next).ok_or(next)?;
+            chosen.push(*best);
+            next = best.last + 1;
+        }
+        Ok(chosen)
+    }
+
+    /// The highest index of `range` that names alone prove to be at or before `time_ms`. The exact index for that time
+    /// is this one, or one in the next log object.
+    #[must_use]
+    pub fn index_before(&self, range: Range, time_ms: u64) -> u64 {
+        let earlier = self.logs.iter().filter(|log| log.time_ms <= time_ms && log.last <= range.last);
+        earlier.map(|log| log.last).fold(range.first, u64::max)
+    }
+
+    /// The spans that cannot be restored because a manifest or a log object is lost. Interrupted backups, interrupted
+    /// pruning and periods without log archiving do not cause any.
+    #[must_use]
+    pub fn missing(&self) -> Vec<RangeInclusive<u64>> {
+        let (ranges, promised) = (self.ranges(), self.promised().collect::<BTreeSet<_>>());
+        if ranges.is_empty() {
+            return promised
+                .first()
+                .zip(promised.last())
+                .map(|(first, last)| *first..=*last)
+                .into_iter()
+                .collect();
+        }
+        // Objects before the first range are left over from pruning.
+        let ends = ranges.iter().skip(1).map(|range| range.first).chain([u64::MAX]);
+        let gaps = ranges.iter().zip(ends).map(|(range, end)| range.last + 1..end);
+        gaps.filter(|gap| !self.was_oldest(gap.end))
+            .filter_map(|gap| Some(gap.start..=*promised.range(gap).next_back()?))
+            .collect()
+    }
+
+    /// Whether the base at `index` predates all bases below it. Those then come from a stale replica, and the log up to
+    /// `index` may already have been pruned.
+    fn was_oldest(&self, index: u64) -> bool {
+        let earliest = self.bases.iter().filter(|base| base.index <= index).min_by_key(|base| base.taken_ms);
+        earliest.is_some_and(|base| base.index == index)
+    }
+
+    /// Indexes that were restorable when some object was written.
+    fn promised(&self) -> impl Iterator<Item = u64> {
+        let followed = self.logs.iter().filter(|log| log.export_ms.is_none());
+        let bases = self.bases.iter().map(|base| base.end);
+        bases
+            .chain(followed.flat_map(|log| [log.first.saturating_sub(1), log.last]))
+            .chain(self.marks.iter().map(|mark| mark.index))
+    }
+}

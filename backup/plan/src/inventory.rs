@@ -1,0 +1,55 @@
+//! A listing of an archive.
+
+use crate::{History, HistoryId, Mark, ObjectName, Scope};
+use quorate_types::{ClusterId, PluginDigest, TenantName};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The objects of an archive, or of one scope in it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The histories, including those that are [empty](History::is_empty).
+    pub histories: BTreeMap<HistoryId, History>,
+    /// The times of the catalog snapshots.
+    pub catalogs: BTreeMap<(ClusterId, Scope), BTreeSet<u64>>,
+    /// The backup services, with their retention periods in milliseconds (`None`: forever).
+    pub runs: BTreeSet<(ClusterId, Scope, Option<u64>)>,
+    /// The plugins.
+    pub plugins: BTreeSet<(ClusterId, TenantName, PluginDigest)>,
+    /// The prefixes that have a format object.
+    pub formats: BTreeSet<(ClusterId, Scope)>,
+}
+
+impl Inventory {
+    /// Records a listed object of `bytes` bytes.
+    pub fn add(&mut self, name: ObjectName, bytes: u64) {
+        match name {
+            ObjectName::Format(cluster, scope) => _ = self.formats.insert((cluster, scope)),
+            ObjectName::Catalog(cluster, scope, time) => {
+                _ = self.catalogs.entry((cluster, scope)).or_default().insert(time);
+            }
+            ObjectName::Run(cluster, scope, keep) => _ = self.runs.insert((cluster, scope, keep)),
+            ObjectName::Plugin(cluster, tenant, digest) => _ = self.plugins.insert((cluster, tenant, digest)),
+            ObjectName::Part(id, part) => {
+                self.histories.entry(id).or_insert_with_key(|id| History::new(id.clone())).add(part, bytes);
+            }
+        }
+    }
+
+    /// Records a mark from a run record. The record may outlive the history, so a mark without one is ignored.
+    pub fn add_run_mark(&mut self, id: &HistoryId, mark: Mark) {
+        if let Some(history) = self.histories.get_mut(id).filter(|history| !history.is_empty()) {
+            history.marks.insert(mark);
+        }
+    }
+
+    /// The non-empty histories in `scope`, oldest first for each name. A group name with an ID selects only that group.
+    pub fn histories_in(&self, scope: &Scope) -> impl Iterator<Item = &History> + use<'_> {
+        let scope = scope.clone();
+        let group = if let Scope::Group(name) = &scope { name.detached_id() } else { None };
+        self.histories.values().filter(move |history| {
+            scope.contains(&history.id.name)
+                && group.is_none_or(|id| id == history.id.group)
+                && !history.is_empty()
+        })
+    }
+}

@@ -1,0 +1,23 @@
+//! Pure decisions about backup archives: object names, restorable ranges and retention.
+//!
+//! Object names carry the indexes and times that these decisions need, so a listing is their only input. All times are
+//! milliseconds since the Unix epoch, on the source cluster's clock.
+
+pub mod follow;
+mod history;
+mod inventory;
+mod names;
+mod resolve;
+pub mod restore;
+mod retention;
+mod scope;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+pub use history::{History, Range};
+pub use inventory::Inventory;
+pub use names::{BaseName, ChunkName, HistoryId, LogName, Mark, ObjectName, Part};
+pub use resolve::{ResolveError, Selector, Target, time_text};
+pub use retention::{BACKUP_DURATION_MS_MAX, GRACE_MS, is_past_grace};
+pub use scope::Scope;

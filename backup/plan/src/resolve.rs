@@ -1,0 +1,213 @@
+//! Finds the history that a user means by a name and a time or index.
+
+use crate::{History, HistoryId, Inventory, Mark, Range, Scope};
+use quorate_types::{ClusterId, GroupName};
+use std::{
+    cmp::Reverse,
+    fmt,
+    ops::RangeInclusive,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The end of the year 9999, the last time that RFC 3339 can express.
+const TIME_MS_MAX: u64 = 253_402_300_799_999;
+
+/// Formats a time as RFC 3339 in UTC, with milliseconds.
+#[must_use]
+pub fn time_text(time_ms: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX))).to_string()
+}
+
+/// A point in a group's life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// The last archived entry.
+    Latest,
+    /// The last entry at or before this time.
+    Time(u64),
+    /// The newest archived point at or before this time, which may be much earlier.
+    Before(u64),
+    /// The entry with this index.
+    Index(u64),
+}
+
+impl Target {
+    /// The time, if the point is selected by one.
+    #[must_use]
+    pub fn time_ms(self) -> Option<u64> {
+        match self {
+            Self::Time(time) | Self::Before(time) => Some(time),
+            Self::Latest | Self::Index(_) => None,
+        }
+    }
+}
+
+/// A group and a point in its life.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selector {
+    /// `tenant/name` for any group that had the name, or `tenant/name~ID` for one of them.
+    pub name: GroupName,
+    /// Restricts the search to one epoch.
+    pub epoch: Option<u64>,
+    /// The point.
+    pub target: Target,
+}
+
+impl Selector {
+    /// Selects a point in any epoch.
+    #[must_use]
+    pub fn new(name: GroupName, target: Target) -> Self {
+        Self { name, epoch: None, target }
+    }
+}
+
+/// The reason why a request matches no single restorable point.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ResolveError {
+    /// The scope has no backup, or none in the given epoch.
+    #[error("the archive has no backup of {}{}", .0, .1.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default())]
+    NotFound(Scope, Option<u64>),
+    /// No range covers the target. Holds the nearest one.
+    #[error("the archive does not cover {1} of {0}; the nearest range is {2}")]
+    NotCovered(Scope, Target, Range),
+    /// The described histories or clusters all match.
+    #[error("the archive has more than one match: {}", .0.join(", "))]
+    Ambiguous(Vec<String>),
+    /// The target is in a span for which an object is lost.
+    #[error("indexes {} to {} of group {} cannot be restored: a manifest or log object is missing from {}", .1.start(), .1.end(), .0.name, .0.prefix())]
+    Missing(HistoryId, RangeInclusive<u64>),
+}
+
+impl Inventory {
+    /// Finds the history and the range that hold the selected point, in one cluster or in any.
+    ///
+    /// # Errors
+    /// Fails rather than choose between clusters or between histories that reuse an index, and rather than substitute an
+    /// earlier point for one that is lost or not covered.
+    pub fn resolve(
+        &self,
+        cluster: Option<ClusterId>,
+        selector: &Selector,
+    ) -> Result<(&History, Range), ResolveError> {
+        let (scope, target) = (Scope::Group(selector.name.clone()), selector.target);
+        let candidates: Vec<&History> = self
+            .histories_in(&scope)
+            .filter(|history| cluster.is_none_or(|cluster| cluster == history.id.cluster))
+            .filter(|history| selector.epoch.is_none_or(|epoch| epoch == history.id.epoch))
+            .collect();
+        let matches: Vec<_> =
+            candidates.iter().filter_map(|history| Some((*history, history.find(target)?))).collect();
+        let spans_clusters = matches.windows(2).any(|pair| pair[0].0.id.cluster != pair[1].0.id.cluster);
+        if spans_clusters || matches!(target, Target::Index(_)) && matches.len() > 1 {
+            return Err(ResolveError::Ambiguous(
+                matches.iter().map(|(history, _)| history.id.to_string()).collect(),
+            ));
+        }
+        let chosen = match target {
+            // A recovered group's first state dates from before the recovery, when the earlier epoch was still serving.
+            Target::Time(time) | Target::Before(time) => matches.into_iter().max_by_key(|(history, _)| {
+                let point = if target == Target::Before(time) { history.point_before(time) } else { None };
+                (point, history.id.group, Reverse(history.id.epoch))
+            }),
+            _ => matches.into_iter().next_back(),
+        };
+        match chosen {
+            Some((history, Ok(range))) => Ok((history, range)),
+            Some((history, Err(span))) => Err(ResolveError::Missing(history.id.clone(), span)),
+            None => Err(match nearest(candidates.into_iter(), target) {
+                Some(range) => ResolveError::NotCovered(scope, target, range),
+                None => ResolveError::NotFound(scope, selector.epoch),
+            }),
+        }
+    }
+
+    /// Finds the cluster whose catalog snapshots describe `scope`, at a time or last.
+    ///
+    /// # Errors
+    /// Fails unless exactly one cluster has such snapshots and covers the time.
+    pub fn resolve_cluster(
+        &self,
+        cluster: Option<ClusterId>,
+        scope: &Scope,
+        target: Target,
+    ) -> Result<ClusterId, ResolveError> {
+        let (mut matches, mut error) = (Vec::new(), ResolveError::NotFound(scope.clone(), None));
+        for (id, _) in
+            self.catalogs.keys().filter(|(id, of)| of == scope && cluster.is_none_or(|only| only == *id))
+        {
+            match nearest(self.histories_in(scope).filter(|history| history.id.cluster == *id), target) {
+                Some(range) if range.distance(target) > 0 => {
+                    error = ResolveError::NotCovered(scope.clone(), target, range);
+                }
+                _ => matches.push(*id),
+            }
+        }
+        match matches[..] {
+            [] => Err(error),
+            [cluster] => Ok(cluster),
+            _ => Err(ResolveError::Ambiguous(matches.iter().map(|id| format!("cluster {id}")).collect())),
+        }
+    }
+}
+
+fn nearest<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> Option<Range> {
+    histories.flat_map(History::ranges).min_by_key(|range| range.distance(target))
+}
+
+impl History {
+    /// The latest time up to `time_ms` that was archived, even if its objects have since been lost.
+    fn point_before(&self, time_ms: u64) -> Option<u64> {
+        if self.find(Target::Time(time_ms)).is_some() {
+            return Some(time_ms);
+        }
+        let missing = self.missing();
+        let lost = self.points().filter(|point| missing.iter().any(|span| span.contains(&point.index)));
+        let ends = self.ranges().into_iter().map(|range| range.until_ms);
+        ends.chain(lost.map(|point| point.time_ms)).filter(|time| *time <= time_ms).max()
+    }
+
+    /// The indexes whose times are known from the names of log objects and marks.
+    fn points(&self) -> impl Iterator<Item = Mark> {
+        let logs = self.logs.iter().map(|log| Mark { index: log.last, time_ms: log.time_ms });
+        logs.chain(self.marks.iter().copied())
+    }
+
+    /// The range that covers the target, or else the lost span that would.
+    fn find(&self, target: Target) -> Option<Result<Range, RangeInclusive<u64>>> {
+        let target = match target {
+            Target::Before(time) => Target::Time(self.point_before(time)?),
+            exact => exact,
+        };
+        let ranges = self.ranges();
+        let covering = ranges.iter().rfind(|range| range.distance(target) == 0);
+        let lost = self.missing().into_iter().find(|span| match target {
+            Target::Latest => covering.is_none_or(|range| range.last < *span.start()),
+            Target::Index(index) => span.contains(&index),
+            Target::Time(time) | Target::Before(time) => {
+                let before = ranges.iter().rfind(|range| range.last < *span.start());
+                covering.is_none()
+                    && before.is_none_or(|range| range.until_ms < time)
+                    && self.points().any(|point| span.contains(&point.index) && time <= point.time_ms)
+            }
+        });
+        lost.map(Err).or(covering.copied().map(Ok))
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Latest => formatter.write_str("the latest state"),
+            Self::Time(time) => write!(formatter, "time {}", time_text(*time)),
+            Self::Before(time) => write!(formatter, "any time up to {}", time_text(*time)),
+            Self::Index(index) => write!(formatter, "index {index}"),
+        }
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (from, until) = (time_text(self.from_ms), time_text(self.until_ms));
+        write!(formatter, "{from} to {until} (indexes {} to {})", self.first, self.last)
+    }
+}

@@ -1,0 +1,115 @@
+//! Decides which objects have expired, and in which order to delete them.
+//!
+//! A plan is a sequence of steps. The objects of one step may be deleted in any order, but only after all earlier steps.
+//! Wherever the deletion stops, every listed range can be restored, and nothing appears to be lost.
+
+use crate::{BaseName, History, Inventory, LogName, Part, Scope};
+use quorate_types::ClusterId;
+
+/// A backup that takes longer is abandoned, because pruning does not protect its objects indefinitely.
+pub const BACKUP_DURATION_MS_MAX: u64 = 24 * 3_600_000;
+/// How long unreferenced objects are kept for running backups. The second day allows for clock differences.
+pub const GRACE_MS: u64 = 2 * BACKUP_DURATION_MS_MAX;
+
+/// Whether every backup that was running at `time_ms` has ended by `now_ms`.
+#[must_use]
+pub fn is_past_grace(time_ms: u64, now_ms: u64) -> bool {
+    now_ms.saturating_sub(time_ms) > GRACE_MS
+}
+
+impl Inventory {
+    /// The start of the retention window of `scope`, for the longest of `keep_ms` and the periods of all backup services
+    /// that include the scope.
+    #[must_use]
+    pub fn cutoff_ms(&self, cluster: ClusterId, scope: &Scope, keep_ms: u64, now_ms: u64) -> u64 {
+        let runs = self.runs.iter().filter(|(id, of, _)| *id == cluster && of.includes(scope));
+        now_ms.saturating_sub(runs.map(|(.., keep)| keep.unwrap_or(u64::MAX)).fold(keep_ms, u64::max))
+    }
+
+    /// The time of the catalog snapshot that was current at `time_ms`.
+    #[must_use]
+    pub fn catalog_at(&self, cluster: ClusterId, scope: &Scope, time_ms: u64) -> Option<u64> {
+        self.catalogs.get(&(cluster, scope.clone()))?.range(..=time_ms).next_back().copied()
+    }
+
+    /// Plans the deletion of everything that `history` does not need to restore the times from `cutoff_ms` on.
+    ///
+    /// `group_exists` says whether the group may have existed at or after the cutoff. The last backup of such a group
+    /// never expires.
+    #[must_use]
+    pub fn expired(
+        &self,
+        history: &History,
+        group_exists: bool,
+        cutoff_ms: u64,
+        now_ms: u64,
+    ) -> Vec<Vec<Part>> {
+        let id = &history.id;
+        let epochs = self
+            .histories
+            .range(id..)
+            .take_while(|(other, _)| (other.cluster, other.group) == (id.cluster, id.group));
+        let is_superseded = epochs.skip(1).any(|(_, later)| later.anchor(cutoff_ms).is_some());
+        let has_ended = (is_superseded || !group_exists) && history.last_activity_ms() < cutoff_ms;
+        if has_ended { history.expire_all(now_ms) } else { history.expire_before(cutoff_ms, now_ms) }
+    }
+}
+
+impl History {
+    /// Whether there may be chunks that no base needs. Finding them requires reading the manifests.
+    #[must_use]
+    pub fn may_have_garbage(&self, now_ms: u64) -> bool {
+        self.has_retired
+            || self.chunk_times.iter().any(|time| is_past_grace(*time, now_ms) && !self.has_backup(*time))
+    }
+
+    fn has_backup(&self, taken_ms: u64) -> bool {
+        self.bases.iter().any(|base| base.taken_ms == taken_ms)
+    }
+
+    fn last_activity_ms(&self) -> u64 {
+        let times =
+            self.bases.iter().map(|base| base.taken_ms).chain(self.logs.iter().map(|log| log.time_ms));
+        times.chain(self.marks.iter().map(|mark| mark.time_ms)).max().unwrap_or(0)
+    }
+
+    /// The newest complete base from before the retention window.
+    fn anchor(&self, cutoff_ms: u64) -> Option<&BaseName> {
+        let old = self.bases.iter().take_while(|base| base.taken_ms.max(base.time_ms) <= cutoff_ms);
+        old.filter(|base| self.logs_for(base.index + 1, base.end).is_ok()).last()
+    }
+
+    /// Whether the log object may belong to a backup that has yet to write its manifest.
+    fn is_in_flight(&self, log: &LogName, now_ms: u64) -> bool {
+        log.export_ms.is_some_and(|taken| !self.has_backup(taken) && !is_past_grace(taken, now_ms))
+    }
+
+    /// Shrinks the history from its start.
+    fn expire_before(&self, cutoff_ms: u64, now_ms: u64) -> Vec<Vec<Part>> {
+        let Some(anchor) = self.anchor(cutoff_ms) else { return Vec::new() };
+        let is_kept = |taken| self.bases.range(anchor..).any(|base| base.taken_ms == taken);
+        let logs = self.logs.iter().filter(|log| match log.export_ms {
+            None => log.last <= anchor.index,
+            // The anchor has its own copy of the entries up to its end.
+            Some(taken) => log.last <= anchor.end && !is_kept(taken) && !self.is_in_flight(log, now_ms),
+        });
+        let marks = self.marks.iter().filter(|mark| {
+            mark.index < anchor.index
+                || self.marks.range(*mark..).nth(1).is_some_and(|next| next.index == mark.index)
+        });
+        let rest = logs.copied().map(Part::Log).chain(marks.copied().map(Part::Mark)).collect();
+        self.bases.range(..anchor).map(|base| vec![Part::Base(*base)]).chain([rest]).collect()
+    }
+
+    /// Shrinks the history from its end, so that no log object outlives the base that it continues.
+    fn expire_all(&self, now_ms: u64) -> Vec<Vec<Part>> {
+        let logs = self.logs.iter().filter(|log| !self.is_in_flight(log, now_ms));
+        let (exported, followed): (Vec<LogName>, Vec<LogName>) =
+            logs.partition(|log| log.export_ms.is_some());
+        let mut steps = vec![self.marks.iter().copied().map(Part::Mark).collect()];
+        steps.extend(followed.into_iter().rev().map(|log| vec![Part::Log(log)]));
+        steps.push(self.bases.iter().copied().map(Part::Base).collect());
+        steps.push(exported.into_iter().map(Part::Log).collect());
+        steps
+    }
+}

@@ -1,0 +1,222 @@
+use crate::*;
+use quorate_types::{GroupId, PluginDigest};
+
+fn id(cluster: u8, group: u64, epoch: u64) -> HistoryId {
+    let cluster = [cluster; 16][..].try_into().unwrap();
+    HistoryId { cluster, name: "acme/orders".parse().unwrap(), group: GroupId(group), epoch }
+}
+
+// In these histories, entry N has the time 10 N.
+fn base(index: u64, end: u64) -> Part {
+    Part::Base(BaseName { index, time_ms: index * 10, end, taken_ms: end * 10, state_bytes: 1 })
+}
+
+fn log(first: u64, last: u64) -> Part {
+    Part::Log(LogName { first, last, time_ms: last * 10, export_ms: None })
+}
+
+fn exported(first: u64, last: u64) -> Part {
+    Part::Log(LogName { first, last, time_ms: last * 10, export_ms: Some(last * 10) })
+}
+
+fn mark(index: u64) -> Part {
+    Part::Mark(Mark { index, time_ms: index * 10 + 5 })
+}
+
+fn inventory(histories: &[(HistoryId, &[Part])]) -> Inventory {
+    let mut inventory = Inventory::default();
+    for (id, parts) in histories {
+        parts.iter().for_each(|part| inventory.add(id.object(*part), 1));
+    }
+    inventory
+}
+
+fn history(parts: &[Part]) -> History {
+    let mut history = History::new(id(1, 1, 0));
+    parts.iter().for_each(|part| history.add(*part, 1));
+    history
+}
+
+fn resolve(inventory: &Inventory, name: &str, target: Target) -> Result<HistoryId, ResolveError> {
+    inventory
+        .resolve(None, &Selector::new(name.parse().unwrap(), target))
+        .map(|(history, _)| history.id.clone())
+}
+
+/// Two ranges with overlapping logs, in the order of writing.
+fn sample() -> Vec<Part> {
+    let first = [
+        exported(3, 5),
+        base(2, 5),
+        mark(5),
+        log(6, 8),
+        exported(3, 9),
+        base(2, 9),
+        log(9, 12),
+        base(10, 10),
+    ];
+    [first.as_slice(), &[log(13, 14), exported(21, 22), base(20, 22), log(23, 25), mark(25)]].concat()
+}
+
+#[test]
+fn names_round_trip_and_foreign_files_are_ignored() {
+    let id = id(1, 7, 2);
+    let parts = [Part::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }), Part::Retired { time_ms: 1, id: 2 }];
+    let others = [
+        ObjectName::Format(id.cluster, Scope::Cluster),
+        ObjectName::Catalog(id.cluster, Scope::Tenant(id.tenant()), 5),
+        ObjectName::Run(id.cluster, Scope::Group(id.name.clone()), Some(5)),
+        ObjectName::Run(id.cluster, Scope::Cluster, None),
+        ObjectName::Plugin(id.cluster, id.tenant(), PluginDigest::of(b"")),
+    ];
+    for name in sample().into_iter().chain(parts).map(|part| id.object(part)).chain(others) {
+        assert_eq!(ObjectName::parse(&format!("{name}.bak")), None);
+        assert_eq!(ObjectName::parse(&name.to_string()), Some(name));
+    }
+    for (first, last) in [(0, 1), (5, 4), (1, u64::MAX)] {
+        assert_eq!(ObjectName::parse(&format!("{}/log/{first:020}-{last}-1", id.prefix())), None);
+    }
+}
+
+#[test]
+fn ranges_join_overlapping_logs_and_end_at_gaps() {
+    let history = history(&sample());
+    let spans: Vec<_> =
+        history.ranges().iter().map(|range| (range.first, range.last, range.until_ms)).collect();
+    assert_eq!(spans, [(2, 14, 140), (20, 25, 255)]);
+    assert_eq!(
+        [9, 10, 15].map(|index| history.base_for(index).map(|base| base.index)),
+        [Some(2), Some(10), None]
+    );
+    let logs = history.logs_for(3, 13).unwrap().into_iter().map(Part::Log);
+    assert_eq!(logs.collect::<Vec<_>>(), [exported(3, 9), log(9, 12), log(13, 14)]);
+    assert_eq!(history.logs_for(11, 21), Err(15));
+}
+
+#[test]
+fn an_interrupted_writer_leaves_nothing_missing() {
+    for written in 0..=sample().len() {
+        assert_eq!(history(&sample()[..written]).missing(), [], "{written}");
+    }
+}
+
+#[test]
+fn a_lost_object_is_reported_instead_of_an_older_state() {
+    for lost in [exported(21, 22), base(20, 22), log(23, 25)] {
+        let parts: Vec<_> = sample().into_iter().filter(|part| *part != lost).collect();
+        let inventory = inventory(&[(id(1, 1, 0), &parts)]);
+        for target in [Target::Latest, Target::Index(24), Target::Time(240)] {
+            assert!(
+                matches!(resolve(&inventory, "acme/orders", target), Err(ResolveError::Missing(..))),
+                "{lost}"
+            );
+        }
+        assert!(resolve(&inventory, "acme/orders", Target::Time(140)).is_ok());
+    }
+}
+
+#[test]
+fn targets_resolve_across_groups_epochs_and_clusters() {
+    let mut inventory = inventory(&[
+        (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
+        (id(1, 1, 1), &[base(7, 7), log(8, 12)]),
+        (id(1, 2, 0), &[base(20, 20)]),
+        (id(1, 3, 0), &[exported(1, 30)]),
+    ]);
+    let orders = |target| resolve(&inventory, "acme/orders", target);
+    assert_eq!(orders(Target::Latest), Ok(id(1, 2, 0)));
+    assert_eq!(orders(Target::Time(80)), Ok(id(1, 1, 0)));
+    assert_eq!(orders(Target::Time(91)), Ok(id(1, 1, 1)));
+    assert!(matches!(orders(Target::Index(8)), Err(ResolveError::Ambiguous(_))));
+    assert!(matches!(orders(Target::Time(121)), Err(ResolveError::NotCovered(_, _, Range { last: 12, .. }))));
+    assert_eq!(resolve(&inventory, "acme/orders~1", Target::Latest), Ok(id(1, 1, 1)));
+    assert!(matches!(resolve(&inventory, "acme/other", Target::Latest), Err(ResolveError::NotFound(..))));
+
+    inventory.add(id(2, 1, 0).object(base(50, 50)), 1);
+    assert!(matches!(resolve(&inventory, "acme/orders", Target::Latest), Err(ResolveError::Ambiguous(_))));
+    assert_eq!(resolve(&inventory, "acme/orders", Target::Time(500)), Ok(id(2, 1, 0)));
+}
+
+#[test]
+fn pruning_keeps_the_window_wherever_it_stops() {
+    let (before, inventory) = (history(&sample()), inventory(&[(id(1, 1, 0), &sample())]));
+    let covers = |history: &History, time| {
+        history.ranges().iter().any(|range| range.distance(Target::Time(time)) == 0)
+    };
+    for (exists, reversed) in [(true, false), (true, true), (false, false), (false, true)] {
+        for cutoff in (0..=260).step_by(5) {
+            let (mut parts, mut steps) = (sample(), inventory.expired(&before, exists, cutoff, 300));
+            if reversed {
+                steps.iter_mut().for_each(|step| step.reverse());
+            }
+            for deleted in steps.concat() {
+                parts.retain(|part| *part != deleted);
+                let after = history(&parts);
+                assert_eq!(after.missing(), [], "{deleted} at {cutoff}");
+                assert!(
+                    (cutoff..260).all(|time| covers(&after, time) == covers(&before, time)),
+                    "{deleted} at {cutoff}"
+                );
+            }
+            if cutoff == 260 {
+                assert_eq!(parts.len(), if exists { 4 } else { 0 });
+            }
+        }
+    }
+}
+
+#[test]
+fn pruning_spares_the_entries_of_a_running_backup() {
+    let parts = [base(10, 10), exported(3, 9)];
+    let expired =
+        |now| inventory(&[(id(1, 1, 0), &parts)]).expired(&history(&parts), true, 200, now).concat();
+    assert_eq!(expired(200), []);
+    assert_eq!(expired(200 + GRACE_MS), [exported(3, 9)]);
+}
+
+#[test]
+fn an_epoch_expires_once_its_successor_precedes_the_window() {
+    let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1)]), (id(1, 1, 1), &[base(5, 5)])]);
+    let expired = |cutoff| inventory.expired(&history(&[base(1, 1)]), true, cutoff, 100).concat();
+    assert_eq!((expired(49), expired(50)), (vec![], vec![base(1, 1)]));
+}
+
+#[test]
+fn the_longest_overlapping_retention_applies() {
+    let (id, mut inventory) = (id(1, 1, 0), Inventory::default());
+    inventory.add(ObjectName::Run(id.cluster, Scope::Tenant(id.tenant()), Some(30)), 1);
+    inventory.add(ObjectName::Run(id.cluster, Scope::Group("acme/kept".parse().unwrap()), None), 1);
+    let cutoff = |name: &str| inventory.cutoff_ms(id.cluster, &Scope::Group(name.parse().unwrap()), 10, 100);
+    assert_eq!(["acme/orders", "acme/kept", "other/orders"].map(cutoff), [70, 0, 90]);
+}
+
+#[test]
+fn a_stale_base_does_not_turn_pruned_entries_into_a_loss() {
+    let stale = Part::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
+    assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing(), []);
+    assert_eq!(history(&[base(37, 37), base(42, 42), log(42, 43)]).missing(), [38..=41]);
+}
+
+#[test]
+fn before_selects_the_newest_earlier_backup_unless_it_is_lost() {
+    let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), base(5, 5), mark(7), base(9, 9)])]);
+    let before = |time| {
+        let selector = Selector::new(id(1, 1, 0).name, Target::Before(time));
+        inventory.resolve(None, &selector).map(|(_, range)| range.last)
+    };
+    assert_eq!([49, 50, 999].map(before), [Ok(1), Ok(5), Ok(9)]);
+    assert!(matches!(before(9), Err(ResolveError::NotCovered(..))));
+    assert!(matches!(before(80), Err(ResolveError::Missing(..))));
+}
+
+#[test]
+fn a_summary_has_the_same_ranges_with_few_names() {
+    let shuffled = (0..1_000).map(|number| 26 + number * 7 % 1_000).map(|index| log(index, index));
+    let parts: Vec<_> = sample().into_iter().chain(shuffled).chain([log(30, 40)]).collect();
+    let (full, mut inventory) = (history(&parts), Inventory::default());
+    parts.iter().for_each(|part| inventory.add_summarized(full.id.object(*part), 1));
+    let summary = &inventory.histories[&full.id];
+    assert_eq!((summary.logs.len(), summary.ranges()), (5, full.ranges()));
+    assert_eq!(summary.log_ending_at(1_025).map(Part::Log), Some(log(1_025, 1_025)));
+    assert_eq!(summary.expanded(full.logs.iter().copied()), full);
+}

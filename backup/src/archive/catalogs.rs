@@ -1,0 +1,167 @@
+//! Catalog snapshots, which record the tenants, plugins and groups that existed at a time.
+
+use super::{Archive, envelope::sha256, objects::check_level};
+use crate::{
+    BackupError, Result,
+    plan::{Inventory, ObjectName, Scope, Target},
+};
+use prost::Message;
+use quorate_proto::{
+    errors,
+    v1::{ExportCatalogResponse as Catalog, GroupPhase},
+};
+use quorate_types::{ClusterId, TenantName};
+use std::collections::BTreeSet;
+
+impl Archive {
+    /// Stores a snapshot of a cluster's or a tenant's catalog, whose plugins must already be archived. Each tenant gets
+    /// its own part under its own key, unless that part is unchanged. A single group needs no snapshot.
+    pub async fn write_catalog(&self, scope: &Scope, catalog: &Catalog) -> Result<()> {
+        let cluster = cluster_of(catalog)?;
+        let tenants: BTreeSet<TenantName> = match scope {
+            Scope::Group(_) => return Ok(()),
+            Scope::Tenant(tenant) => [tenant.clone()].into(),
+            // A cluster without authentication can have groups and plugins of tenants that have no record.
+            Scope::Cluster => (catalog.tenants.iter().map(|tenant| &tenant.name))
+                .chain(catalog.groups.iter().map(|group| &group.name))
+                .chain(catalog.plugins.iter().map(|plugin| &plugin.reference))
+                .filter_map(|name| owner(name).parse().ok())
+                .collect(),
+        };
+        let mut written = self.shared.catalogs.lock().await;
+        for tenant in tenants {
+            let part = tenant_part(catalog, tenant.as_str());
+            let (key, digest) = ((cluster, Scope::Tenant(tenant)), sha256(&[&part.encode_to_vec()]));
+            if written.get(&key) != Some(&digest) {
+                // A write that fails may still take effect.
+                written.remove(&key);
+                let name = ObjectName::Catalog(cluster, key.1.clone(), catalog.time_ms);
+                self.put_message(&name, &Catalog { time_ms: catalog.time_ms, ..part }).await?;
+                written.insert(key, digest);
+            }
+        }
+        if *scope == Scope::Cluster {
+            self.put_message(&ObjectName::Catalog(cluster, Scope::Cluster, catalog.time_ms), catalog).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the catalog of `scope` as of a time, or the latest. For a group, it is the catalog of its tenant. The result
+    /// includes deleted groups that the cluster still retained.
+    ///
+    /// # Errors
+    /// Fails with `BACKUP_NOT_FOUND`, `BACKUP_POINT_NOT_COVERED` or `ARCHIVE_AMBIGUOUS` unless one cluster matches.
+    pub async fn read_catalog(
+        &self,
+        inventory: &Inventory,
+        scope: &Scope,
+        target: Target,
+    ) -> Result<Catalog> {
+        let scope = scope.tenant().map_or(Scope::Cluster, Scope::Tenant);
+        let cluster = inventory.resolve_cluster(self.cluster, &scope, target)?;
+        let at_ms = target.time_ms().unwrap_or(u64::MAX);
+        let earlier = match inventory.catalog_at(cluster, &scope, at_ms) {
+            // A group that is newer than this snapshot may have had no backup yet.
+            Some(time) if matches!(target, Target::Before(_)) => {
+                return self.get_catalog(cluster, &scope, time).await;
+            }
+            Some(time) => Some(self.get_catalog(cluster, &scope, time).await?),
+            None => None,
+        };
+        let Some(&time) = inventory.catalogs[&(cluster, scope.clone())].iter().find(|time| **time > at_ms)
+        else {
+            return Ok(earlier.unwrap_or_default());
+        };
+        // Only the next snapshot knows the groups that were created between the two.
+        let mut later = self.get_catalog(cluster, &scope, time).await?;
+        later.groups.retain(|group| group.created_ms <= at_ms);
+        later.tenants.retain(|tenant| tenant.created_ms <= at_ms);
+        Ok(match earlier {
+            Some(earlier) => with_new_groups(earlier, later),
+            None => later,
+        })
+    }
+
+    /// The last time at which a superseded snapshot of `scope` that has a group was still the newest.
+    pub(crate) async fn last_time_with_groups(
+        &self,
+        inventory: &Inventory,
+        cluster: ClusterId,
+        scope: &Scope,
+    ) -> Result<Option<u64>> {
+        let Some(times) = inventory.catalogs.get(&(cluster, scope.clone())) else { return Ok(None) };
+        for (time, next) in times.iter().rev().skip(1).zip(times.iter().rev()) {
+            let catalog = self.get_catalog(cluster, scope, *time).await?;
+            if catalog.groups.iter().any(|group| group.phase() == GroupPhase::Unspecified) {
+                return Ok(Some(next - 1));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn get_catalog(
+        &self,
+        cluster: ClusterId,
+        scope: &Scope,
+        time_ms: u64,
+    ) -> Result<Catalog> {
+        let name = ObjectName::Catalog(cluster, scope.clone(), time_ms);
+        let catalog: Catalog = self.get_message(&name).await?;
+        check_level(format!("object {name}"), catalog.level)?;
+        Ok(catalog)
+    }
+}
+
+pub(super) fn cluster_of(catalog: &Catalog) -> Result<ClusterId> {
+    catalog
+        .cluster
+        .parse()
+        .map_err(|_| BackupError::new(errors::BACKUP_INCOMPLETE, "the catalog has no cluster ID"))
+}
+
+/// The tenant in a tenant name, group name or plugin reference.
+pub(super) fn owner(name: &str) -> &str {
+    name.split_once('/').map_or(name, |(tenant, _)| tenant)
+}
+
+/// The records of one tenant, without tokens, audit records or the time.
+fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
+    let groups: Vec<_> =
+        catalog.groups.iter().filter(|group| owner(&group.name) == tenant).cloned().collect();
+    Catalog {
+        cluster: catalog.cluster.clone(),
+        level: catalog.level,
+        security: catalog.security,
+        tenants: catalog.tenants.iter().filter(|record| record.name == tenant).cloned().collect(),
+        plugins: catalog
+            .plugins
+            .iter()
+            .filter(|plugin| owner(&plugin.reference) == tenant)
+            .cloned()
+            .collect(),
+        paused_groups: groups
+            .iter()
+            .map(|group| group.id)
+            .filter(|id| catalog.paused_groups.contains(id))
+            .collect(),
+        groups,
+        ..Catalog::default()
+    }
+}
+
+/// Adds the tenants and groups that only `later` has, and the plugins of those groups.
+fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
+    let known: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
+    later.groups.retain(|group| !known.contains(&group.id));
+    later.tenants.retain(|tenant| catalog.tenants.iter().all(|known| known.name != tenant.name));
+    later.plugins.retain(|plugin| {
+        later.groups.iter().any(|group| group.plugin == plugin.reference)
+            && catalog.plugins.iter().all(|known| known.reference != plugin.reference)
+    });
+    catalog.groups.retain(|group| later.groups.iter().all(|successor| successor.name != group.name));
+    catalog.paused_groups.extend(later.paused_groups.iter().filter(|id| !known.contains(id)));
+    catalog.groups.extend(later.groups);
+    catalog.tenants.extend(later.tenants);
+    catalog.plugins.extend(later.plugins);
+    catalog
+}

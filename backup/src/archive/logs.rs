@@ -1,0 +1,166 @@
+//! Writes and reads log objects and marks.
+
+use super::{Archive, envelope::corrupt, wire};
+use crate::{
+    BackupError, Result,
+    plan::{History, HistoryId, LogName, Mark, Part, ResolveError},
+};
+use bytes::{Bytes, BytesMut};
+use quorate_proto::{
+    entry::{EntryBody, LogEntry},
+    errors,
+    v1::{LogEntries, LogPosition, PluginIdentity},
+};
+use std::{collections::VecDeque, ops::RangeInclusive};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The size at which a writer should start a new log object.
+pub const LOG_OBJECT_BYTES_TARGET: usize = 4 << 20;
+/// The number of log objects that a reader downloads ahead.
+pub(super) const PREFETCH_LOGS: usize = 4;
+
+/// Consecutive entries from one log object.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LogBatch {
+    /// At least one entry.
+    pub entries: Vec<LogEntry>,
+    /// The plugins that the object's entries activate.
+    pub plugins: Vec<PluginIdentity>,
+    /// The rolling digest at the last of `entries`, if it was recorded.
+    pub digest: Option<Bytes>,
+}
+
+impl Archive {
+    /// Stores the entries after `previous`, which must be restorable, and returns the position of the last one. `digest`
+    /// is the rolling digest there, or empty. Repeating the call is harmless.
+    pub async fn write_log(
+        &self,
+        history: &HistoryId,
+        previous: &LogPosition,
+        entries: LogEntries,
+        digest: Bytes,
+    ) -> Result<LogPosition> {
+        Ok(self.put_log(history, previous, entries, digest, None).await?.0)
+    }
+
+    /// Also returns the number of bytes written.
+    pub(super) async fn put_log(
+        &self,
+        history: &HistoryId,
+        previous: &LogPosition,
+        entries: LogEntries,
+        digest: Bytes,
+        export_ms: Option<u64>,
+    ) -> Result<(LogPosition, u64)> {
+        let Some(term) = entries.entries.last().map(|entry| entry.term) else {
+            return Ok((previous.clone(), 0));
+        };
+        if previous.epoch != history.epoch || entries.first.checked_sub(1) != Some(previous.index) {
+            let message =
+                format!("entry {} does not follow index {} of {history}", entries.first, previous.index);
+            return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message));
+        }
+        let times = entries.entries.iter().filter_map(|entry| EntryBody::peek_time_ms(&entry.data));
+        let (last, time_ms) =
+            (previous.index + entries.entries.len() as u64, times.fold(previous.time_ms, u64::max));
+        let name = history.object(Part::Log(LogName { first: entries.first, last, time_ms, export_ms }));
+        let bytes =
+            self.put_message(&name, &wire::Log { entries: Some(entries), digest: digest.clone() }).await?;
+        Ok((LogPosition { epoch: history.epoch, index: last, term, time_ms, digest }, bytes))
+    }
+
+    /// Stores a mark, whose index must be restorable. It extends the range in time, and reveals a later loss of the
+    /// range's last objects.
+    pub async fn write_mark(&self, history: &HistoryId, mark: Mark) -> Result<()> {
+        self.put(&history.object(Part::Mark(mark)), BytesMut::new()).await.map(drop)
+    }
+
+    /// The last restorable position. Returns `None` if the history needs a new base, because it has none or its last
+    /// object is damaged.
+    pub async fn tip(&self, history: &History) -> Result<Option<LogPosition>> {
+        let Some(range) = history.ranges().pop() else { return Ok(None) };
+        let position = if let Some(base) = history.bases.iter().rfind(|base| base.end == range.last) {
+            self.read_base(&history.id, *base).await.map(|base| base.end)
+        } else if let Some(log) = history.log_ending_at(range.last) {
+            self.clone().get_log(history.id.clone(), log).await.map(|batch| LogPosition {
+                epoch: history.id.epoch,
+                index: log.last,
+                term: batch.entries.last().map_or(0, |entry| entry.term),
+                time_ms: log.time_ms,
+                digest: batch.digest.unwrap_or_default(),
+            })
+        } else {
+            return Ok(None);
+        };
+        match position {
+            Err(error) if error.is(errors::ARCHIVE_CORRUPT) || error.is(errors::ARCHIVE_OBJECT_MISSING) => {
+                tracing::warn!("{error}; the group needs a new base");
+                Ok(None)
+            }
+            position => position.map(Some),
+        }
+    }
+
+    /// Opens the entries `first..=last`. Fails with `ARCHIVE_OBJECT_MISSING` unless the history has all of them.
+    /// A summary must be [expanded](Self::expand) first.
+    pub fn read_log(&self, history: &History, first: u64, last: u64) -> Result<LogReader> {
+        let logs = history
+            .logs_for(first, last)
+            .map_err(|index| ResolveError::Missing(history.id.clone(), index..=last))?;
+        Ok(LogReader {
+            archive: self.clone(),
+            history: history.id.clone(),
+            wanted: first..=last,
+            logs: logs.into(),
+            downloads: VecDeque::new(),
+        })
+    }
+
+    pub(super) async fn get_log(self, history: HistoryId, name: LogName) -> Result<LogBatch> {
+        let object = history.object(Part::Log(name));
+        let log: wire::Log = self.get_message(&object).await?;
+        let LogEntries { first, entries, plugins } = log.entries.unwrap_or_default();
+        if first != name.first || entries.len() as u64 != name.last - name.first + 1 {
+            return Err(corrupt(&object, "its entries do not match its name"));
+        }
+        let entries = entries.into_iter().zip(first..).map(|(entry, index)| LogEntry {
+            index,
+            term: entry.term,
+            data: entry.data,
+        });
+        Ok(LogBatch {
+            entries: entries.collect(),
+            plugins,
+            digest: Some(log.digest).filter(|digest| !digest.is_empty()),
+        })
+    }
+}
+
+/// Streams entries in order and without duplicates, and downloads ahead in the background.
+pub struct LogReader {
+    archive: Archive,
+    history: HistoryId,
+    /// The entries and objects that have not been returned yet.
+    wanted: RangeInclusive<u64>,
+    logs: VecDeque<LogName>,
+    downloads: VecDeque<AbortOnDropHandle<Result<LogBatch>>>,
+}
+
+impl LogReader {
+    /// Returns the next entries, or `None` at the end. Neither an error nor cancellation skips an entry.
+    pub async fn next(&mut self) -> Result<Option<LogBatch>> {
+        let mut downloads = std::mem::take(&mut self.downloads);
+        for log in self.logs.iter().take(PREFETCH_LOGS).skip(downloads.len()) {
+            let download = self.archive.clone().get_log(self.history.clone(), *log);
+            downloads.push_back(AbortOnDropHandle::new(tokio::spawn(download)));
+        }
+        let Some((download, &log)) = downloads.pop_front().zip(self.logs.front()) else { return Ok(None) };
+        let mut batch = download.await??;
+        batch.entries.retain(|entry| self.wanted.contains(&entry.index));
+        batch.digest = batch.digest.filter(|_| self.wanted.contains(&log.last));
+        self.wanted = log.last + 1..=*self.wanted.end();
+        self.logs.pop_front();
+        self.downloads = downloads;
+        Ok(Some(batch))
+    }
+}

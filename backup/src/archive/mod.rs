@@ -1,0 +1,113 @@
+//! Reads and writes archives. `docs/reference/archive.md` specifies the format.
+//!
+//! Each object is written atomically, after the objects that it refers to. An archive therefore needs no locks or
+//! conditional writes, and stays consistent when a process is killed.
+//!
+//! # Errors
+//! Any access can fail with `ARCHIVE_UNAVAILABLE` or `ARCHIVE_CREDENTIALS_INVALID`. Every object is checked before its
+//! content is returned, so any read can also fail with `ARCHIVE_OBJECT_MISSING`, `ARCHIVE_CORRUPT`,
+//! `ARCHIVE_KEY_MISMATCH`, `ARCHIVE_NOT_ENCRYPTED` or `ARCHIVE_FORMAT_UNSUPPORTED`.
+
+mod base_reader;
+mod base_writer;
+mod catalogs;
+mod chunker;
+mod envelope;
+mod key;
+mod listing;
+mod location;
+mod logs;
+mod objects;
+mod plugins;
+mod prune;
+mod runs;
+mod secret_file;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+#[allow(clippy::all, unreachable_pub, unused_qualifications)]
+mod wire {
+    include!(concat!(env!("OUT_DIR"), "/quorate.archive.v1.rs"));
+}
+
+pub use base_reader::{Base, StateReader};
+pub use base_writer::{BaseSummary, BaseWriter, history_of};
+pub use key::Key;
+pub use listing::RestorePoint;
+pub use location::Credentials;
+pub use logs::{LOG_OBJECT_BYTES_TARGET, LogBatch, LogReader};
+pub use prune::Pruned;
+pub use runs::RunRecord;
+pub use verify::Verification;
+
+use crate::{Result, plan::Scope};
+use object_store::ObjectStore;
+use quorate_types::ClusterId;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use tokio::sync::{Mutex, Semaphore};
+
+/// The location of an archive, and the secrets to access it.
+#[derive(Clone)]
+pub struct ArchiveOptions {
+    /// A directory, or an `s3://`, `gs://` or `az://` URL.
+    pub location: String,
+    /// Required for a URL, and refused for a directory.
+    pub credentials: Option<Credentials>,
+    /// The key; `None` for an unencrypted archive.
+    pub key: Option<Key>,
+    /// Whether to create a missing directory.
+    pub create: bool,
+}
+
+/// An open archive. Clones share its connections and its memory budget.
+#[derive(Clone)]
+pub struct Archive {
+    shared: Arc<Shared>,
+    cluster: Option<ClusterId>,
+}
+
+struct Shared {
+    store: Arc<dyn ObjectStore>,
+    key: Option<Key>,
+    /// Limits the buffers that all base writers together are uploading.
+    buffers: Arc<Semaphore>,
+    /// The prefixes whose format objects are known to match the key.
+    prepared: Mutex<BTreeSet<(ClusterId, Scope)>>,
+    /// The digest of the catalog snapshot that was last written for each tenant.
+    catalogs: Mutex<BTreeMap<(ClusterId, Scope), [u8; 32]>>,
+}
+
+impl Archive {
+    /// Opens an archive, without any network request.
+    ///
+    /// # Errors
+    /// Fails if the location or the credentials are invalid, or if the directory cannot be opened.
+    pub fn open(options: ArchiveOptions) -> Result<Self> {
+        let location = location::Location::parse(&options.location, options.credentials.as_ref())?;
+        Ok(Self::with_store(location.open(options.create)?, options.key))
+    }
+
+    /// Opens the archive at the root of `store`, which must have atomic writes and strongly consistent listings.
+    #[must_use]
+    pub fn with_store(store: Arc<dyn ObjectStore>, key: Option<Key>) -> Self {
+        let buffers = Arc::new(Semaphore::new(chunker::BUFFERS_IN_FLIGHT_MAX));
+        let shared = Shared { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
+        Self { shared: Arc::new(shared), cluster: None }
+    }
+
+    /// A view that lists and resolves only the backups of one cluster.
+    #[must_use]
+    pub fn of_cluster(&self, cluster: ClusterId) -> Self {
+        Self { shared: self.shared.clone(), cluster: Some(cluster) }
+    }
+
+    /// The largest scope that the key can decrypt.
+    #[must_use]
+    pub fn key_scope(&self) -> Scope {
+        self.shared.key.as_ref().and_then(Key::tenant).cloned().map_or(Scope::Cluster, Scope::Tenant)
+    }
+}

@@ -1,0 +1,188 @@
+//! Access to single objects.
+
+use super::{
+    Archive,
+    envelope::{self, OVERHEAD_BYTES, corrupt},
+};
+use crate::{
+    BackupError, Result,
+    plan::{ObjectName, Part, Scope},
+};
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, stream};
+use object_store::{Error as StoreError, ObjectStoreExt, path::Path};
+use prost::Message;
+use quorate_proto::errors;
+use quorate_types::{ClusterId, Level};
+use std::{error::Error, fmt::Display, iter};
+use tokio::task::spawn_blocking;
+
+/// The largest plugin that a node can be configured to accept.
+const PLUGIN_BYTES_MAX: u64 = 256 << 20;
+/// The limit for manifests, log objects and catalog snapshots. A manifest of this size describes over 2 TiB.
+const RECORD_BYTES_MAX: u64 = 128 << 20;
+
+impl Archive {
+    /// Checks that the key and format match the scope's earlier backups, or records them if there are none.
+    pub async fn prepare(&self, cluster: ClusterId, scope: &Scope) -> Result<()> {
+        let mut prepared = self.shared.prepared.lock().await;
+        let mut absent = Vec::new();
+        for scope in self.format_scopes(scope)? {
+            if prepared.contains(&(cluster, scope.clone())) {
+                continue;
+            }
+            match optional(self.get(&ObjectName::Format(cluster, scope.clone())).await)? {
+                Some(_) => _ = prepared.insert((cluster, scope)),
+                None => absent.push(scope),
+            }
+        }
+        for scope in absent {
+            self.put_unchecked(&ObjectName::Format(cluster, scope.clone()), BytesMut::new()).await?;
+            prepared.insert((cluster, scope));
+        }
+        Ok(())
+    }
+
+    /// The scopes whose format objects apply to `scope`, largest first. Fails if the key does not cover `scope`.
+    pub(super) fn format_scopes(&self, scope: &Scope) -> Result<Vec<Scope>> {
+        if let Some(key) = &self.shared.key {
+            key.for_tenant(scope.tenant().as_ref())?;
+        }
+        let mut scopes: Vec<_> =
+            iter::once(self.key_scope()).chain(scope.tenant().map(Scope::Tenant)).collect();
+        scopes.dedup();
+        Ok(scopes)
+    }
+
+    /// Writes an object atomically and durably, and returns its size.
+    pub(super) async fn put(&self, name: &ObjectName, content: BytesMut) -> Result<u64> {
+        self.prepare(name.cluster(), &name.tenant().map_or(Scope::Cluster, Scope::Tenant)).await?;
+        self.put_unchecked(name, content).await
+    }
+
+    async fn put_unchecked(&self, name: &ObjectName, content: BytesMut) -> Result<u64> {
+        let size = content.len() as u64 + OVERHEAD_BYTES;
+        if size > bytes_max(name) {
+            let message = format!("object {name} would exceed the limit of {} bytes", bytes_max(name));
+            return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message));
+        }
+        let (key, owned) = (self.shared.key.clone(), name.clone());
+        let parts = spawn_blocking(move || envelope::seal(key.as_ref(), &owned, content)).await??;
+        let written = self.shared.store.put(&path(name), parts.into_iter().collect()).await;
+        written.map_err(|error| store_error("write", name, &error))?;
+        Ok(size)
+    }
+
+    pub(super) async fn put_message(&self, name: &ObjectName, message: &impl Message) -> Result<u64> {
+        self.put(name, Bytes::from(message.encode_to_vec()).into()).await
+    }
+
+    /// Reads and checks an object, and returns its content.
+    pub(super) async fn get(&self, name: &ObjectName) -> Result<Bytes> {
+        let failed = |error| match error {
+            StoreError::NotFound { .. } => missing(name),
+            error => store_error("read", name, &error),
+        };
+        let response = self.shared.store.get(&path(name)).await.map_err(failed)?;
+        if response.meta.size > bytes_max(name) {
+            return Err(corrupt(name, format!("it exceeds the limit of {} bytes", bytes_max(name))));
+        }
+        let object = response.bytes().await.map_err(failed)?;
+        let (key, name) = (self.shared.key.clone(), name.clone());
+        spawn_blocking(move || envelope::open(key.as_ref(), &name, object.into())).await?
+    }
+
+    pub(super) async fn get_message<M: Message + Default>(&self, name: &ObjectName) -> Result<M> {
+        M::decode(self.get(name).await?).map_err(|error| corrupt(name, error))
+    }
+
+    pub(super) async fn exists(&self, name: &ObjectName) -> Result<bool> {
+        match self.shared.store.head(&path(name)).await {
+            Ok(_) => Ok(true),
+            Err(StoreError::NotFound { .. }) => Ok(false),
+            Err(error) => Err(store_error("read", name, &error)),
+        }
+    }
+
+    /// Deletes objects in any order, and returns their number. An object that is already gone is not an error.
+    pub(super) async fn delete(&self, names: Vec<ObjectName>) -> Result<u64> {
+        let count = names.len() as u64;
+        let mut results =
+            self.shared.store.delete_stream(stream::iter(names).map(|name| Ok(path(&name))).boxed());
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(_) | Err(StoreError::NotFound { .. }) => {}
+                Err(error) => return Err(store_error("delete", "expired objects", &error)),
+            }
+        }
+        Ok(count)
+    }
+
+    /// Passes the name and size of each object under `prefix` to `visit`. Foreign files are skipped.
+    pub(super) async fn list(&self, prefix: String, mut visit: impl FnMut(ObjectName, u64)) -> Result<()> {
+        let mut objects = self.shared.store.list(Some(&prefix.as_str().into()));
+        while let Some(object) = objects.next().await {
+            let object = object.map_err(|error| store_error("list", &prefix, &error))?;
+            if let Some(name) = ObjectName::parse(object.location.as_ref()) {
+                visit(name, object.size);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn path(name: &ObjectName) -> Path {
+    name.to_string().into()
+}
+
+fn bytes_max(name: &ObjectName) -> u64 {
+    OVERHEAD_BYTES
+        + match name {
+            ObjectName::Plugin(..) => PLUGIN_BYTES_MAX,
+            ObjectName::Part(_, Part::Chunk(_)) => super::chunker::CHUNK_BYTES_MAX as u64,
+            _ => RECORD_BYTES_MAX,
+        }
+}
+
+fn missing(name: &ObjectName) -> BackupError {
+    BackupError::new(errors::ARCHIVE_OBJECT_MISSING, format!("object {name} is missing"))
+}
+
+/// Whether the error concerns one object, rather than access to the store.
+pub(super) fn is_damage(error: &BackupError) -> bool {
+    ![errors::ARCHIVE_UNAVAILABLE, errors::ARCHIVE_CREDENTIALS_INVALID, errors::INTERNAL]
+        .iter()
+        .any(|kind| error.is(kind))
+}
+
+/// Turns a missing object into `None`.
+pub(super) fn optional<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.is(errors::ARCHIVE_OBJECT_MISSING) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Refuses data from a cluster whose formats this release may misread.
+pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
+    if Level(level) <= Level::READ {
+        return Ok(());
+    }
+    let message =
+        format!("{subject} has format level {level}, but this release reads up to level {}", Level::READ);
+    Err(BackupError::new(errors::ARCHIVE_FORMAT_UNSUPPORTED, message))
+}
+
+pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
+    let innermost = iter::successors(Some(error as &dyn Error), |&error| error.source()).last();
+    let text = innermost.map(ToString::to_string).unwrap_or_default();
+    // A response body can echo the request, including its session token, so only the error code is kept.
+    let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
+    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
+    let detail = format!("{summary}{code}").replace(char::is_control, " ");
+    // The library does not classify the failures of listings.
+    let is_denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. })
+        || ["401 Unauthorized", "403 Forbidden"].iter().any(|status| summary.contains(status));
+    let kind = if is_denied { errors::ARCHIVE_CREDENTIALS_INVALID } else { errors::ARCHIVE_UNAVAILABLE };
+    BackupError::new(kind, format!("cannot {action} {subject}: {}", detail.trim_end_matches([':', ' '])))
+}

@@ -1,0 +1,236 @@
+use super::*;
+use crate::{
+    Progress,
+    plan::{BaseName, GRACE_MS, HistoryId, Mark, Selector, Target},
+};
+use bytes::Bytes;
+use object_store::memory::InMemory;
+use quorate_proto::{entry::EntryBody, v1};
+
+const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
+const MIB: usize = 1 << 20;
+
+fn archive() -> Archive {
+    Archive::with_store(Arc::new(InMemory::new()), Some(Key::generate().unwrap()))
+}
+
+// Entry N has the time 10 N.
+fn position(index: u64) -> v1::LogPosition {
+    v1::LogPosition { index, term: 1, time_ms: index * 10, ..Default::default() }
+}
+
+fn entries(first: u64, last: u64) -> v1::LogEntries {
+    let entry = |index| v1::ExportedEntry {
+        term: 1,
+        data: EntryBody::commands(index * 10, [Bytes::from("x")]).encode(),
+    };
+    v1::LogEntries { first, entries: (first..=last).map(entry).collect(), plugins: Vec::new() }
+}
+
+fn group(name: &str, id: u64, created_ms: u64) -> v1::Group {
+    v1::Group { name: name.into(), id, created_ms, ..Default::default() }
+}
+
+fn orders() -> v1::Group {
+    group("acme/orders", 1, 0)
+}
+
+fn description(index: u64) -> v1::ExportDescription {
+    v1::ExportDescription {
+        cluster: CLUSTER.into(),
+        group: Some(orders()),
+        state: Some(position(index)),
+        ..Default::default()
+    }
+}
+
+fn id() -> HistoryId {
+    history_of(&description(0)).unwrap()
+}
+
+fn catalog(time_ms: u64, groups: &[v1::Group]) -> v1::ExportCatalogResponse {
+    v1::ExportCatalogResponse {
+        cluster: CLUSTER.into(),
+        time_ms,
+        groups: groups.to_vec(),
+        is_whole_cluster: true,
+        ..Default::default()
+    }
+}
+
+async fn back_up(archive: &Archive, index: u64, state: &[u8]) -> BaseSummary {
+    let mut writer = archive.begin_base(description(index), index * 10, true).await.unwrap();
+    for piece in state.chunks(MIB - 7) {
+        writer.write_state(piece).await.unwrap();
+    }
+    writer.finish(position(index)).await.unwrap()
+}
+
+async fn state(archive: &Archive, base: BaseName) -> Result<Vec<u8>> {
+    let (mut reader, mut state) = (archive.read_base(&id(), base).await?.read_state(), Vec::new());
+    while let Some(piece) = reader.next().await? {
+        state.extend_from_slice(&piece);
+    }
+    Ok(state)
+}
+
+async fn resolve(archive: &Archive, target: Target) -> Result<RestorePoint> {
+    archive.resolve(&Selector::new(id().name, target)).await
+}
+
+async fn count(archive: &Archive, directory: &str) -> usize {
+    archive.list_parts(&id(), directory).await.unwrap().len()
+}
+
+#[tokio::test]
+async fn an_insertion_uploads_only_nearby_chunks() {
+    let (archive, mut bytes) = (archive(), Vec::new());
+    while bytes.len() < 26 * MIB {
+        bytes.extend_from_slice(&envelope::sha256(&[&(bytes.len() as u64).to_le_bytes()]));
+    }
+    let first = back_up(&archive, 1, &bytes).await;
+    let changed = [&bytes[..MIB], b"new", &bytes[MIB..]].concat();
+    let second = back_up(&archive, 2, &changed).await;
+    assert!(first.uploaded_bytes > 26 << 20 && second.uploaded_bytes < 4 << 20, "{first:?} {second:?}");
+    assert!(state(&archive, first.name).await.unwrap() == bytes);
+    assert!(state(&archive, second.name).await.unwrap() == changed);
+}
+
+#[tokio::test]
+async fn a_new_base_does_not_reuse_a_lost_chunk() {
+    let archive = archive();
+    let first = back_up(&archive, 1, b"state").await;
+    let (chunk, _) = archive.list_parts(&id(), "chunks").await.unwrap().pop_first().unwrap();
+    archive.delete(vec![id().object(chunk)]).await.unwrap();
+    assert_eq!(state(&archive, first.name).await.unwrap_err().reason, "ARCHIVE_OBJECT_MISSING");
+    assert_eq!(state(&archive, back_up(&archive, 2, b"state").await.name).await.unwrap(), b"state");
+}
+
+#[tokio::test]
+async fn an_incomplete_export_is_not_listed() {
+    let archive = archive();
+    let mut writer = archive.begin_base(description(1), 10, true).await.unwrap();
+    writer.write_entries(entries(2, 3)).await.unwrap();
+    assert_eq!(writer.finish(position(4)).await.unwrap_err().reason, "BACKUP_INCOMPLETE");
+    assert_eq!(resolve(&archive, Target::Latest).await.unwrap_err().reason, "BACKUP_NOT_FOUND");
+}
+
+#[tokio::test]
+async fn overlapping_logs_are_read_once_and_resolve_times_exactly() {
+    let archive = archive();
+    let mut writer = archive.begin_base(description(1), 50, true).await.unwrap();
+    writer.write_entries(entries(2, 5)).await.unwrap();
+    writer.finish(position(5)).await.unwrap();
+    let end = archive.write_log(&id(), &position(3), entries(4, 9), "digest".into()).await.unwrap();
+    for time in 10..=90 {
+        assert_eq!(resolve(&archive, Target::Time(time)).await.unwrap().index, time / 10);
+    }
+    let history = resolve(&archive, Target::Latest).await.unwrap().history;
+    assert_eq!(archive.tip(&history).await.unwrap(), Some(end));
+    let (mut log, mut indexes) = (archive.read_log(&history, 3, 8).unwrap(), Vec::new());
+    while let Some(batch) = log.next().await.unwrap() {
+        assert_eq!(batch.digest, None, "the digest belongs to entry 9");
+        indexes.extend(batch.entries.iter().map(|entry| entry.index));
+    }
+    assert_eq!(indexes, [3, 4, 5, 6, 7, 8]);
+}
+
+#[tokio::test]
+async fn a_restarted_service_keeps_its_coverage_and_replaces_its_retention() {
+    let archive = archive();
+    back_up(&archive, 1, b"state").await;
+    let marks = vec![(id(), Mark { index: 1, time_ms: 500 })];
+    let first = RunRecord {
+        cluster: id().cluster,
+        scope: Scope::Cluster,
+        keep_ms: None,
+        updated_ms: 500,
+        archived_until_ms: 500,
+        marks,
+    };
+    for run in [first.clone(), RunRecord { keep_ms: Some(5), marks: Vec::new(), ..first }] {
+        archive.start_run(&run).await.unwrap();
+        assert_eq!(resolve(&archive, Target::Latest).await.unwrap().range.until_ms, 500);
+        assert_eq!(
+            archive.read_runs(&archive.inventory(&Scope::Cluster).await.unwrap()).await.unwrap(),
+            [run]
+        );
+    }
+}
+
+#[tokio::test]
+async fn pruning_spares_chunks_that_a_running_backup_reuses() {
+    let (archive, now) = (archive(), 10 * GRACE_MS);
+    let prune = async |time| archive.prune(&Scope::Cluster, 0, &catalog(time, &[orders()])).await.unwrap();
+    back_up(&archive, 1, b"reused").await;
+    let mut slow = archive.begin_base(description(3), now, true).await.unwrap();
+    slow.write_state(b"reused").await.unwrap();
+    back_up(&archive, 2, b"other").await;
+    prune(now).await;
+    prune(now + 1).await;
+    assert_eq!(count(&archive, "base").await, 1);
+    let base = slow.finish(position(3)).await.unwrap().name;
+
+    prune(now + 2).await;
+    prune(now + 3 + GRACE_MS).await;
+    assert_eq!(state(&archive, base).await.unwrap(), b"reused");
+    assert_eq!((count(&archive, "chunks").await, count(&archive, "retired").await), (1, 0));
+}
+
+#[tokio::test]
+async fn a_deleted_group_is_kept_for_the_retention_period_after_its_deletion() {
+    let archive = archive();
+    back_up(&archive, 1, b"state").await;
+    archive.write_catalog(&Scope::Cluster, &catalog(10, &[orders()])).await.unwrap();
+    archive.write_catalog(&Scope::Cluster, &catalog(1_000, &[])).await.unwrap();
+    for (now, expected) in [(1_099, (1, 1)), (1_100, (0, 1)), (1_101 + GRACE_MS, (0, 0))] {
+        archive.prune(&Scope::Cluster, 100, &catalog(now, &[])).await.unwrap();
+        assert_eq!((count(&archive, "base").await, count(&archive, "chunks").await), expected, "{now}");
+        let inventory = archive.inventory(&Scope::Cluster).await.unwrap();
+        assert_eq!(
+            archive.verify(&inventory, &Scope::Cluster, &Progress::default()).await.unwrap().problems,
+            []
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_tenant_reads_only_its_own_groups_as_of_a_time() {
+    let root = archive();
+    for (time, own) in [(100, orders()), (200, group("acme/orders", 3, 150))] {
+        let mut catalog = catalog(time, &[own, group("other/orders", 2, 0)]);
+        catalog.tokens.push(v1::ExportedToken::default());
+        root.write_catalog(&Scope::Cluster, &catalog).await.unwrap();
+    }
+    let key = root.shared.key.as_ref().unwrap().for_tenant(Some(&id().tenant())).unwrap();
+    let archive = Archive::with_store(root.shared.store.clone(), Some(key));
+    let inventory = archive.inventory(&archive.key_scope()).await.unwrap();
+    for (time, expected) in [
+        (Target::Time(50), 1),
+        (Target::Time(149), 1),
+        (Target::Time(150), 3),
+        (Target::Before(150), 1),
+        (Target::Latest, 3),
+    ] {
+        let catalog = archive.read_catalog(&inventory, &archive.key_scope(), time).await.unwrap();
+        assert_eq!(catalog.groups.iter().map(|group| group.id).collect::<Vec<_>>(), [expected]);
+        assert_eq!(catalog.tokens, []);
+    }
+    assert_eq!(archive.inventory(&Scope::Cluster).await.unwrap_err().reason, "ARCHIVE_KEY_MISMATCH");
+}
+
+#[tokio::test]
+async fn a_summarized_log_is_resolved_resumed_and_pruned() {
+    let archive = archive();
+    back_up(&archive, 1, b"state").await;
+    for index in 2..=9 {
+        archive.write_log(&id(), &position(index - 1), entries(index, index), Bytes::new()).await.unwrap();
+    }
+    back_up(&archive, 5, b"state").await;
+    let inventory = archive.inventory(&Scope::Cluster).await.unwrap();
+    let point = archive.resolve_in(&inventory, &Selector::new(id().name, Target::Time(75))).await.unwrap();
+    assert_eq!((point.index, point.history.logs.len()), (7, 1));
+    assert_eq!(archive.tip(&point.history).await.unwrap().unwrap().index, 9);
+    archive.prune(&Scope::Cluster, 0, &catalog(100, &[orders()])).await.unwrap();
+    assert_eq!(count(&archive, "log").await, 4);
+}

@@ -1,0 +1,69 @@
+//! Archives plugins and the catalog.
+
+use super::{
+    Capture, Fault,
+    view::{malformed, parse},
+};
+use crate::{BackupError, plan::Scope};
+use quorate_proto::v1::{ExportCatalogResponse, Plugin, PluginIdentity};
+use quorate_types::{PluginDigest, TenantName};
+
+impl Capture {
+    /// Archives the catalog after its plugins. Those in `archived` are known to be stored. A group has no catalog.
+    pub(super) async fn store_catalog(
+        &self,
+        catalog: &ExportCatalogResponse,
+        archived: &[Plugin],
+    ) -> Result<(), BackupError> {
+        if matches!(self.scope, Scope::Group(_)) {
+            return Ok(());
+        }
+        for plugin in &catalog.plugins {
+            if !archived.contains(plugin) {
+                let tenant = parse(plugin.reference.split('/').next().unwrap_or_default())?;
+                let stored = self.store_plugin(None, &tenant, &plugin.digest).await;
+                stored.map_err(|fault| {
+                    BackupError::from(fault).context(format!("plugin {}", plugin.reference))
+                })?;
+            }
+        }
+        self.archive.write_catalog(&self.scope, catalog).await
+    }
+
+    /// Archives the plugins that the node at `address` named. No other node may still have a removed version.
+    pub(super) async fn store_plugins(
+        &self,
+        address: &str,
+        tenant: &TenantName,
+        plugins: &[PluginIdentity],
+    ) -> Result<(), Fault> {
+        for plugin in plugins {
+            self.store_plugin(Some(address), tenant, &plugin.digest).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_plugin(
+        &self,
+        address: Option<&str>,
+        tenant: &TenantName,
+        digest: &[u8],
+    ) -> Result<(), Fault> {
+        let parsed = PluginDigest::try_from(digest).map_err(|error| Fault::Node(malformed(error)))?;
+        let (mut uploaded, key) = (self.uploaded_plugins.lock().await, (tenant.clone(), parsed));
+        let must_rewrite = self.rewrites_plugins && !uploaded.contains(&key);
+        if !must_rewrite
+            && self.archive.has_plugin(self.cluster, tenant, parsed).await.map_err(Fault::Archive)?
+        {
+            return Ok(());
+        }
+        let downloaded = match address {
+            Some(address) => self.client.download_plugin_at(address, tenant.as_str(), digest).await,
+            None => self.client.download_plugin(tenant.as_str(), digest).await,
+        };
+        let plugin = downloaded.map_err(Fault::node)?;
+        self.archive.write_plugin(self.cluster, tenant, plugin).await.map_err(Fault::Archive)?;
+        uploaded.insert(key);
+        Ok(())
+    }
+}

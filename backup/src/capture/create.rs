@@ -1,0 +1,163 @@
+//! One backup of a group, a tenant or the cluster.
+
+use super::{
+    Capture, Exported, SMALL_REQUESTS_MAX,
+    base::BaseRequest,
+    view::{Clock, SourceGroup, View, ViewOptions},
+};
+use crate::{
+    BackupError, Progress, Unit,
+    archive::Archive,
+    plan::{History, Mark, Scope, follow::Poll},
+};
+use futures::{StreamExt, stream};
+use quorate_client::Client;
+use quorate_proto::v1::ExportCatalogResponse;
+use quorate_types::{ClusterId, GroupName};
+use std::collections::BTreeMap;
+
+/// How groups are exported.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExportOptions {
+    /// Reads replicas without confirming that they are current, which needs no quorum.
+    pub local: bool,
+    /// Uploads the whole state and the plugins of every group, even if the archive already has them.
+    pub full: bool,
+}
+
+/// What a backup did with one group.
+#[derive(Clone, Debug)]
+pub enum GroupOutcome {
+    /// The archive has a new base.
+    Exported(Exported),
+    /// The newest base, which ends at this index, is still current.
+    Unchanged(u64),
+    /// The group was deleted before it could be exported.
+    Deleted,
+    /// The group was not backed up. Its earlier backups are unaffected.
+    Failed(BackupError),
+}
+
+/// The result of [`create`].
+#[derive(Debug)]
+pub struct Backup {
+    /// The source cluster.
+    pub cluster: ClusterId,
+    /// Every group of the scope.
+    pub groups: BTreeMap<GroupName, GroupOutcome>,
+    /// The archived catalog, or the reason why it was not archived. `None` if the scope is one group.
+    pub catalog: Option<Result<ExportCatalogResponse, BackupError>>,
+}
+
+/// Backs up `scope`. A deleted group is included only if the scope names it as `tenant/name~ID`.
+///
+/// # Errors
+/// Fails if the scope does not exist, or the catalog or the archive is inaccessible. Later failures do not stop the
+/// backup, and are reported in the result.
+pub async fn create(
+    client: &Client,
+    archive: &Archive,
+    scope: &Scope,
+    options: &ExportOptions,
+    progress: &Progress,
+) -> Result<Backup, BackupError> {
+    let view = View::read(client, scope, ViewOptions { access: true, local: options.local }).await?;
+    let groups: Vec<_> = match scope {
+        Scope::Group(name) => vec![(view.group(name)?, None)],
+        _ => view.groups.iter().filter(|group| !group.is_deleted).map(|group| (group, None)).collect(),
+    };
+    let capture = Capture::prepare(client, archive, scope, &view, progress).await?;
+    let capture = &Capture { rewrites_plugins: options.full, ..capture };
+    let inventory = capture.archive.inventory(scope).await?;
+    let (clock, polled_ms) = (view.clock, view.clock.now_ms());
+    let polls = capture.poll(&groups, "").await;
+
+    let task = progress.task("Backing up", Unit::Groups, Some(groups.len() as u64));
+    let backups = groups.iter().zip(&polls).map(|(&(group, _), poll)| {
+        let archived = inventory.histories.get(&group.history).filter(|_| !options.full);
+        async move {
+            let outcome = match capture.unchanged_index(archived, poll).await {
+                Err(error) => Err(error),
+                Ok(Some(index)) => capture.confirm(group, Mark { index, time_ms: polled_ms }).await,
+                Ok(None) => capture.export(group, poll, *options, clock).await.map(GroupOutcome::Exported),
+            };
+            (group.name.clone(), outcome.unwrap_or_else(GroupOutcome::Failed))
+        }
+    });
+    let backups = stream::iter(backups).buffer_unordered(SMALL_REQUESTS_MAX);
+    let mut groups: BTreeMap<_, _> = backups.inspect(|_| task.advance(1)).collect().await;
+    if matches!(scope, Scope::Group(_)) {
+        return Ok(Backup { cluster: view.cluster, groups, catalog: None });
+    }
+
+    let mut catalog = view.catalog;
+    // A long backup must not fail because a group or a plugin was deleted meanwhile.
+    if let Ok(now) = capture.read_view(ViewOptions { access: false, local: options.local }).await {
+        catalog.plugins.retain(|plugin| now.catalog.plugins.contains(plugin));
+        for (name, outcome) in &mut groups {
+            if matches!(outcome, GroupOutcome::Failed(_)) && now.group(name).is_err() {
+                *outcome = GroupOutcome::Deleted;
+                let name = name.to_string();
+                catalog.groups.retain(|group| group.name != name);
+            }
+        }
+    }
+    let stored = capture.store_catalog(&catalog, &[]).await;
+    Ok(Backup { cluster: view.cluster, groups, catalog: Some(stored.map(|()| catalog)) })
+}
+
+/// Exports one group and the plugins that it needs, even if it is unchanged. `name` can be `tenant/name~ID`.
+///
+/// # Errors
+/// Fails if the group does not exist, no replica can export it, or the archive cannot be written.
+pub async fn export_group(
+    client: &Client,
+    archive: &Archive,
+    name: &GroupName,
+    options: &ExportOptions,
+    progress: &Progress,
+) -> Result<Exported, BackupError> {
+    let scope = Scope::Group(name.clone());
+    let view = View::read(client, &scope, ViewOptions { access: false, local: options.local }).await?;
+    let group = view.group(name)?;
+    let capture = Capture::prepare(client, archive, &scope, &view, progress).await?;
+    let capture = Capture { rewrites_plugins: options.full, ..capture };
+    let polls = capture.poll(&[(group, None)], "").await;
+    capture.export(group, &polls[0], *options, view.clock).await
+}
+
+impl Capture {
+    /// The group's last index, if the newest base ends there and has all its objects.
+    async fn unchanged_index(
+        &self,
+        history: Option<&History>,
+        poll: &Poll,
+    ) -> Result<Option<u64>, BackupError> {
+        let Some((history, base)) = history.zip(history.and_then(History::newest_base)) else {
+            return Ok(None);
+        };
+        let is_unchanged = poll.confirmed_index() == Some(base.end)
+            && history.range_of(base.end).is_some()
+            && self.archive.is_base_complete(&history.id, base).await?;
+        Ok(is_unchanged.then_some(base.end))
+    }
+
+    async fn export(
+        &self,
+        group: &SourceGroup,
+        poll: &Poll,
+        options: ExportOptions,
+        clock: Clock,
+    ) -> Result<Exported, BackupError> {
+        let sources = &if options.local { poll.newest_sources() } else { poll.sources() };
+        self.store_base(&BaseRequest { group, sources, options, holder: "", clock, on_start: &|_| () }).await
+    }
+
+    /// Extends the period that an unchanged group's base covers.
+    async fn confirm(&self, group: &SourceGroup, mark: Mark) -> Result<GroupOutcome, BackupError> {
+        if !group.is_deleted {
+            self.archive.write_mark(&group.history, mark).await?;
+        }
+        Ok(GroupOutcome::Unchanged(mark.index))
+    }
+}

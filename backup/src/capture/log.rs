@@ -1,0 +1,110 @@
+//! Archives the next entries of one group, failing over between its replicas.
+
+use super::{
+    Capture, Fault, from_wire,
+    poll::is_permanent,
+    to_wire,
+    view::{SourceGroup, malformed},
+};
+use crate::{
+    BackupError,
+    archive::LOG_OBJECT_BYTES_TARGET,
+    plan::follow::{Fetched, Position},
+};
+use prost::Message;
+use quorate_proto::{
+    errors,
+    v1::{FollowCursor, FollowRequest, LogEntries, LogPosition, follow_response::Part},
+};
+use quorate_types::NodeId;
+
+/// The content of one log object.
+struct Batch {
+    entries: LogEntries,
+    /// The replica's applied position, if the entries reach it.
+    end: Option<LogPosition>,
+}
+
+impl Capture {
+    /// Stores one log object with the entries that follow `after`.
+    pub(super) async fn store_log(
+        &self,
+        group: &SourceGroup,
+        after: Position,
+        sources: &[NodeId],
+    ) -> Result<Fetched, BackupError> {
+        let _permit = self.log_objects.acquire().await;
+        let after = to_wire(group.history.epoch, after);
+        let (mut has_gap, mut failure) = (false, None);
+        for node in sources {
+            let Some(address) = group.replicas.get(node) else { continue };
+            match self.fetch_from(*node, address, group, &after).await {
+                Ok(Fetched::Gap) => has_gap = true,
+                // Entries cannot be replayed without their plugin, so only a new base helps.
+                Err(Fault::Node(error)) if error.is(errors::PLUGIN_NOT_FOUND) => has_gap = true,
+                Err(Fault::Node(error)) => failure = failure.or(Some(error)),
+                result => return Ok(result?),
+            }
+        }
+        if has_gap { Ok(Fetched::Gap) } else { Err(failure.unwrap_or_else(|| group.unreachable())) }
+    }
+
+    async fn fetch_from(
+        &self,
+        node: NodeId,
+        address: &str,
+        group: &SourceGroup,
+        after: &LogPosition,
+    ) -> Result<Fetched, Fault> {
+        let mut unresponsive = self.unresponsive.subscribe();
+        let read = tokio::select! {
+            biased;
+            // Otherwise every queued group would wait for its own timeout.
+            _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable()),
+            read = self.read_batch(address, group, after) => read,
+        };
+        let Some(Batch { entries, end }) = read.map_err(Fault::Node)? else { return Ok(Fetched::Gap) };
+        self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
+        let fetched = if end.is_some() { Fetched::All } else { Fetched::Part };
+        let digest = end.unwrap_or_default().digest;
+        let stored =
+            self.archive.write_log(&group.history, after, entries, digest).await.map_err(Fault::Archive)?;
+        Ok(fetched(from_wire(&stored)))
+    }
+
+    /// Reads at least one entry, or returns `None` at a gap. The stream is closed before the upload, so that a slow
+    /// store occupies none of the node's streams.
+    async fn read_batch(
+        &self,
+        address: &str,
+        group: &SourceGroup,
+        after: &LogPosition,
+    ) -> Result<Option<Batch>, BackupError> {
+        let _permit = self.log_reads.acquire().await;
+        let cursor =
+            FollowCursor { group: group.history.group.0, stored: Some(after.clone()), wants_entries: true };
+        let request = FollowRequest { holder: String::new(), cursors: vec![cursor] };
+        let mut stream = self.client.follow_logs_at(address, request).await?;
+        let mut entries = LogEntries { first: after.index + 1, ..LogEntries::default() };
+        let mut bytes = 0;
+        while bytes < LOG_OBJECT_BYTES_TARGET {
+            let last = after.index + entries.entries.len() as u64;
+            // No deadline applies, because the node's rate limit can delay a response. Polls detect a stuck node.
+            match stream.next().await?.and_then(|response| response.part) {
+                Some(Part::Entries(next)) if next.first == last + 1 => {
+                    bytes += next.encoded_len();
+                    entries.entries.extend(next.entries);
+                    entries.plugins.extend(next.plugins);
+                }
+                Some(Part::Entries(_)) => return Err(malformed("the entries are not consecutive")),
+                Some(Part::Gap(gap)) if last == after.index && is_permanent(gap) => return Ok(None),
+                _ if last == after.index => return Err(group.unreachable()),
+                Some(Part::Applied(end)) if end.index == last => {
+                    return Ok(Some(Batch { entries, end: Some(end) }));
+                }
+                _ => break,
+            }
+        }
+        Ok(Some(Batch { entries, end: None }))
+    }
+}

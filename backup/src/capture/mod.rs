@@ -1,0 +1,123 @@
+//! Copies groups, their logs, plugins and the catalog from a cluster into an archive.
+//!
+//! Every object is written after the objects that it refers to, so the process can be killed at any time.
+//! [`crate::plan::follow`] makes the decisions, and this module executes them.
+
+mod base;
+mod catalog;
+mod create;
+mod log;
+mod metrics;
+mod poll;
+mod run;
+mod view;
+
+pub use base::Exported;
+pub use create::{Backup, ExportOptions, GroupOutcome, create, export_group};
+pub use metrics::Metrics;
+pub use run::{RunOptions, Runner};
+
+use crate::{
+    BackupError, Progress,
+    archive::Archive,
+    plan::{Scope, follow::Position},
+};
+use quorate_client::Client;
+use quorate_proto::{errors, v1::LogPosition};
+use quorate_types::{ClusterId, NodeId, PluginDigest, TenantName};
+use std::collections::BTreeSet;
+use tokio::sync::{Mutex, Semaphore, watch};
+use view::{View, ViewOptions};
+
+/// Concurrent exports. A node serves four to one caller.
+const EXPORTS_MAX: usize = 4;
+/// Concurrent reads of entries. A node serves eight to one caller, who may run a second service.
+const LOG_READS_MAX: usize = 6;
+/// Log objects that are being read or uploaded, and so are in memory.
+const LOG_OBJECTS_MAX: usize = 12;
+/// Concurrent requests for small objects.
+const SMALL_REQUESTS_MAX: usize = 16;
+
+/// The cluster, the archive and the concurrency limits that all transfers of one command share.
+struct Capture {
+    client: Client,
+    archive: Archive,
+    cluster: ClusterId,
+    scope: Scope,
+    progress: Progress,
+    /// The nodes that did not respond to the latest poll.
+    unresponsive: watch::Sender<BTreeSet<NodeId>>,
+    exports: Semaphore,
+    log_reads: Semaphore,
+    log_objects: Semaphore,
+    /// Whether to upload plugins that the archive already has, which repairs corrupt ones.
+    rewrites_plugins: bool,
+    /// The plugins that this command has uploaded. Locked while a plugin is in memory.
+    uploaded_plugins: Mutex<BTreeSet<(TenantName, PluginDigest)>>,
+}
+
+impl Capture {
+    /// Checks that the scope exists, and that the archive is writable with its key.
+    async fn prepare(
+        client: &Client,
+        archive: &Archive,
+        scope: &Scope,
+        view: &View,
+        progress: &Progress,
+    ) -> Result<Self, BackupError> {
+        view.check_exists(scope)?;
+        let archive = archive.of_cluster(view.cluster);
+        archive.prepare(view.cluster, scope).await?;
+        Ok(Self {
+            client: client.clone(),
+            archive,
+            cluster: view.cluster,
+            scope: scope.clone(),
+            progress: progress.clone(),
+            unresponsive: watch::Sender::default(),
+            exports: Semaphore::new(EXPORTS_MAX),
+            log_reads: Semaphore::new(LOG_READS_MAX),
+            log_objects: Semaphore::new(LOG_OBJECTS_MAX),
+            rewrites_plugins: false,
+            uploaded_plugins: Mutex::default(),
+        })
+    }
+
+    /// Reads the catalog again. Fails with `BACKUP_INCOMPLETE` if it is that of another cluster.
+    async fn read_view(&self, options: ViewOptions) -> Result<View, BackupError> {
+        let view = View::read(&self.client, &self.scope, options).await?;
+        if view.cluster != self.cluster {
+            let message = format!("the nodes now belong to cluster {}, not {}", view.cluster, self.cluster);
+            return Err(BackupError::new(errors::BACKUP_INCOMPLETE, message)
+                .with_cause("a new cluster was founded at the same addresses")
+                .with_remedy("run the command again to back up the new cluster"));
+        }
+        Ok(view)
+    }
+}
+
+/// The side on which a transfer failed. Another replica helps only if it was the node.
+enum Fault {
+    Node(BackupError),
+    Archive(BackupError),
+}
+
+impl Fault {
+    fn node(error: impl Into<BackupError>) -> Self {
+        Self::Node(error.into())
+    }
+}
+
+impl From<Fault> for BackupError {
+    fn from((Fault::Node(error) | Fault::Archive(error)): Fault) -> Self {
+        error
+    }
+}
+
+fn from_wire(position: &LogPosition) -> Position {
+    Position { index: position.index, term: position.term, time_ms: position.time_ms }
+}
+
+fn to_wire(epoch: u64, Position { index, term, time_ms }: Position) -> LogPosition {
+    LogPosition { epoch, index, term, time_ms, ..LogPosition::default() }
+}

@@ -1,0 +1,117 @@
+//! Asks all nodes for the positions of their replicas, which also renews the log holds.
+
+use super::{Capture, from_wire, to_wire, view::SourceGroup};
+use crate::{
+    BackupError,
+    plan::follow::{Poll, Position, Report},
+};
+use futures::future::join_all;
+use quorate_client::ClientError;
+use quorate_proto::{
+    errors,
+    v1::{FollowCursor, FollowGap, FollowRequest, FollowResponse, follow_response::Part},
+};
+use quorate_types::NodeId;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::time::timeout;
+
+/// The API's limit for one request.
+const CURSORS_MAX: usize = 10_000;
+/// How long an unresponsive node can delay the archiving of all groups.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Capture {
+    /// Returns one poll for each group, in order. A node that fails is left out. Idle groups stay asleep.
+    pub(super) async fn poll(&self, groups: &[(&SourceGroup, Option<Position>)], holder: &str) -> Vec<Poll> {
+        let mut requests: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (SourceGroup { history, replicas, .. }, cursor) in groups {
+            for (&node, address) in replicas {
+                let stored = cursor.map(|cursor| to_wire(history.epoch, cursor));
+                let cursor = FollowCursor { group: history.group.0, stored, wants_entries: false };
+                requests.entry((node, address.as_str())).or_default().push(cursor);
+            }
+        }
+        let mut calls = Vec::new();
+        for ((node, address), cursors) in requests {
+            calls.push(async move { (node, self.poll_node(address, &cursors, holder).await) });
+        }
+        let (mut responses, mut unresponsive) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        for (node, result) in join_all(calls).await {
+            match result {
+                Ok(all) => {
+                    all.into_iter().for_each(|one| responses.entry(one.group).or_default().push((node, one)));
+                }
+                Err(error) => {
+                    if !self.unresponsive.borrow().contains(&node) {
+                        tracing::info!(%node, "cannot poll the node: {}", error.message);
+                    }
+                    unresponsive.insert(node);
+                }
+            }
+        }
+        self.unresponsive.send_replace(unresponsive);
+        let polls = groups.iter().enumerate().map(|(number, (group, _))| {
+            let mut responses = responses.remove(&group.history.group.0).unwrap_or_default();
+            // Spreads the groups over equally suitable replicas.
+            let first = number % responses.len().max(1);
+            responses.rotate_left(first);
+            collect(group.history.epoch, responses)
+        });
+        polls.collect()
+    }
+
+    async fn poll_node(
+        &self,
+        address: &str,
+        cursors: &[FollowCursor],
+        holder: &str,
+    ) -> Result<Vec<FollowResponse>, BackupError> {
+        let mut responses = Vec::with_capacity(cursors.len());
+        for cursors in cursors.chunks(CURSORS_MAX) {
+            let request = FollowRequest { holder: holder.to_owned(), cursors: cursors.to_vec() };
+            let mut stream = in_time(self.client.follow_logs_at(address, request)).await?;
+            for _ in cursors {
+                responses.extend(in_time(stream.next()).await?);
+            }
+        }
+        Ok(responses)
+    }
+}
+
+fn collect(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
+    let mut poll = Poll::new(epoch);
+    for (node, FollowResponse { part, is_current, is_leader, .. }) in responses {
+        match part {
+            Some(Part::Applied(applied)) => {
+                poll.add(Report {
+                    node,
+                    epoch: applied.epoch,
+                    applied: from_wire(&applied),
+                    is_current,
+                    is_leader,
+                });
+            }
+            Some(Part::Gap(gap)) if is_permanent(gap) => poll.add_gap(node),
+            _ => {}
+        }
+    }
+    poll
+}
+
+/// Whether a replica that reports `gap` will never continue from the cursor.
+pub(super) fn is_permanent(gap: i32) -> bool {
+    matches!(FollowGap::try_from(gap), Ok(FollowGap::Compacted | FollowGap::HistoryChanged))
+}
+
+async fn in_time<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, BackupError> {
+    let late = |_| {
+        BackupError::new(
+            errors::DEADLINE_EXCEEDED,
+            format!("the node did not respond within {RESPONSE_TIMEOUT:?}"),
+        )
+    };
+    Ok(timeout(RESPONSE_TIMEOUT, call).await.map_err(late)??)
+}

@@ -1,0 +1,169 @@
+//! Tracks the groups of a backup service, and executes their followers' actions.
+
+use super::{Event, Runner};
+use crate::{
+    Result,
+    capture::{ExportOptions, Exported, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup},
+    plan::{
+        HistoryId, Mark,
+        follow::{Action, Fetched, Follower, Position},
+    },
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use std::mem;
+
+pub(super) struct Tracked {
+    pub(super) source: SourceGroup,
+    pub(super) follower: Follower,
+    /// When the service first saw the group, or saw it deleted or undeleted.
+    phase_seen_ms: u64,
+    /// Suppresses repeated warnings during an outage.
+    is_fetch_failing: bool,
+}
+
+impl Tracked {
+    /// The progress to publish. A deleted group has none, because its name may belong to a successor.
+    pub(super) fn live_mark(&self) -> Option<Mark> {
+        self.follower.restorable().filter(|_| !self.source.is_deleted)
+    }
+
+    pub(super) fn archived_until_ms(&self) -> u64 {
+        // Groups from earlier releases have no creation time.
+        let start_ms = if self.source.created_ms == 0 { self.phase_seen_ms } else { self.source.created_ms };
+        self.follower.restorable().map_or(start_ms, |mark| mark.time_ms)
+    }
+
+    pub(super) fn is_flushed(&self, time_ms: u64) -> bool {
+        // A group may have been deleted because it is permanently unavailable.
+        self.follower.is_flushed(time_ms) || (self.source.is_deleted && !self.follower.is_busy())
+    }
+}
+
+impl Runner {
+    /// Brings the tracked groups in line with the view.
+    pub(super) fn track_groups(&mut self) {
+        let (mut previous, now_ms) = (mem::take(&mut self.groups), self.view.clock.now_ms());
+        for source in &self.view.groups {
+            let mut group = previous.remove(&source.history).unwrap_or_else(|| Tracked {
+                source: source.clone(),
+                follower: Follower::new(self.options.is_continuous),
+                phase_seen_ms: now_ms,
+                is_fetch_failing: false,
+            });
+            if group.source.is_deleted != source.is_deleted {
+                self.published.retire(&group);
+                group.phase_seen_ms = now_ms;
+            }
+            group.source = source.clone();
+            self.groups.insert(source.history.clone(), group);
+        }
+        previous.values().for_each(|group| self.published.retire(group));
+    }
+
+    pub(super) async fn resume_groups(&mut self) -> Result<()> {
+        let (archive, is_continuous) = (&self.capture.archive, self.options.is_continuous);
+        let inventory = &archive.inventory(&self.options.scope).await?;
+        let resumes = self.groups.iter_mut().map(|(id, group)| async move {
+            if let Some(history) = inventory.histories.get(id)
+                && let Some(tip) = archive.tip(history).await?
+            {
+                group.follower = Follower::resume(is_continuous, history, from_wire(&tip));
+            }
+            Ok(())
+        });
+        stream::iter(resumes).buffer_unordered(SMALL_REQUESTS_MAX).try_collect().await
+    }
+
+    pub(super) async fn poll_groups(&mut self) -> Result<()> {
+        let now_ms = self.view.clock.now_ms();
+        let histories: Vec<_> = self.groups.keys().cloned().collect();
+        let cursors: Vec<_> =
+            self.groups.values().map(|group| (&group.source, group.follower.cursor())).collect();
+        let polls =
+            self.capture.poll(&cursors, if self.options.is_continuous { &self.holder } else { "" }).await;
+        // A group whose fetch ended during a slow poll must not wait for the next one.
+        while let Some(event) = self.tasks.try_join_next() {
+            self.handle(event?)?;
+        }
+        for (history, poll) in histories.iter().zip(&polls) {
+            let Some(group) = self.groups.get_mut(history) else { continue };
+            let due_ms = match (group.source.is_deleted, self.options.is_continuous) {
+                (false, _) if !self.is_stopping => self.schedule.due_ms(now_ms),
+                // Without the log, only a base preserves a deleted group's last changes.
+                (true, false) => group.phase_seen_ms.min(now_ms),
+                _ => 0,
+            };
+            for action in group.follower.polled(poll, now_ms, due_ms) {
+                self.execute(history, action);
+            }
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, history: &HistoryId, action: Action) {
+        let (capture, group) = (self.capture.clone(), self.groups[history].source.clone());
+        match action {
+            Action::Fetch { after, sources } => self.tasks.spawn(async move {
+                let result = capture.store_log(&group, after, &sources).await;
+                Event::Fetched(group.history, result)
+            }),
+            Action::Export { sources, holds_log } => {
+                let holder = if holds_log { self.holder.clone() } else { String::new() };
+                let (clock, starts) = (self.view.clock, self.export_starts_sender.clone());
+                self.tasks.spawn(async move {
+                    let request = BaseRequest {
+                        group: &group,
+                        sources: &sources,
+                        options: ExportOptions::default(),
+                        holder: &holder,
+                        clock,
+                        on_start: &|state| _ = starts.send((group.history.clone(), state)),
+                    };
+                    Event::Exported(group.history.clone(), capture.store_base(&request).await)
+                })
+            }
+        };
+    }
+
+    pub(super) fn export_started(&mut self, history: &HistoryId, state: Position) {
+        if let Some(group) = self.groups.get_mut(history) {
+            tracing::info!(group = %group.source.name, index = state.index, "started a base");
+            group.follower.export_started(state);
+        }
+    }
+
+    pub(super) fn exported(&mut self, history: &HistoryId, result: Result<Exported>) {
+        let Some(group) = self.groups.get_mut(history) else { return };
+        match result {
+            Ok(Exported { end, taken_ms, node, uploaded_bytes, .. }) => {
+                tracing::info!(group = %group.source.name, index = end.index, %node, uploaded_bytes, "archived a base");
+                self.published.retire(group);
+                group.follower.exported(end, taken_ms);
+            }
+            Err(error) => {
+                group.follower.export_failed(self.view.clock.now_ms());
+                self.report_failure(format_args!("back up group {}", history.name), &error);
+            }
+        }
+    }
+
+    pub(super) fn fetched(&mut self, history: &HistoryId, result: Result<Fetched>) {
+        let Some(group) = self.groups.get_mut(history) else { return };
+        let was_failing = mem::replace(&mut group.is_fetch_failing, result.is_err());
+        if let Some(action) = group.follower.fetched(*result.as_ref().unwrap_or(&Fetched::Failed)) {
+            self.execute(history, action);
+        }
+        match result {
+            Ok(Fetched::Gap) => {
+                self.metrics.gaps.inc();
+                tracing::warn!(group = %history.name, "no replica has the next entry; a new base will follow the gap");
+            }
+            Ok(_) if was_failing => tracing::info!(group = %history.name, "log archiving has resumed"),
+            Ok(_) => {}
+            Err(_) if was_failing => _ = self.metrics.failures.inc(),
+            Err(error) => {
+                self.report_failure(format_args!("archive the log of group {}", history.name), &error);
+            }
+        }
+    }
+}

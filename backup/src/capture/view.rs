@@ -1,0 +1,172 @@
+//! The groups to back up, and where their replicas are.
+
+use crate::{
+    BackupError, nodes,
+    plan::{HistoryId, Scope},
+};
+use quorate_client::Client;
+use quorate_proto::{
+    errors,
+    v1::{ExportCatalogRequest, ExportCatalogResponse, Group, GroupPhase, MemberRole},
+};
+use quorate_types::{ClusterId, GroupId, GroupName, NodeId};
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    str::FromStr,
+    time::{Duration, Instant},
+};
+
+/// The cluster's time, extrapolated from a response. It trails the node's clock by the response's latency.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    time_ms: u64,
+    received: Instant,
+}
+
+impl Clock {
+    pub(super) fn now_ms(self) -> u64 {
+        self.time_ms.saturating_add(millis(self.received.elapsed()))
+    }
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A group in the scope.
+#[derive(Clone, Debug)]
+pub(super) struct SourceGroup {
+    /// The current name, which is `tenant/name~ID` for a deleted group.
+    pub(super) name: GroupName,
+    pub(super) history: HistoryId,
+    pub(super) is_deleted: bool,
+    pub(super) created_ms: u64,
+    /// The addresses of the nodes that have a replica with data.
+    pub(super) replicas: BTreeMap<NodeId, String>,
+}
+
+/// A scope's part of the catalog, as of one catalog index.
+#[derive(Debug)]
+pub(super) struct View {
+    pub(super) cluster: ClusterId,
+    pub(super) catalog: ExportCatalogResponse,
+    pub(super) groups: Vec<SourceGroup>,
+    pub(super) clock: Clock,
+}
+
+/// How to read the catalog.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ViewOptions {
+    /// Includes tokens and the audit log if the scope is the cluster.
+    pub(super) access: bool,
+    pub(super) local: bool,
+}
+
+impl View {
+    pub(super) async fn read(
+        client: &Client,
+        scope: &Scope,
+        options: ViewOptions,
+    ) -> Result<Self, BackupError> {
+        let tenant = match scope {
+            Scope::Cluster => "",
+            Scope::Tenant(tenant) => tenant.as_str(),
+            Scope::Group(name) => name.tenant(),
+        };
+        let is_cluster = *scope == Scope::Cluster;
+        let request = ExportCatalogRequest {
+            tenant: tenant.to_owned(),
+            access: options.access && is_cluster,
+            local: options.local,
+        };
+        let catalog = match client.export_catalog(request).await.map_err(BackupError::from) {
+            Ok(catalog) if is_cluster && !catalog.is_whole_cluster => return Err(cluster_denied()),
+            Err(error) if is_cluster && error.is(errors::PERMISSION_DENIED) => return Err(cluster_denied()),
+            catalog => catalog?,
+        };
+        let clock = Clock { time_ms: catalog.time_ms, received: Instant::now() };
+        let cluster = parse(&catalog.cluster)?;
+        let addresses = nodes::addresses(client).await?;
+        let mut groups = Vec::new();
+        for group in &catalog.groups {
+            let group = SourceGroup::new(cluster, group, &addresses)?;
+            if !matches!(scope, Scope::Group(name) if *name != group.name && *name != group.history.name) {
+                groups.push(group);
+            }
+        }
+        Ok(Self { cluster, catalog, groups, clock })
+    }
+
+    /// Refuses a scope of which the catalog has no trace, so that a misspelled name is not backed up as empty.
+    pub(super) fn check_exists(&self, scope: &Scope) -> Result<(), BackupError> {
+        match scope {
+            _ if !self.groups.is_empty() => Ok(()),
+            Scope::Group(name) => self.group(name).map(drop),
+            Scope::Tenant(_) if self.catalog.tenants.is_empty() && self.catalog.plugins.is_empty() => {
+                Err(BackupError::new(errors::TENANT_NOT_FOUND, format!("{scope} does not exist")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The group that has exactly this name.
+    pub(super) fn group(&self, name: &GroupName) -> Result<&SourceGroup, BackupError> {
+        let missing = || BackupError::new(errors::GROUP_NOT_FOUND, format!("group {name} does not exist"));
+        self.groups.iter().find(|group| group.name == *name).ok_or_else(missing)
+    }
+
+    /// Whether the catalogs differ in anything that a restore uses.
+    pub(super) fn differs_from(&self, other: &Self) -> bool {
+        let durable = |group: &Group| Group {
+            leader_node: 0,
+            alarms: Vec::new(),
+            node_alarms: Vec::new(),
+            ..group.clone()
+        };
+        let (ours, theirs) = (&self.catalog, &other.catalog);
+        (&ours.tenants, &ours.plugins, &ours.paused_groups, ours.security)
+            != (&theirs.tenants, &theirs.plugins, &theirs.paused_groups, theirs.security)
+            || ours.groups.iter().map(durable).ne(theirs.groups.iter().map(durable))
+    }
+}
+
+impl SourceGroup {
+    fn new(
+        cluster: ClusterId,
+        group: &Group,
+        addresses: &BTreeMap<u64, String>,
+    ) -> Result<Self, BackupError> {
+        let name: GroupName = parse(&group.name)?;
+        let replicas = group
+            .members
+            .iter()
+            .filter(|member| matches!(member.role(), MemberRole::Voter | MemberRole::Learner))
+            .filter_map(|member| Some((NodeId(member.node), addresses.get(&member.node)?.clone())));
+        Ok(Self {
+            history: HistoryId { cluster, name: name.base(), group: GroupId(group.id), epoch: group.epoch },
+            name,
+            is_deleted: group.phase() == GroupPhase::Deleted,
+            created_ms: group.created_ms,
+            replicas: replicas.collect(),
+        })
+    }
+
+    pub(super) fn unreachable(&self) -> BackupError {
+        BackupError::new(errors::UNREACHABLE, format!("no replica of group {} responds", self.name))
+    }
+}
+
+fn cluster_denied() -> BackupError {
+    BackupError::new(errors::PERMISSION_DENIED, "the token cannot back up the whole cluster")
+        .with_remedy("use a cluster-wide token with the backup role, or back up one tenant with --tenant")
+}
+
+/// Parses a name or ID that a node sent.
+pub(super) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, BackupError> {
+    text.parse().map_err(|error| malformed(format_args!("{text:?}: {error}")))
+}
+
+pub(super) fn malformed(problem: impl Display) -> BackupError {
+    BackupError::new(errors::INTERNAL, format!("a node sent a malformed response: {problem}"))
+}

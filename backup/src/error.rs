@@ -1,0 +1,90 @@
+//! The error type of all backup operations.
+
+use crate::plan::{ResolveError, Target};
+use quorate_client::ClientError;
+use quorate_proto::errors::{self, ErrorKind};
+use std::fmt::Display;
+use tokio::task::JoinError;
+
+/// The result of a backup operation.
+pub type Result<T, E = BackupError> = std::result::Result<T, E>;
+
+/// A failure, with its cause and a suggested remedy. It never contains a key or credentials.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct BackupError {
+    /// The stable code from the error reference.
+    pub reason: String,
+    /// What failed.
+    pub message: String,
+    /// The typical cause.
+    pub cause: String,
+    /// The suggested remedy.
+    pub remedy: String,
+}
+
+impl BackupError {
+    /// An error with the cause and remedy of its kind.
+    pub fn new(kind: &ErrorKind, message: impl Into<String>) -> Self {
+        Self {
+            reason: kind.reason.into(),
+            message: message.into(),
+            cause: kind.cause.into(),
+            remedy: kind.remedy.into(),
+        }
+    }
+
+    /// Replaces the cause with a more specific one.
+    #[must_use]
+    pub fn with_cause(self, cause: impl Into<String>) -> Self {
+        Self { cause: cause.into(), ..self }
+    }
+
+    /// Replaces the remedy with a more specific one.
+    #[must_use]
+    pub fn with_remedy(self, remedy: impl Into<String>) -> Self {
+        Self { remedy: remedy.into(), ..self }
+    }
+
+    /// Prefixes the message with `context` and a colon.
+    #[must_use]
+    pub fn context(self, context: impl Display) -> Self {
+        Self { message: format!("{context}: {}", self.message), ..self }
+    }
+
+    /// Whether the error is of this kind.
+    #[must_use]
+    pub fn is(&self, kind: &ErrorKind) -> bool {
+        self.reason == kind.reason
+    }
+}
+
+impl From<ClientError> for BackupError {
+    fn from(error: ClientError) -> Self {
+        Self { reason: error.reason, message: error.message, cause: error.cause, remedy: error.cure }
+    }
+}
+
+impl From<JoinError> for BackupError {
+    fn from(error: JoinError) -> Self {
+        Self::new(errors::INTERNAL, format!("a background task failed: {error}"))
+    }
+}
+
+impl From<ResolveError> for BackupError {
+    fn from(error: ResolveError) -> Self {
+        let kind = match error {
+            ResolveError::NotFound(..) => errors::BACKUP_NOT_FOUND,
+            ResolveError::NotCovered(..) => errors::BACKUP_POINT_NOT_COVERED,
+            ResolveError::Ambiguous(_) => errors::ARCHIVE_AMBIGUOUS,
+            ResolveError::Missing(..) => errors::ARCHIVE_OBJECT_MISSING,
+        };
+        let mut converted = Self::new(kind, error.to_string());
+        if matches!(error, ResolveError::NotCovered(_, Target::Time(_), _)) {
+            converted
+                .remedy
+                .push_str("; `quorate backup restore --before TIME` selects the newest earlier backup");
+        }
+        converted
+    }
+}

@@ -1,0 +1,114 @@
+//! Reads an archived base in the form that the replayer needs.
+
+use super::ReplayContext;
+use crate::{
+    BackupError, Task,
+    archive::{Archive, Base, StateReader},
+    limits,
+    plan::{BaseName, History},
+};
+use bytes::{Buf, Bytes};
+use quorate_proto::errors;
+use quorate_replica::{
+    portable::decode_header,
+    ports::{GroupInfo, SnapshotHeader},
+    replayer::ReplayIdentity,
+};
+use quorate_types::{ExecutionVersion, GroupSettings, PluginDigest};
+use std::{
+    fmt::Display,
+    io::{self, Read},
+};
+
+/// A base whose header and settings have been decoded and validated.
+pub(super) struct DecodedBase {
+    pub(super) stored: Base,
+    pub(super) header: SnapshotHeader,
+    pub(super) identity: ReplayIdentity,
+}
+
+impl DecodedBase {
+    /// Reads the newest base from which `index` can be reached.
+    pub(super) async fn for_index(
+        archive: &Archive,
+        history: &History,
+        index: u64,
+    ) -> Result<Self, BackupError> {
+        let name = history.base_for(index).ok_or_else(|| {
+            let message = format!("the archive does not cover index {index} of {}", history.id);
+            BackupError::new(errors::BACKUP_POINT_NOT_COVERED, message)
+        })?;
+        Self::read(archive, history, name).await
+    }
+
+    pub(super) async fn read(
+        archive: &Archive,
+        history: &History,
+        name: BaseName,
+    ) -> Result<Self, BackupError> {
+        let stored = archive.read_base(&history.id, name).await?;
+        let header = stored.header().await?;
+        let refused = |kind, cause: &dyn Display| {
+            BackupError::new(
+                kind,
+                format!("cannot read the base at index {} of {}: {cause}", name.index, history.id),
+            )
+        };
+        let corrupt = |cause: &dyn Display| refused(errors::ARCHIVE_CORRUPT, cause);
+        let header = decode_header(header).map_err(|fault| corrupt(&fault))?;
+        if header.point.index != name.index {
+            return Err(corrupt(&format!("its header has index {}", header.point.index)));
+        }
+        let description = &stored.description;
+        let execution = ExecutionVersion::from_wire(description.initial_execution)
+            .map_err(|error| refused(errors::ARCHIVE_FORMAT_UNSUPPORTED, &error))?;
+        let limits = description
+            .initial_limits
+            .as_ref()
+            .map(limits::from_wire)
+            .ok_or_else(|| corrupt(&"it has no limits"))?;
+        let identity = ReplayIdentity {
+            group: GroupInfo { id: history.id.group, name: history.id.name.clone() },
+            initial_plugin: PluginDigest::try_from(&description.initial_plugin[..])
+                .map_err(|error| corrupt(&error))?,
+            initial_settings: GroupSettings { execution, limits },
+        };
+        identity.settings_at(&header.point).limits.validate().map_err(|error| corrupt(&error))?;
+        Ok(Self { stored, header, identity })
+    }
+}
+
+/// A base's state as a blocking reader.
+pub(super) struct Download<'a> {
+    context: &'a ReplayContext,
+    pieces: StateReader,
+    piece: Bytes,
+    task: Task,
+    /// The archive's own error, which `io::Error` would strip of its reason.
+    failure: Option<BackupError>,
+}
+
+impl<'a> Download<'a> {
+    pub(super) fn new(context: &'a ReplayContext, base: &Base, task: Task) -> Self {
+        Self { context, pieces: base.read_state(), piece: Bytes::new(), task, failure: None }
+    }
+
+    /// Returns the reason if a read failed.
+    pub(super) fn finish(self) -> Result<(), BackupError> {
+        self.failure.map_or(Ok(()), Err)
+    }
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.is_empty() {
+            match self.context.wait(self.pieces.next()).flatten() {
+                Ok(Some(piece)) => self.piece = piece,
+                Ok(None) => return Ok(0),
+                Err(error) => return Err(io::Error::other(self.failure.insert(error).to_string())),
+            }
+            self.task.advance(self.piece.len() as u64);
+        }
+        (&mut self.piece).reader().read(buffer)
+    }
+}

@@ -1,0 +1,67 @@
+//! Runs a candidate plugin next to the recorded one.
+
+use super::{ReplayContext, Span};
+use crate::BackupError;
+use bytes::Bytes;
+use quorate_proto::errors;
+use quorate_replica::replayer::{Difference, ReplayedEntry};
+use quorate_types::CodeId;
+
+/// The totals of a comparison.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Comparison {
+    /// The recorded commands and timers, without those that only manage sessions.
+    pub commands: u64,
+    /// The commands and timers whose results differ.
+    pub differences: u64,
+}
+
+impl ReplayContext {
+    /// Migrates the state at the start of `span` to the component `plugin`, replays the span with both plugins, and
+    /// calls `report` with each difference and its recorded entry.
+    ///
+    /// # Errors
+    /// Fails if the component is invalid or cannot migrate the state, if the replay fails, or if `report` does.
+    pub fn compare<E: From<BackupError>>(
+        &self,
+        span: Span,
+        plugin: &Bytes,
+        mut report: impl FnMut(&ReplayedEntry, Difference) -> Result<(), E>,
+    ) -> Result<Comparison, E> {
+        let checked = self.compiler.engine.check(plugin).map_err(|refusal| {
+            BackupError::new(refusal.kind(), refusal.to_string()).with_remedy(refusal.remedy())
+        })?;
+        let provide = |code| self.compiler.provide(code, || Ok(plugin.clone()));
+        let mut candidate = self.open(Span { last: span.after, ..span })?.machine;
+        provide(CodeId { plugin: checked.digest, ..candidate.replayer.code() })?;
+        candidate.replayer.switch_plugin(checked.digest).map_err(BackupError::from)?;
+
+        let mut recorded = self.open(span)?;
+        let (mut totals, mut task) = (Comparison::default(), Some(self.task("comparing", span)));
+        while let Some(original) = recorded.step()? {
+            let entry = original.for_candidate();
+            if let Some(code) = candidate.replayer.missing_code(&entry.body) {
+                provide(code)?;
+            }
+            let replayed = candidate.apply(entry)?;
+            if let Some(failure) = replayed.failure().filter(|_| original.failure().is_none()) {
+                let index = original.entry.index;
+                let message = format!(
+                    "the checkpoint or reconfiguration at index {index} fails with the candidate plugin"
+                );
+                return Err(BackupError::new(errors::REPLAY_FAILED, message)
+                    .with_cause(format!("{failure:?}"))
+                    .into());
+            }
+            totals.commands += original.plugin_calls().count() as u64;
+            for difference in original.differences(&replayed) {
+                // A progress bar would overwrite the caller's output.
+                task = None;
+                totals.differences += 1;
+                report(&original, difference)?;
+            }
+            task.iter().for_each(|task| task.advance(1));
+        }
+        Ok(totals)
+    }
+}

@@ -1,0 +1,157 @@
+//! Steps through an archived log, and checks every recorded digest on the way.
+
+use super::{ReplayContext, Span, base::DecodedBase, machine::Machine};
+use crate::{BackupError, Task, Unit, archive::LogReader};
+use bytes::Bytes;
+use quorate_proto::{
+    entry::{EntryError, LogEntry},
+    errors,
+    v1::PluginIdentity,
+};
+use quorate_replica::{
+    CommittedEntry,
+    ports::{Call, StateDigest},
+    replayer::ReplayedEntry,
+};
+use std::collections::{BTreeMap, VecDeque};
+
+/// A copy of the group that moves forward through its history. Must be discarded after any error.
+pub struct Replay<'a> {
+    context: &'a ReplayContext,
+    pub(super) machine: Machine,
+    log: LogReader,
+    pending: VecDeque<LogEntry>,
+    /// The recorded digest after the last pending entry.
+    digest: Option<Bytes>,
+    /// The number of recorded digests that matched.
+    pub(super) digests: u64,
+    /// The names of the plugins in the log so far, by digest.
+    pub(super) references: BTreeMap<Bytes, String>,
+}
+
+impl ReplayContext {
+    /// Replays from the nearest base to the start of `span`.
+    ///
+    /// # Errors
+    /// Fails if the archive does not cover the span, if the base cannot be loaded, or as [`Replay::step`].
+    pub fn open(&self, span: Span) -> Result<Replay<'_>, BackupError> {
+        let base = self.wait(DecodedBase::for_index(&self.archive, &self.history, span.after))??;
+        let mut replay = Replay::start(self, &base, span.last)?;
+        replay.run_to(span.after)?;
+        Ok(replay)
+    }
+
+    /// Answers a query as of `index`.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn query_at(&self, index: u64, request: &Bytes) -> Result<Call, BackupError> {
+        let mut replay = self.open(Span { after: index, last: index })?;
+        // The query needs an instance of its own, and no more entries follow.
+        replay.machine.replayer.release_instances();
+        replay.query(request)
+    }
+
+    pub(super) fn task(&self, verb: &str, span: Span) -> Task {
+        self.progress.task(format!("{verb} {}", self.history.id.name), Unit::Entries, Some(span.entries()))
+    }
+}
+
+impl<'a> Replay<'a> {
+    /// Loads a base, and prepares to read the log up to index `last`.
+    pub(super) fn start(
+        context: &'a ReplayContext,
+        base: &DecodedBase,
+        last: u64,
+    ) -> Result<Self, BackupError> {
+        let log =
+            context.archive.read_log(&context.history, base.header.point.index.saturating_add(1), last)?;
+        let machine = Machine::load(context, base)?;
+        Ok(Self {
+            context,
+            machine,
+            log,
+            pending: VecDeque::new(),
+            digest: None,
+            digests: 0,
+            references: BTreeMap::new(),
+        })
+    }
+
+    /// The index of the last applied entry.
+    #[must_use]
+    pub fn index(&self) -> u64 {
+        self.machine.replayer.applied().index
+    }
+
+    /// Applies the next entry. Returns `None` at the end of the span.
+    ///
+    /// # Errors
+    /// Returns `REPLAY_DIVERGED` if a recorded digest differs. Also fails if the archive or the scratch space does.
+    pub fn step(&mut self) -> Result<Option<ReplayedEntry>, BackupError> {
+        self.context.check_cancelled()?;
+        let Some(entry) = self.next_entry()? else { return Ok(None) };
+        if let Some(code) = self.machine.replayer.missing_code(&entry.body) {
+            self.context.plugin(code)?;
+        }
+        let replayed = self.machine.apply(entry)?;
+        if let Some(digest) = self.digest.take_if(|_| self.pending.is_empty()) {
+            self.check_digest(&digest)?;
+        }
+        Ok(Some(replayed))
+    }
+
+    /// Answers a query as of the last applied entry.
+    ///
+    /// # Errors
+    /// Fails if the engine or the scratch space fails. A trap or a rejection is an outcome.
+    pub fn query(&mut self, request: &Bytes) -> Result<Call, BackupError> {
+        Ok(self.machine.replayer.query(request)?)
+    }
+
+    pub(super) fn run_to(&mut self, index: u64) -> Result<(), BackupError> {
+        let task = self.context.task("replaying", Span { after: self.index(), last: index });
+        while self.index() < index {
+            if self.step()?.is_none() {
+                let message = format!("the archived log ends at index {}, before {index}", self.index());
+                return Err(BackupError::new(errors::ARCHIVE_OBJECT_MISSING, message));
+            }
+            task.advance(1);
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_digest(&mut self, recorded: &[u8]) -> Result<(), BackupError> {
+        let recorded = recorded.try_into().map_err(|_| {
+            BackupError::new(
+                errors::ARCHIVE_CORRUPT,
+                format!("the digest at index {} is malformed", self.index()),
+            )
+        })?;
+        self.machine.replayer.check_digest(StateDigest(recorded))?;
+        self.digests += 1;
+        Ok(())
+    }
+
+    fn next_entry(&mut self) -> Result<Option<CommittedEntry>, BackupError> {
+        loop {
+            if let Some(entry) = self.pending.pop_front() {
+                return decode(&entry).map(Some);
+            }
+            let Some(batch) = self.context.wait(self.log.next())?? else { return Ok(None) };
+            (self.pending, self.digest) = (batch.entries.into(), batch.digest);
+            let named = batch.plugins.into_iter().filter(|plugin| !plugin.reference.is_empty());
+            self.references.extend(named.map(|PluginIdentity { digest, reference }| (digest, reference)));
+        }
+    }
+}
+
+fn decode(entry: &LogEntry) -> Result<CommittedEntry, BackupError> {
+    CommittedEntry::try_from(entry).map_err(|error| {
+        let kind = match error {
+            EntryError::Format { .. } | EntryError::Kind { .. } => errors::ARCHIVE_FORMAT_UNSUPPORTED,
+            EntryError::Damaged { .. } => errors::ARCHIVE_CORRUPT,
+        };
+        BackupError::new(kind, format!("cannot read entry {}: {error}", entry.index))
+    })
+}

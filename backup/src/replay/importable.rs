@@ -1,0 +1,117 @@
+//! The state that a restore uploads.
+
+use super::{Replay, ReplayContext, ReplayOptions, Scratch, base::DecodedBase, error::scratch_failed, run};
+use crate::{
+    BackupError, Progress,
+    archive::{self, Archive},
+    limits,
+    plan::History,
+};
+use bytes::Bytes;
+use quorate_proto::v1::ExportDescription;
+use quorate_replica::replayer::{StateReader, StateSummary};
+use quorate_types::SettingsEdit;
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::task::spawn_blocking;
+
+/// The limit of `UploadStateRequest.state`.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+
+/// A group's state at one index, in the format of an import. Dropping it removes its scratch directory.
+pub struct ImportableState {
+    /// The position, plugin, settings, timers and trap policy.
+    pub summary: StateSummary,
+    /// The description of the base from which the state was derived.
+    pub description: ExportDescription,
+    /// The plugin's name in the source cluster, as `tenant/name@version`; empty if unknown.
+    pub plugin_reference: String,
+    /// The size of the base's state, in bytes.
+    pub bytes_estimate: u64,
+    source: Source,
+    piece: Bytes,
+}
+
+enum Source {
+    Archive(Box<archive::StateReader>),
+    Replayed(Arc<ReplayedState>),
+}
+
+struct ReplayedState {
+    reader: Mutex<StateReader>,
+    _scratch: Scratch,
+}
+
+/// Reconstructs the state at `index`. A base without a tail is streamed from the archive, and runs no plugin.
+/// Otherwise, a memory machine saves its state under any limits that `overrides` raises.
+///
+/// # Errors
+/// Fails if the archive does not cover the index or is damaged, if a recorded digest differs, or if the plugin cannot
+/// save its state.
+pub async fn state_at(
+    archive: &Archive,
+    history: &History,
+    index: u64,
+    overrides: &SettingsEdit,
+    options: &ReplayOptions,
+    progress: &Progress,
+) -> Result<ImportableState, BackupError> {
+    let base = DecodedBase::for_index(archive, history, index).await?;
+    if base.header.point.index == index
+        && base.stored.description.has_state
+        && let Some(summary) = StateSummary::of_base(&base.identity, &base.header)
+    {
+        let source = Source::Archive(Box::new(base.stored.read_state()));
+        return Ok(ImportableState::new(&base, summary, None, source));
+    }
+    let overrides = overrides.clone();
+    run(archive, history, options, progress, move |context| replay_state(context, &base, index, &overrides))
+        .await
+}
+
+fn replay_state(
+    context: &ReplayContext,
+    base: &DecodedBase,
+    index: u64,
+    overrides: &SettingsEdit,
+) -> Result<ImportableState, BackupError> {
+    let mut replay = Replay::start(context, base, index)?;
+    replay.run_to(index)?;
+    let settings =
+        limits::overridden(base.identity.settings_at(replay.machine.replayer.applied()), overrides)?;
+    let (summary, reader) = replay.machine.replayer.into_state_under(&settings.limits)?;
+    let reference = replay.references.remove(summary.plugin.as_bytes().as_slice());
+    let state = ReplayedState { reader: Mutex::new(reader), _scratch: replay.machine.scratch };
+    Ok(ImportableState::new(base, summary, reference, Source::Replayed(Arc::new(state))))
+}
+
+impl ImportableState {
+    fn new(base: &DecodedBase, summary: StateSummary, reference: Option<String>, source: Source) -> Self {
+        let description = base.stored.description.clone();
+        let in_base =
+            description.plugins.iter().find(|plugin| plugin.digest[..] == summary.plugin.as_bytes()[..]);
+        let plugin_reference = reference.or_else(|| Some(in_base?.reference.clone())).unwrap_or_default();
+        let bytes_estimate = base.stored.name.state_bytes;
+        Self { summary, description, plugin_reference, bytes_estimate, source, piece: Bytes::new() }
+    }
+
+    /// Returns up to 1 MiB of the state, or `None` at the end. Not cancel safe.
+    ///
+    /// # Errors
+    /// Fails if a chunk is missing or damaged, or if the scratch space cannot be read.
+    pub async fn next_piece(&mut self) -> Result<Option<Bytes>, BackupError> {
+        while self.piece.is_empty() {
+            let next = match &mut self.source {
+                Source::Archive(reader) => reader.next().await?,
+                Source::Replayed(state) => {
+                    let state = state.clone();
+                    let read =
+                        move || state.reader.lock().unwrap_or_else(PoisonError::into_inner).next_piece();
+                    spawn_blocking(read).await?.map_err(scratch_failed)?
+                }
+            };
+            let Some(piece) = next else { return Ok(None) };
+            self.piece = piece;
+        }
+        Ok(Some(self.piece.split_to(self.piece.len().min(PIECE_BYTES_MAX))))
+    }
+}

@@ -1,0 +1,65 @@
+//! The engine, and the plugins that it compiled most recently.
+
+use super::ReplayOptions;
+use crate::BackupError;
+use bytes::Bytes;
+use quorate_machine::{Engine, EngineConfig};
+use quorate_proto::errors;
+use quorate_replica::ports::{Plugin, Plugins};
+use quorate_types::CodeId;
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// Enough for two machines with their query and checkpoint instances. Each slot reserves address space only.
+const INSTANCES_MAX: u32 = 16;
+/// A history can have any number of upgrades. A machine holds its running plugin itself.
+const PLUGINS_KEPT_MAX: usize = 2;
+
+type Recent = VecDeque<(CodeId, Arc<dyn Plugin>)>;
+
+/// The engine's watchdog is never ticked: fuel bounds every call, and a slow computer must not change an outcome.
+pub(super) struct Compiler {
+    pub(super) engine: Engine,
+    recent: Mutex<Recent>,
+}
+
+impl Compiler {
+    pub(super) fn new(options: &ReplayOptions) -> Result<Self, BackupError> {
+        let config = EngineConfig { instances_max: INSTANCES_MAX, ..EngineConfig::default() };
+        let engine = Engine::new(&EngineConfig { code_cache: options.code_cache.clone(), ..config.clone() })
+            .or_else(|_| Engine::new(&config))
+            .map_err(|error| BackupError::new(errors::REPLAY_FAILED, error.to_string()))?;
+        Ok(Self { engine, recent: Mutex::default() })
+    }
+
+    /// Makes `code` available at least until the next call. Calls `read` only if it must compile.
+    pub(super) fn provide(
+        &self,
+        code: CodeId,
+        read: impl FnOnce() -> Result<Bytes, BackupError>,
+    ) -> Result<Arc<dyn Plugin>, BackupError> {
+        if let Some(plugin) = self.compiled(code) {
+            return Ok(plugin);
+        }
+        let plugin = self.engine.load(&read()?, code.execution).map_err(|refusal| {
+            BackupError::new(errors::REPLAY_FAILED, format!("cannot compile plugin {code}"))
+                .with_cause(refusal.to_string())
+        })?;
+        let mut recent = self.recent();
+        recent.push_front((code, plugin.clone()));
+        recent.truncate(PLUGINS_KEPT_MAX);
+        Ok(plugin)
+    }
+
+    fn recent(&self) -> MutexGuard<'_, Recent> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Plugins for Compiler {
+    fn compiled(&self, code: CodeId) -> Option<Arc<dyn Plugin>> {
+        self.recent().iter().find(|(known, _)| *known == code).map(|(_, plugin)| plugin.clone())
+    }
+}

@@ -1,0 +1,132 @@
+//! Private temporary directories on disk.
+
+use super::{ReplayOptions, error::scratch_failed};
+use crate::BackupError;
+use std::{
+    env,
+    fs::{self, File, Permissions},
+    io,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::{Path, PathBuf},
+};
+use tempfile::TempDir;
+
+const PREFIX: &str = "quorate-scratch-";
+/// Created only after the lock is taken, so a directory that has it and is not locked was abandoned.
+const CONTENT: &str = "data";
+/// The conventional location for large temporary files.
+const LARGE_TEMPORARY: &str = "/var/tmp";
+
+/// A directory that only the current user can read, because it holds decrypted data.
+///
+/// It is removed on drop. If the process is killed, the next `Scratch` in the same location removes it.
+#[derive(Debug)]
+pub struct Scratch {
+    content: PathBuf,
+    _directory: TempDir,
+    _lock: File,
+}
+
+impl Scratch {
+    /// Creates a directory in [`ReplayOptions::scratch`]. The default is the system's temporary directory, or
+    /// `/var/tmp` if the former is backed by memory or unusable.
+    ///
+    /// # Errors
+    /// Returns `REPLAY_FAILED` if no location is usable.
+    pub fn new(options: &ReplayOptions) -> Result<Self, BackupError> {
+        match &options.scratch {
+            Some(parent) => Self::inside(parent).map_err(scratch_failed),
+            None => Self::on_disk(&[&env::temp_dir(), Path::new(LARGE_TEMPORARY)]),
+        }
+    }
+
+    /// The directory, which is initially empty.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.content
+    }
+
+    fn on_disk(parents: &[&Path]) -> Result<Self, BackupError> {
+        let mut problems = Vec::new();
+        for parent in parents {
+            if is_in_memory(parent) {
+                problems.push(format!("{} is backed by memory", parent.display()));
+                continue;
+            }
+            match Self::inside(parent) {
+                Ok(scratch) => return Ok(scratch),
+                Err(error) => problems.push(error.to_string()),
+            }
+        }
+        Err(scratch_failed(problems.join("; ")))
+    }
+
+    fn inside(parent: &Path) -> io::Result<Self> {
+        let private = Permissions::from_mode(0o700);
+        let directory = tempfile::Builder::new().prefix(PREFIX).permissions(private).tempdir_in(parent)?;
+        let lock = File::open(directory.path())?;
+        // Where locks are unsupported, other processes cannot take one either, and leave the directory alone.
+        if lock.lock().is_ok() {
+            remove_abandoned(parent, lock.metadata()?.uid());
+        }
+        let content = directory.path().join(CONTENT);
+        fs::create_dir(&content)?;
+        Ok(Self { content, _directory: directory, _lock: lock })
+    }
+}
+
+fn remove_abandoned(parent: &Path, user: u32) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if entry.file_name().to_string_lossy().starts_with(PREFIX)
+            && entry.metadata().is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == user)
+            && path.join(CONTENT).exists()
+            && let Ok(lock) = File::open(&path)
+            && lock.try_lock().is_ok()
+            && let Err(error) = fs::remove_dir_all(&path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(path = %path.display(), %error, "failed to remove an abandoned scratch directory");
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn is_in_memory(path: &Path) -> bool {
+    const TMPFS_MAGIC: i128 = 0x0102_1994;
+    const RAMFS_MAGIC: i128 = 0x8584_58f6;
+    rustix::fs::statfs(path)
+        .is_ok_and(|system| matches!(i128::from(system.f_type), TMPFS_MAGIC | RAMFS_MAGIC))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_in_memory(_path: &Path) -> bool {
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_abandoned_directories_are_removed() {
+        let parent = TempDir::new().unwrap();
+        let live = Scratch::inside(parent.path()).unwrap();
+        let [abandoned, foreign] =
+            ["quorate-scratch-old/data", "other/data"].map(|name| parent.path().join(name));
+        for path in [&abandoned, &foreign] {
+            fs::create_dir_all(path).unwrap();
+        }
+        drop(Scratch::inside(parent.path()).unwrap());
+        assert!(live.path().exists() && foreign.exists() && !abandoned.exists());
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 2);
+        assert_eq!(live.path().parent().unwrap().metadata().unwrap().mode() & 0o777, 0o700);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn memory_is_not_used_by_default() {
+        let error = Scratch::on_disk(&[Path::new("/dev/shm")]).unwrap_err();
+        assert!(error.message.contains("/dev/shm is backed by memory"), "{error}");
+    }
+}

@@ -1,0 +1,57 @@
+//! Copies a live or deleted group.
+
+use super::{RestoredGroup, Restorer, refused};
+use crate::{
+    BackupError,
+    archive::{Archive, ArchiveOptions},
+    capture::{ExportOptions, export_group},
+    plan::{Selector, Target},
+    replay::Scratch,
+};
+use quorate_types::GroupName;
+
+impl Restorer {
+    /// Creates the group `name` from the current state of `source`, which keeps running.
+    ///
+    /// The state passes through a temporary archive in the scratch directory, because a memory machine's log must be
+    /// replayed under its original identity. With `local`, the source needs no quorum, and the copy may be stale.
+    ///
+    /// # Errors
+    /// Fails if the source cannot be exported, and like [`Restorer::restore_group`].
+    pub async fn fork(
+        self,
+        source: &GroupName,
+        name: GroupName,
+        local: bool,
+    ) -> Result<RestoredGroup, BackupError> {
+        if *source == name {
+            return Err(refused(
+                format!("{name} cannot be forked onto itself"),
+                "choose another name for the new group",
+            )
+            .with_cause("commands that commit during the copy would be lost"));
+        }
+        self.cancellable(self.check_target(&name)).await?;
+        let scratch = Scratch::new(&self.options.replay)?;
+        let location = scratch.path().to_str().map(str::to_owned).ok_or_else(|| {
+            refused(
+                "the path of the scratch directory is not valid UTF-8",
+                "choose another one with --scratch",
+            )
+        })?;
+        let archive = Archive::open(ArchiveOptions { location, credentials: None, key: None, create: true })?;
+        let export = async {
+            export_group(
+                &self.client,
+                &archive,
+                source,
+                &ExportOptions { local, ..ExportOptions::default() },
+                &self.progress,
+            )
+            .await?;
+            archive.resolve(&Selector::new(source.clone(), Target::Latest)).await
+        };
+        let point = self.cancellable(export).await?;
+        self.import_alone(&archive, point, name).await
+    }
+}

@@ -1,0 +1,184 @@
+//! Restores one group.
+
+use super::{
+    RestoreReport, RestoredGroup, Restorer,
+    import::{Import, required},
+    plugins::Plugins,
+    refused,
+};
+use crate::{
+    BackupError,
+    archive::{Archive, RestorePoint},
+    limits,
+    plan::{Selector, time_text},
+    replay::{ImportableState, state_at},
+};
+use bytes::Bytes;
+use quorate_proto::{
+    errors, reason,
+    v1::{BeginImportRequest, CreateGroupRequest, GroupSource},
+};
+use quorate_types::GroupName;
+
+/// How far the target cluster's clock may be behind the archive without a warning.
+const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+
+/// A group to create from a point in the archive.
+pub(super) struct GroupPlan {
+    pub(super) name: GroupName,
+    pub(super) point: RestorePoint,
+    pub(super) paused: bool,
+}
+
+impl Restorer {
+    /// Restores the selected point as the group `name`, and publishes its plugin if the cluster lacks it.
+    ///
+    /// # Errors
+    /// Fails if the name is in use, the archive does not cover the point or is damaged, or the cluster refuses the
+    /// state. Unless the reason is `OUTCOME_UNKNOWN`, no group was created or replaced.
+    pub async fn restore_group(
+        self,
+        archive: &Archive,
+        selector: &Selector,
+        name: GroupName,
+    ) -> Result<RestoreReport, BackupError> {
+        let point = self.cancellable(archive.resolve(selector)).await?;
+        self.cancellable(self.check_target(&name)).await?;
+        let groups = vec![self.import_alone(archive, point, name).await?];
+        Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
+    }
+
+    pub(super) async fn check_target(&self, name: &GroupName) -> Result<(), BackupError> {
+        if name.detached_id().is_some() {
+            return Err(refused(format!("a new group cannot be named {name}"), "omit the `~ID` suffix"));
+        }
+        self.check_permission(Some(name.tenant()))?;
+        self.check_placement()?;
+        if self.options.replace {
+            return Ok(());
+        }
+        match self.client.describe_group(&name.to_string()).await {
+            Ok(_) => {
+                Err(name_taken(name).with_remedy("choose another name for the new group, or add --replace"))
+            }
+            Err(error) if error.reason == reason::GROUP_NOT_FOUND => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Imports the only group of this restore, so that a failure can withdraw its plugin too.
+    pub(super) async fn import_alone(
+        &self,
+        archive: &Archive,
+        point: RestorePoint,
+        name: GroupName,
+    ) -> Result<RestoredGroup, BackupError> {
+        let result = self.import(archive, &GroupPlan { name, point, paused: self.options.paused }).await;
+        if result.is_err() {
+            self.withdraw_plugins().await;
+        }
+        result
+    }
+
+    pub(super) async fn import(
+        &self,
+        archive: &Archive,
+        plan: &GroupPlan,
+    ) -> Result<RestoredGroup, BackupError> {
+        let mut warnings = Vec::new();
+        let mut plugins = self.plugins.lock().await;
+        let (state, request) =
+            self.cancellable(self.prepare(&mut plugins, archive, plan, &mut warnings)).await?;
+
+        // Not cancellable: only the response names the group that an abort must delete.
+        let mut import = Import::begin(&self.client, &self.progress, request).await?;
+        let now_ms = import.group.created_ms;
+        let overdue_timers = state.summary.timers.iter().filter(|(_, at_ms)| *at_ms <= now_ms).count() as u64;
+        warnings.extend(clock_warning(&plan.point, now_ms));
+
+        let transfer = async {
+            let address = import.upload(state).await?;
+            drop(plugins);
+            import.finish(&address).await
+        };
+        let finished = match self.cancellable(transfer).await {
+            Ok(finished) => finished,
+            Err(error) => import.abort(error).await?,
+        };
+        Ok(RestoredGroup {
+            group: required(finished.group)?,
+            state_bytes: import.state_bytes,
+            overdue_timers,
+            replaced: Some(finished.replaced).filter(|name| !name.is_empty()),
+            warnings,
+        })
+    }
+
+    /// Reconstructs the state, and then publishes its plugin.
+    async fn prepare(
+        &self,
+        plugins: &mut Plugins,
+        archive: &Archive,
+        plan: &GroupPlan,
+        warnings: &mut Vec<String>,
+    ) -> Result<(ImportableState, BeginImportRequest), BackupError> {
+        let RestorePoint { history, index, .. } = &plan.point;
+        let state =
+            state_at(archive, history, *index, &self.options.settings, &self.options.replay, &self.progress)
+                .await?;
+        let summary = &state.summary;
+        let settings = limits::overridden(&summary.settings, &self.options.settings)?;
+        if summary.is_frozen {
+            warnings
+                .push("the source was frozen after repeated traps; the new group is not frozen".to_owned());
+        }
+        let original = state.description.group.clone().unwrap_or_default();
+        let voters = self.voters(&original, warnings);
+        let group = CreateGroupRequest {
+            name: plan.name.to_string(),
+            plugin: self.provide_plugin(plugins, archive, plan, &state, warnings).await?,
+            replicas: voters.replicas,
+            nodes: self.options.placement.nodes.clone(),
+            witnesses: voters.witnesses,
+            witness_nodes: self.options.placement.witness_nodes.clone(),
+            limits: Some(limits::to_wire(&settings.limits)),
+            checkpoints: original.checkpoints,
+            freeze_after_traps: summary.freeze_after,
+        };
+        let source = GroupSource {
+            cluster: history.id.cluster.to_string(),
+            group: history.id.group.0,
+            name: history.id.name.to_string(),
+            index: summary.index,
+            term: summary.term,
+            time_ms: summary.time_ms,
+            digest: Bytes::copy_from_slice(&summary.digest.0),
+        };
+        let request = BeginImportRequest {
+            group: Some(group),
+            execution: settings.execution.number(),
+            source: Some(source),
+            replace: self.options.replace,
+            paused: plan.paused,
+        };
+        Ok((state, request))
+    }
+}
+
+pub(super) fn name_taken(name: &GroupName) -> BackupError {
+    BackupError::new(errors::NAME_TAKEN, format!("group {name} already exists"))
+        .with_cause("an existing group is never replaced by default")
+}
+
+/// Indexes and fencing tokens exceed those of the discarded history only because time has passed since.
+fn clock_warning(point: &RestorePoint, now_ms: u64) -> Option<String> {
+    let archived_ms = point.history.ranges().iter().map(|range| range.until_ms).max()?;
+    (archived_ms.saturating_sub(now_ms) > CLOCK_SKEW_MS_MAX).then(|| {
+        format!(
+            "the cluster's clock ({}) is behind the source's history ({}), so indexes and fencing tokens may repeat; \
+             correct the clock and restore again",
+            time_text(now_ms),
+            time_text(archived_ms)
+        )
+    })
+}

@@ -1,0 +1,129 @@
+//! Drives one import: upload the state, wait for the replicas, and abort after a failure.
+
+use crate::{BackupError, Progress, Unit, nodes, replay::ImportableState};
+use quorate_client::{Client, Group};
+use quorate_proto::{
+    errors, reason,
+    v1::{BeginImportRequest, FinishImportResponse, ImportedTimer, UploadStateHeader},
+};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+/// How often the user is told what an unfinished import is waiting for.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// An import that has begun. It must end with a successful [`Import::finish`] or with [`Import::abort`].
+pub(super) struct Import<'a> {
+    client: &'a Client,
+    progress: &'a Progress,
+    /// The group's final name.
+    name: String,
+    /// The group, under its temporary name.
+    pub(super) group: Group,
+    /// The ID of the node that receives the state.
+    node: u64,
+    /// That node's address, once the state is durable there. From then on, the import may have finished.
+    uploaded_to: Option<String>,
+    pub(super) state_bytes: u64,
+}
+
+impl<'a> Import<'a> {
+    pub(super) async fn begin(
+        client: &'a Client,
+        progress: &'a Progress,
+        request: BeginImportRequest,
+    ) -> Result<Self, BackupError> {
+        let name = request.group.as_ref().map(|group| group.name.clone()).unwrap_or_default();
+        let response = client.begin_import(request).await?;
+        let group = required(response.group)?;
+        Ok(Self { client, progress, name, group, node: response.node, uploaded_to: None, state_bytes: 0 })
+    }
+
+    /// Streams the state to the receiving node, and returns that node's address.
+    pub(super) async fn upload(&mut self, mut state: ImportableState) -> Result<String, BackupError> {
+        let removed =
+            || BackupError::new(errors::UNREACHABLE, format!("node {} left the cluster", self.node));
+        let address = nodes::addresses(self.client).await?.remove(&self.node).ok_or_else(removed)?;
+        let header = UploadStateHeader {
+            name: self.group.name.clone(),
+            state_version: state.summary.state_version,
+            timers: state.summary.timers.iter().map(|(id, at_ms)| ImportedTimer { id, at_ms }).collect(),
+        };
+        let task =
+            self.progress.task(format!("importing {}", self.name), Unit::Bytes, Some(state.bytes_estimate));
+        let mut upload = self.client.upload_state_at(&address, header).await?;
+        while let Some(piece) = state.next_piece().await? {
+            let bytes = piece.len() as u64;
+            upload.send(piece).await?;
+            self.state_bytes += bytes;
+            task.advance(bytes);
+        }
+        upload.finish().await?;
+        self.uploaded_to = Some(address.clone());
+        Ok(address)
+    }
+
+    /// Waits until the group has its name. Polling renews the import, so a stalled one waits until it is interrupted.
+    pub(super) async fn finish(&self, address: &str) -> Result<FinishImportResponse, BackupError> {
+        let _task = self.progress.task(format!("replicating {}", self.name), Unit::Groups, Some(1));
+        let (mut interval, mut noticed) = (POLL_INTERVAL_MIN, Instant::now());
+        loop {
+            let response = self.client.finish_import_at(address, &self.group.name).await?;
+            if response.is_finished {
+                return Ok(response);
+            }
+            if noticed.elapsed() >= NOTICE_INTERVAL {
+                self.progress.warn(format!("{} is still waiting: {}", self.name, response.waits_for));
+                noticed = Instant::now();
+            }
+            sleep(interval).await;
+            interval = POLL_INTERVAL_MAX.min(interval * 2);
+        }
+    }
+
+    /// Deletes the unfinished group and returns `error`. Succeeds instead if a `Finish` in flight took effect first.
+    pub(super) async fn abort(&self, error: BackupError) -> Result<FinishImportResponse, BackupError> {
+        let Err(mut refusal) = self.client.delete_group(&self.group.name).await else { return Err(error) };
+        if refusal.reason == reason::GROUP_NOT_FOUND && self.uploaded_to.is_some() {
+            match self.client.describe_group(&self.name).await {
+                Ok(described) => {
+                    let group = described.group.filter(|group| group.id == self.group.id).ok_or(error)?;
+                    return Ok(self.finished(group).await);
+                }
+                Err(unknown) => refusal = unknown,
+            }
+        }
+        let Self { name, group: Group { name: temporary, id, .. }, .. } = self;
+        if refusal.reason == reason::GROUP_NOT_FOUND {
+            Err(error)
+        } else if self.uploaded_to.is_some() {
+            Err(BackupError::new(errors::OUTCOME_UNKNOWN, format!("{name} may have been restored: {error}"))
+                .with_cause(format!("the import could not be aborted: {refusal}"))
+                .with_remedy(format!(
+                    "repeat the command unless `quorate group describe {name}` shows the ID {id}"
+                )))
+        } else {
+            self.progress.warn(format!(
+                "cannot delete the unfinished {temporary}, which expires in an hour: {refusal}"
+            ));
+            Err(error)
+        }
+    }
+
+    /// Recovers the lost response, which names the replaced group, if the receiving node is still up.
+    async fn finished(&self, group: Group) -> FinishImportResponse {
+        if let Some(address) = &self.uploaded_to
+            && let Ok(response) = self.client.finish_import_at(address, &self.group.name).await
+            && response.is_finished
+        {
+            return response;
+        }
+        FinishImportResponse { is_finished: true, group: Some(group), ..FinishImportResponse::default() }
+    }
+}
+
+pub(super) fn required(group: Option<Group>) -> Result<Group, BackupError> {
+    group.ok_or_else(|| BackupError::new(errors::INTERNAL, "the node's response has no group"))
+}

@@ -1,0 +1,78 @@
+//! The number and the nodes of a new group's replicas.
+
+use super::{Restorer, refused};
+use crate::{BackupError, plan::restore::Voters};
+use quorate_client::{Group, MemberRole, NodeUse};
+
+/// The requested replicas. By default, a group has as many as its source, as far as the cluster's nodes allow.
+#[derive(Clone, Debug, Default)]
+pub struct Placement {
+    /// The number of replicas that hold data.
+    pub replicas: Option<u32>,
+    /// Their node IDs; if empty, the cluster chooses.
+    pub nodes: Vec<u64>,
+    /// The number of witnesses.
+    pub witnesses: Option<u32>,
+    /// Their node IDs; if empty, the cluster chooses.
+    pub witness_nodes: Vec<u64>,
+}
+
+impl Placement {
+    fn replicas(&self) -> Option<u32> {
+        self.replicas.or((!self.nodes.is_empty()).then(|| count(&self.nodes)))
+    }
+
+    fn witnesses(&self) -> Option<u32> {
+        self.witnesses.or((!self.witness_nodes.is_empty()).then(|| count(&self.witness_nodes)))
+    }
+}
+
+impl Restorer {
+    /// An import finishes only when all its replicas have joined, so it cannot use a node that is down.
+    fn usable_nodes(&self) -> impl Iterator<Item = u64> {
+        self.nodes
+            .iter()
+            .filter(|node| node.reachable && node.r#use() != NodeUse::Draining)
+            .map(|node| node.id)
+    }
+
+    /// Refuses a requested placement that the cluster cannot provide.
+    pub(super) fn check_placement(&self) -> Result<(), BackupError> {
+        let placement = &self.options.placement;
+        let remedy = "check the nodes with `quorate node list`, or request other replicas";
+        let mut named = placement.nodes.iter().chain(&placement.witness_nodes);
+        if let Some(node) = named.find(|node| !self.usable_nodes().any(|usable| usable == **node)) {
+            return Err(refused(format!("node {node} is unknown, unreachable or draining"), remedy));
+        }
+        let needed = placement.replicas().unwrap_or(1).saturating_add(placement.witnesses().unwrap_or(0));
+        let usable = count(self.usable_nodes());
+        if needed > usable {
+            return Err(refused(
+                format!("too few nodes for the replicas: {needed} needed, {usable} usable"),
+                remedy,
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn voters(&self, source: &Group, warnings: &mut Vec<String>) -> Voters {
+        let with_role = |role| count(source.members.iter().filter(|member| member.role() == role));
+        let original =
+            Voters { replicas: with_role(MemberRole::Voter), witnesses: with_role(MemberRole::Witness) };
+        let (replicas, witnesses) = (self.options.placement.replicas(), self.options.placement.witnesses());
+        let voters = original.fit(replicas, witnesses, count(self.usable_nodes()));
+        if replicas.or(witnesses).is_none() && voters.total() < original.total() {
+            warnings.push(format!(
+                "the cluster has usable nodes for only {} of the source's {} voters; add the others later with \
+                 `quorate group members add`",
+                voters.total(),
+                original.total()
+            ));
+        }
+        voters
+    }
+}
+
+fn count(items: impl IntoIterator) -> u32 {
+    u32::try_from(items.into_iter().count()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,41 @@
+//! The results of a restore.
+
+use crate::BackupError;
+use quorate_client::Group;
+use quorate_types::GroupName;
+
+/// A group that is complete and has its name.
+#[derive(Clone, Debug)]
+pub struct RestoredGroup {
+    /// The new group's catalog record, which includes its source.
+    pub group: Group,
+    /// The size of the uploaded state, in bytes.
+    pub state_bytes: u64,
+    /// The number of timers that were due when the import began. They fire as soon as the group is not paused.
+    pub overdue_timers: u64,
+    /// The name under which the replaced group is retained, if it is.
+    pub replaced: Option<String>,
+    /// Hazards, and differences from the source that were not requested.
+    pub warnings: Vec<String>,
+}
+
+/// What a restore changed.
+#[derive(Clone, Debug, Default)]
+pub struct RestoreReport {
+    /// The restored groups, ordered by name.
+    pub groups: Vec<RestoredGroup>,
+    /// The groups that an earlier run restored.
+    pub skipped: Vec<GroupName>,
+    /// The groups, plugins and tenant quotas that were not restored, by name.
+    pub failed: Vec<(String, BackupError)>,
+    /// The uploaded plugins, as `tenant/name@version`.
+    pub plugins: Vec<String>,
+    /// The created tenants.
+    pub tenants: Vec<String>,
+    /// The number of imported tokens.
+    pub tokens: u64,
+    /// Whether the source cluster required tokens, and the target cluster does not.
+    pub needs_securing: bool,
+    /// Differences from the backup that concern no restored group.
+    pub warnings: Vec<String>,
+}

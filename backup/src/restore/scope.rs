@@ -1,0 +1,250 @@
+//! Restores a tenant or a cluster: first plans everything, and then changes the target.
+
+use super::{
+    RestoreReport, Restorer,
+    access::AccessPlan,
+    group::{GroupPlan, name_taken},
+    parse,
+    plugins::digest_of,
+};
+use crate::{
+    BackupError, Unit,
+    archive::{Archive, RestorePoint},
+    plan::{Inventory, Scope, Selector, Target, time_text},
+};
+use futures::{StreamExt, stream};
+use quorate_proto::{
+    errors,
+    v1::{ExportCatalogResponse, Group, GroupPhase},
+};
+use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest, PluginReference, TenantName};
+use std::collections::{BTreeSet, HashMap};
+
+/// The number of groups in flight. One uploads its state while the others wait for their replicas.
+const IMPORTS_MAX: usize = 8;
+/// The number of problems that a refusal lists.
+const LISTED_PROBLEMS_MAX: usize = 10;
+
+/// A tenant or a cluster to restore.
+#[derive(Clone, Debug)]
+pub struct ScopeRequest {
+    /// The tenant; `None` for the whole cluster.
+    pub tenant: Option<TenantName>,
+    /// The point to restore in each group.
+    pub target: Target,
+    /// Whether to import the archived tokens, which only a backup of the whole cluster has.
+    pub tokens: bool,
+    /// Whether to start although some groups or plugins are known to fail.
+    pub partial: bool,
+}
+
+struct ScopePlan {
+    cluster: ClusterId,
+    access: AccessPlan,
+    plugins: Vec<(PluginReference, PluginDigest)>,
+    groups: Vec<GroupPlan>,
+}
+
+impl Restorer {
+    /// Restores tenants with their plugins, groups, pauses and quotas. Repeating the call resumes the restore.
+    ///
+    /// Each group is restored completely or not at all. A group or plugin that fails or is cancelled does not stop the
+    /// others, and is listed in [`RestoreReport::failed`].
+    ///
+    /// # Errors
+    /// Fails without changing the cluster if a name is in use or the archive does not cover a group, unless
+    /// [`ScopeRequest::partial`] is set. Also fails if the cluster refuses the tenants or the tokens.
+    pub async fn restore_scope(
+        self,
+        archive: &Archive,
+        request: &ScopeRequest,
+    ) -> Result<RestoreReport, BackupError> {
+        let mut report = RestoreReport::default();
+        let plan = self.cancellable(self.plan(archive, request, &mut report)).await?;
+        if !request.partial {
+            refuse_problems(&report.failed)?;
+        }
+        self.cancellable(self.restore_access(&plan.access, &mut report)).await?;
+        for (reference, digest) in &plan.plugins {
+            let (name, tenant) = (reference.to_string(), parse(reference.name.tenant())?);
+            let component = archive.read_plugin(plan.cluster, &tenant, *digest);
+            let mut plugins = self.plugins.lock().await;
+            let published = self.cancellable(plugins.publish(&self.client, &name, *digest, component)).await;
+            report.failed.extend(published.err().map(|error| (name, error)));
+        }
+        self.import_all(archive, &plan.groups, &mut report).await;
+        self.restore_quotas(plan.access, &mut report).await;
+        report.plugins = self.plugins.into_inner().uploaded;
+        Ok(report)
+    }
+
+    async fn plan(
+        &self,
+        archive: &Archive,
+        request: &ScopeRequest,
+        report: &mut RestoreReport,
+    ) -> Result<ScopePlan, BackupError> {
+        self.check_permission(request.tenant.as_ref().map(TenantName::as_str))?;
+        self.check_placement()?;
+        let scope = request.tenant.clone().map_or(Scope::Cluster, Scope::Tenant);
+        let inventory = archive.inventory(&scope).await?;
+        let catalog = archive.read_catalog(&inventory, &scope, request.target).await?;
+        let catalog = restrict(catalog, request.tenant.as_ref());
+        let cluster = parse(&catalog.cluster)?;
+        if catalog.tenants.is_empty()
+            && catalog.plugins.is_empty()
+            && catalog.groups.is_empty()
+            && !request.tokens
+        {
+            let earlier_ms = archive.last_time_with_groups(&inventory, cluster, &scope).await?;
+            return Err(empty_backup(&scope, catalog.time_ms, earlier_ms));
+        }
+        report.warnings.extend(omitted_groups(&inventory, cluster, &catalog, request.target));
+        Ok(ScopePlan {
+            cluster,
+            access: self.plan_access(&catalog, request.tokens, report).await?,
+            plugins: self.plan_plugins(&catalog, report).await?,
+            groups: self
+                .plan_groups(&archive.of_cluster(cluster), &inventory, &catalog, request, report)
+                .await?,
+        })
+    }
+
+    async fn plan_plugins(
+        &self,
+        catalog: &ExportCatalogResponse,
+        report: &mut RestoreReport,
+    ) -> Result<Vec<(PluginReference, PluginDigest)>, BackupError> {
+        let (plugins, mut missing) = (self.plugins.lock().await, Vec::new());
+        for plugin in &catalog.plugins {
+            let (reference, digest) = (parse::<PluginReference>(&plugin.reference)?, digest_of(plugin)?);
+            match plugins.published.get(&plugin.reference) {
+                None => missing.push((reference, digest)),
+                Some(published) if *published == digest => {}
+                Some(_) => {
+                    let message = format!("plugin {reference} is already published with different content");
+                    let error = BackupError::new(errors::VERSION_TAKEN, message)
+                        .with_remedy("remove that version with `quorate plugin remove`");
+                    report.failed.push((plugin.reference.clone(), error));
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn plan_groups(
+        &self,
+        archive: &Archive,
+        inventory: &Inventory,
+        catalog: &ExportCatalogResponse,
+        request: &ScopeRequest,
+        report: &mut RestoreReport,
+    ) -> Result<Vec<GroupPlan>, BackupError> {
+        let existing = self.client.list_groups(request.tenant.as_ref().map(TenantName::as_str)).await?;
+        let existing: HashMap<&str, &Group> =
+            existing.iter().map(|group| (group.name.as_str(), group)).collect();
+        let mut plans = Vec::new();
+        for group in catalog.groups.iter().filter(|group| group.phase() == GroupPhase::Unspecified) {
+            let name: GroupName = parse(&group.name)?;
+            let selector = Selector::new(name.detached(GroupId(group.id)), request.target);
+            match (archive.resolve_in(inventory, &selector).await, existing.get(group.name.as_str())) {
+                (Err(error), _) => report.failed.push((group.name.clone(), error)),
+                (Ok(point), Some(current)) if is_restored_from(current, &point) => report.skipped.push(name),
+                (Ok(_), Some(_)) if !self.options.replace => {
+                    let error = name_taken(&name).with_remedy("add --replace to replace existing groups");
+                    report.failed.push((group.name.clone(), error));
+                }
+                (Ok(point), _) => {
+                    let paused = self.options.paused || catalog.paused_groups.contains(&group.id);
+                    plans.push(GroupPlan { name, point, paused });
+                }
+            }
+        }
+        report.skipped.sort();
+        if self.options.replace && !report.skipped.is_empty() {
+            report.warnings.push(
+                "skipped groups keep the changes since their restore; to discard those, restore each group by name \
+                 with --replace"
+                    .to_owned(),
+            );
+        }
+        Ok(plans)
+    }
+
+    async fn import_all(&self, archive: &Archive, plans: &[GroupPlan], report: &mut RestoreReport) {
+        let task = self.progress.task("restoring", Unit::Groups, Some(plans.len() as u64));
+        let imports = plans.iter().map(|plan| async move { (plan, self.import(archive, plan).await) });
+        let mut results = stream::iter(imports).buffer_unordered(IMPORTS_MAX);
+        while let Some((plan, result)) = results.next().await {
+            match result {
+                Ok(group) => report.groups.push(group),
+                Err(error) => report.failed.push((plan.name.to_string(), error)),
+            }
+            task.advance(1);
+        }
+        report.groups.sort_by(|left, right| left.group.name.cmp(&right.group.name));
+    }
+}
+
+/// Drops the records of other tenants. A tenant can write its own part of an archive, which an admin may restore.
+fn restrict(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> ExportCatalogResponse {
+    if let Some(tenant) = tenant {
+        let is_own = |name: &str| name.split('/').next() == Some(tenant.as_str());
+        catalog.tenants.retain(|tenant| is_own(&tenant.name));
+        catalog.plugins.retain(|plugin| is_own(&plugin.reference));
+        catalog.groups.retain(|group| is_own(&group.name));
+        catalog.tokens.clear();
+    }
+    catalog
+}
+
+fn empty_backup(scope: &Scope, time_ms: u64, earlier_ms: Option<u64>) -> BackupError {
+    let message = format!("the backup of {scope} at {} is empty", time_text(time_ms));
+    let error = BackupError::new(errors::BACKUP_NOT_FOUND, message)
+        .with_cause("it had been deleted by then, or had no content yet");
+    match earlier_ms.map(time_text) {
+        Some(time) => error.with_remedy(format!("restore its last groups with --before {time}")),
+        None => error,
+    }
+}
+
+/// A warning for each name that has a backup up to the target, but is not in the catalog.
+fn omitted_groups(
+    inventory: &Inventory,
+    cluster: ClusterId,
+    catalog: &ExportCatalogResponse,
+    target: Target,
+) -> Vec<String> {
+    let until_ms = target.time_ms().unwrap_or(u64::MAX);
+    let archived = inventory.histories.values().filter(|history| {
+        history.id.cluster == cluster && history.bases.iter().any(|base| base.time_ms <= until_ms)
+    });
+    let mut names: BTreeSet<_> = archived.map(|history| history.id.name.to_string()).collect();
+    for group in &catalog.groups {
+        names.remove(&group.name);
+    }
+    let time = time_text(catalog.time_ms);
+    let warning = |name: String| {
+        format!("group {name} is omitted, because it did not exist at {time}; you can restore it by name")
+    };
+    names.into_iter().map(warning).collect()
+}
+
+fn is_restored_from(group: &Group, point: &RestorePoint) -> bool {
+    let id = &point.history.id;
+    group.source.as_ref().is_some_and(|source| {
+        source.cluster == id.cluster.to_string() && (source.group, source.index) == (id.group.0, point.index)
+    })
+}
+
+/// Combines the problems that planning found into one error, which has the reason of the first.
+fn refuse_problems(problems: &[(String, BackupError)]) -> Result<(), BackupError> {
+    let Some((_, first)) = problems.first() else { return Ok(()) };
+    let mut lines = vec!["nothing was restored:".to_owned()];
+    lines.extend(problems.iter().take(LISTED_PROBLEMS_MAX).map(|(_, error)| error.message.clone()));
+    if problems.len() > LISTED_PROBLEMS_MAX {
+        lines.push(format!("and {} more", problems.len() - LISTED_PROBLEMS_MAX));
+    }
+    let remedy = format!("{}; or add --partial to restore everything else", first.remedy);
+    Err(BackupError { message: lines.join("\n  "), remedy, ..first.clone() })
+}

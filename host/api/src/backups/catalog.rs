@@ -1,0 +1,66 @@
+//! Builds the parts of a catalog export.
+
+use crate::{access::is_of, convert, tenancy};
+use bytes::Bytes;
+use quorate_catalog::{CatalogState, Phase, Token};
+use quorate_proto::v1::{self, ExportCatalogRequest, ExportCatalogResponse};
+use quorate_runtime::{NodeHandle, backups::Parts};
+use quorate_types::TenantName;
+use std::{iter, sync::Arc};
+
+/// The maximum number of records of each kind in one message.
+const RECORDS_MAX: usize = 100;
+
+/// `first`, followed by the records that `request` selects. The caller must have confined its tenant.
+pub(super) fn parts(
+    node: NodeHandle,
+    state: Arc<CatalogState>,
+    request: ExportCatalogRequest,
+    first: ExportCatalogResponse,
+) -> Parts<ExportCatalogResponse> {
+    let records = iter::once_with(move || records(&node, &state, &request)).flatten();
+    Box::new(iter::once(first).chain(records).map(Ok))
+}
+
+fn records(
+    node: &NodeHandle,
+    state: &CatalogState,
+    request: &ExportCatalogRequest,
+) -> Vec<ExportCatalogResponse> {
+    let is_selected = |tenant: &str| is_of(tenant, &request.tenant);
+    let access = state.access();
+    let mut tenants = access.tenants().filter(|tenant| is_selected(tenant.name.as_str()));
+    let mut plugins = state.plugins().filter(|plugin| is_selected(plugin.reference.name.tenant()));
+    let mut groups = state
+        .groups()
+        .filter(|group| is_selected(group.name.tenant()) && !matches!(group.phase, Phase::Importing(_)));
+    let mut tokens = access
+        .tokens()
+        .filter(|token| request.access && is_selected(token.grant.tenant().map_or("", TenantName::as_str)));
+    let mut audit = state.audit().filter(|record| request.access && is_selected(&record.tenant));
+    let parts = iter::repeat_with(|| {
+        let groups = node.backups.group_views(groups.by_ref().take(RECORDS_MAX));
+        let paused = groups.iter().filter(|group| access.paused_groups().contains(&group.id));
+        ExportCatalogResponse {
+            tenants: tenants
+                .by_ref()
+                .take(RECORDS_MAX)
+                .map(|tenant| tenancy::tenant(tenant, (0, 0), None))
+                .collect(),
+            plugins: plugins.by_ref().take(RECORDS_MAX).map(convert::plugin).collect(),
+            groups: groups.iter().map(convert::group).collect(),
+            paused_groups: paused.map(|group| group.id.0).collect(),
+            tokens: tokens.by_ref().take(RECORDS_MAX).map(exported_token).collect(),
+            audit: audit.by_ref().take(RECORDS_MAX).map(tenancy::audit_record).collect(),
+            ..Default::default()
+        }
+    });
+    parts.take_while(|part| *part != ExportCatalogResponse::default()).collect()
+}
+
+fn exported_token(token: &Token) -> v1::ExportedToken {
+    v1::ExportedToken {
+        token: Some(tenancy::token(token)),
+        secret_digest: Bytes::copy_from_slice(token.secret.as_bytes()),
+    }
+}

@@ -1,0 +1,109 @@
+//! Validates the requests of backup clients, and converts the responses.
+
+use crate::{ApiError, convert, validate};
+use bytes::Bytes;
+use quorate_proto::v1;
+use quorate_runtime::backups::{
+    Cursor, EntryBatch, ExportDescription, ExportPart, FollowCursor, FollowPart, Gap, LogPosition,
+    PluginIdentity,
+};
+use quorate_types::GroupId;
+use std::sync::Arc;
+
+/// The maximum length of a follower's name, in bytes.
+const HOLDER_BYTES_MAX: usize = 64;
+/// The maximum number of cursors in a request.
+const CURSORS_MAX: usize = 10_000;
+
+pub(super) fn holder(name: &str) -> Result<Option<Arc<str>>, ApiError> {
+    if name.len() > HOLDER_BYTES_MAX {
+        return Err(validate::invalid("holder", format!("must be at most {HOLDER_BYTES_MAX} bytes long")));
+    }
+    Ok((!name.is_empty()).then(|| name.into()))
+}
+
+pub(super) fn cursors(cursors: &[v1::FollowCursor]) -> Result<Vec<FollowCursor>, ApiError> {
+    if cursors.len() > CURSORS_MAX {
+        let why = format!("got {} cursors, but at most {CURSORS_MAX} are allowed", cursors.len());
+        return Err(validate::invalid("cursors", why));
+    }
+    cursors.iter().map(cursor).collect()
+}
+
+fn cursor(cursor: &v1::FollowCursor) -> Result<FollowCursor, ApiError> {
+    let stored = cursor.stored.as_ref().map(|&v1::LogPosition { epoch, index, term, .. }| Cursor {
+        epoch,
+        index,
+        term,
+    });
+    if cursor.wants_entries && stored.is_none() {
+        return Err(validate::invalid("wants_entries", "requires `stored`"));
+    }
+    Ok(FollowCursor { group: GroupId(cursor.group), stored, wants_entries: cursor.wants_entries })
+}
+
+pub(super) fn export_response(part: ExportPart) -> v1::ExportResponse {
+    use v1::export_response::Part;
+    let part = match part {
+        ExportPart::Description(export) => Part::Description(description(*export)),
+        ExportPart::Header(bytes) => Part::Header(bytes),
+        ExportPart::State(bytes) => Part::State(bytes),
+        ExportPart::Entries(batch) => Part::Entries(entries(batch)),
+        ExportPart::End(end) => Part::End(position(end)),
+    };
+    v1::ExportResponse { part: Some(part) }
+}
+
+pub(super) fn follow_response((group, part): (GroupId, FollowPart)) -> v1::FollowResponse {
+    use v1::follow_response::Part;
+    let is_current = matches!(part, FollowPart::Applied { is_current: true, .. });
+    let is_leader = matches!(part, FollowPart::Applied { is_leader: true, .. });
+    let part = match part {
+        FollowPart::Entries(batch) => Part::Entries(entries(batch)),
+        FollowPart::Applied { position: applied, .. } => Part::Applied(position(applied)),
+        FollowPart::Gap(Gap::NoReplica) => Part::Gap(v1::FollowGap::NoReplica.into()),
+        FollowPart::Gap(Gap::Compacted) => Part::Gap(v1::FollowGap::Compacted.into()),
+        FollowPart::Gap(Gap::HistoryChanged) => Part::Gap(v1::FollowGap::HistoryChanged.into()),
+    };
+    v1::FollowResponse { group: group.0, part: Some(part), is_current, is_leader }
+}
+
+fn description(export: ExportDescription) -> v1::ExportDescription {
+    v1::ExportDescription {
+        cluster: export.cluster.to_string(),
+        level: export.level.0,
+        engine: export.engine,
+        // The catalog learns of a recovery later than the replica.
+        group: Some(v1::Group { epoch: export.state.cursor.epoch, ..convert::group(&export.group) }),
+        initial_plugin: Bytes::copy_from_slice(export.initial_plugin.as_bytes()),
+        initial_execution: export.initial_settings.execution.number(),
+        initial_limits: Some(convert::limits(&export.initial_settings.limits)),
+        state: Some(position(export.state)),
+        has_state: export.has_state,
+        state_bytes_estimate: export.state_bytes_estimate,
+        plugins: export.plugins.iter().map(plugin).collect(),
+    }
+}
+
+fn position(LogPosition { cursor, time_ms, digest }: LogPosition) -> v1::LogPosition {
+    let Cursor { epoch, index, term } = cursor;
+    v1::LogPosition { epoch, index, term, time_ms, digest: Bytes::copy_from_slice(&digest.0) }
+}
+
+fn entries(EntryBatch { entries, plugins }: EntryBatch) -> v1::LogEntries {
+    v1::LogEntries {
+        first: entries.first().map_or(0, |entry| entry.index),
+        entries: entries
+            .into_iter()
+            .map(|entry| v1::ExportedEntry { term: entry.term, data: entry.data })
+            .collect(),
+        plugins: plugins.iter().map(plugin).collect(),
+    }
+}
+
+fn plugin(plugin: &PluginIdentity) -> v1::PluginIdentity {
+    v1::PluginIdentity {
+        digest: Bytes::copy_from_slice(plugin.digest.as_bytes()),
+        reference: plugin.reference.as_ref().map(ToString::to_string).unwrap_or_default(),
+    }
+}

@@ -1,0 +1,161 @@
+//! `quorate.v1.Backups`.
+
+mod catalog;
+mod messages;
+mod stream;
+
+use super::{ApiError, api::Api, asker::Asker, asks::Asks, tenancy, validate};
+use quorate_catalog::Act;
+use quorate_proto::v1;
+use quorate_runtime::{ActNote, backups::TransferKind};
+use quorate_types::{GroupName, PluginDigest, TenantName};
+use stream::Responses;
+use tonic::{Request, Response, Status};
+
+impl Asks for v1::ExportRequest {
+    const ACT: Act = Act::ExportGroup;
+    const IS_LIST: bool = true;
+
+    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+        asker.may_group("name", &self.name).map(drop)
+    }
+}
+
+impl Asks for v1::FollowRequest {
+    const ACT: Act = Act::FollowLogs;
+    const IS_LIST: bool = true;
+
+    /// The node checks the tenant of each cursor's group.
+    fn check(&mut self, _asker: &Asker) -> Result<(), ApiError> {
+        Ok(())
+    }
+}
+
+impl Asks for v1::ExportCatalogRequest {
+    const ACT: Act = Act::ExportCatalog;
+    const IS_LIST: bool = true;
+
+    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+        if self.access {
+            asker.may(None::<TenantName>)?;
+        }
+        asker.confine(&mut self.tenant)
+    }
+
+    fn subject(&self) -> &str {
+        &self.tenant
+    }
+
+    /// Without `access`, the call shows no more than the lists do, and clients poll it.
+    fn note(&self, asker: &Asker) -> Option<ActNote> {
+        if self.access { asker.note_tenant(&self.tenant) } else { None }
+    }
+}
+
+impl Asks for v1::DownloadPluginRequest {
+    const ACT: Act = Act::DownloadPlugin;
+    const IS_LIST: bool = true;
+
+    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+        asker.confine(&mut self.tenant)
+    }
+
+    fn note(&self, asker: &Asker) -> Option<ActNote> {
+        asker.note_tenant(&self.tenant)
+    }
+}
+
+impl Api {
+    /// Records the start of an export, because a client that cancels it may still have read most of the data.
+    fn audit_export(&self, asker: &Asker, name: &GroupName) {
+        if self.node.backups.audit_names_export(asker.caller().who) {
+            asker.note_act(name).end(None);
+        } else {
+            asker.note_act(&name.tenant().parse::<TenantName>().ok()).end(None);
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl v1::backups_server::Backups for Api {
+    type ExportStream = Responses<v1::ExportResponse>;
+    type FollowStream = Responses<v1::FollowResponse>;
+    type ExportCatalogStream = Responses<v1::ExportCatalogResponse>;
+    type DownloadPluginStream = Responses<v1::DownloadPluginResponse>;
+
+    async fn export(
+        &self,
+        request: Request<v1::ExportRequest>,
+    ) -> Result<Response<Self::ExportStream>, Status> {
+        self.answer_to(request, |request, deadline, asker| async move {
+            let backups = &self.node.backups;
+            let (name, follower) =
+                (asker.may_group("name", &request.name)?, messages::holder(&request.holder)?);
+            let permit = backups.transfers.admit(TransferKind::Export, asker.only())?;
+            let parts = backups.export(&name, request.local, follower, deadline).await?;
+            self.audit_export(&asker, name.get());
+            self.stream(&asker, permit, parts, messages::export_response)
+        })
+        .await
+    }
+
+    async fn follow(
+        &self,
+        request: Request<v1::FollowRequest>,
+    ) -> Result<Response<Self::FollowStream>, Status> {
+        self.answer_to(request, |request, _, asker| async move {
+            let backups = &self.node.backups;
+            let (follower, cursors) =
+                (messages::holder(&request.holder)?, messages::cursors(&request.cursors)?);
+            let wants_entries = cursors.iter().any(|cursor| cursor.wants_entries);
+            let kind = if wants_entries { TransferKind::Follow } else { TransferKind::Positions };
+            let permit = backups.transfers.admit(kind, asker.only())?;
+            let tenant = asker.only().cloned();
+            if wants_entries && backups.audit_records_follow(asker.caller().who) {
+                asker.note_act(&tenant).end(None);
+            }
+            self.stream(&asker, permit, backups.follow(tenant, follower, cursors), messages::follow_response)
+        })
+        .await
+    }
+
+    async fn export_catalog(
+        &self,
+        request: Request<v1::ExportCatalogRequest>,
+    ) -> Result<Response<Self::ExportCatalogStream>, Status> {
+        self.answer_to(request, |request, deadline, asker| async move {
+            let backups = &self.node.backups;
+            let permit = backups.transfers.admit(TransferKind::Catalog, asker.only())?;
+            // Read first, so that the export contains every change up to this time.
+            let time_ms = self.node.rights.time_ms();
+            let (cluster, state) = backups.catalog(request.local, deadline).await?;
+            let first = v1::ExportCatalogResponse {
+                cluster: cluster.to_string(),
+                level: state.level().0,
+                time_ms,
+                security: tenancy::security(&self.node).step,
+                is_whole_cluster: request.tenant.is_empty(),
+                ..Default::default()
+            };
+            let parts = catalog::parts(self.node.clone(), state, request, first);
+            self.stream(&asker, permit, parts, std::convert::identity)
+        })
+        .await
+    }
+
+    async fn download_plugin(
+        &self,
+        request: Request<v1::DownloadPluginRequest>,
+    ) -> Result<Response<Self::DownloadPluginStream>, Status> {
+        self.answer_to(request, |request, deadline, asker| async move {
+            let backups = &self.node.backups;
+            let tenant: TenantName = validate::name("tenant", &request.tenant)?;
+            let digest = PluginDigest::try_from(&request.digest[..])
+                .map_err(|error| validate::invalid("digest", error.to_string()))?;
+            let permit = backups.transfers.admit(TransferKind::Plugin, asker.only())?;
+            let chunks = backups.plugin(&tenant, digest, deadline).await?;
+            self.stream(&asker, permit, chunks, |chunk| v1::DownloadPluginResponse { chunk })
+        })
+        .await
+    }
+}

@@ -1,0 +1,189 @@
+//! `quorate.v1.Imports`.
+
+use super::{
+    ApiError, UPLOAD_CHUNK_BYTES_MAX,
+    api::Api,
+    asker::Asker,
+    asks::{Asks, asks},
+    convert, deadline, tenancy, validate,
+};
+use quorate_catalog::{AccessChange, Act, NewToken, Source, Token};
+use quorate_proto::v1::{self, upload_state_request::Part};
+use quorate_replica::ports::StateDigest;
+use quorate_runtime::{ActNote, ImportGroup, RequestError, on_behalf_of};
+use quorate_types::{ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
+use std::time::Duration;
+use tonic::{Request, Response, Status, Streaming};
+
+/// The longest wait for the next message of an upload.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+/// The tokens in one catalog command, which must stay below the size limit of commands.
+const TOKENS_PER_CHANGE_MAX: usize = 1_000;
+
+asks! {
+    v1::FinishImportRequest => FinishImport told of name, name by may_group;
+    v1::ImportTokensRequest => ImportTokens told in cluster;
+}
+
+impl Asks for v1::BeginImportRequest {
+    const ACT: Act = Act::BeginImport;
+
+    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+        self.group.get_or_insert_default().check(asker)
+    }
+
+    fn subject(&self) -> &str {
+        self.group.as_ref().map_or("", Asks::subject)
+    }
+
+    fn note(&self, asker: &Asker) -> Option<ActNote> {
+        self.group.as_ref()?.note(asker)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::imports_server::Imports for Api {
+    async fn begin(
+        &self,
+        request: Request<v1::BeginImportRequest>,
+    ) -> Result<Response<v1::BeginImportResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            let group = self.node.imports.begin(import_group(request)?, deadline).await?;
+            let node = group.members.first().map_or(0, |member| member.node.0);
+            Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node })
+        })
+        .await
+    }
+
+    async fn upload(
+        &self,
+        request: Request<Streaming<v1::UploadStateRequest>>,
+    ) -> Result<Response<v1::UploadStateResponse>, Status> {
+        let _inside = self.gate.enter()?;
+        let deadline = deadline::of(request.metadata(), &self.node.config.current());
+        let asker =
+            Asker::find(&self.node, request.metadata(), request.extensions(), Act::UploadState, deadline)
+                .await?;
+        let receive = Box::pin(self.receive_state(&asker, request.into_inner()));
+        tokio::select! {
+            received = on_behalf_of(asker.caller(), receive) => received?,
+            error = asker.lapse() => return Err(error.into()),
+            error = self.gate.closed() => return Err(error.into()),
+        }
+        Ok(Response::new(v1::UploadStateResponse {}))
+    }
+
+    async fn finish(
+        &self,
+        request: Request<v1::FinishImportRequest>,
+    ) -> Result<Response<v1::FinishImportResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            let progress =
+                self.node.imports.finish(&validate::name("name", &request.name)?, deadline).await?;
+            Ok(v1::FinishImportResponse {
+                is_finished: progress.waits_for.is_none(),
+                group: Some(convert::group(&progress.group)),
+                waits_for: progress.waits_for.unwrap_or_default(),
+                replaced: progress.replaced.map(|name| name.to_string()).unwrap_or_default(),
+            })
+        })
+        .await
+    }
+
+    async fn import_tokens(
+        &self,
+        request: Request<v1::ImportTokensRequest>,
+    ) -> Result<Response<v1::ImportTokensResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            let mut tokens = request.tokens.into_iter().map(token).collect::<Result<Vec<_>, _>>()?;
+            tokens.sort_by_key(|token| token.id);
+            for tokens in tokens.chunks(TOKENS_PER_CHANGE_MAX) {
+                self.node.tenants.change(AccessChange::ImportTokens(tokens.to_vec()), deadline).await?;
+            }
+            Ok(v1::ImportTokensResponse {})
+        })
+        .await
+    }
+}
+
+impl Api {
+    async fn receive_state(
+        &self,
+        asker: &Asker,
+        mut parts: Streaming<v1::UploadStateRequest>,
+    ) -> Result<(), ApiError> {
+        let Part::Header(header) = next_part(&mut parts).await? else {
+            return Err(validate::invalid("part", "the first message must be the header"));
+        };
+        let name: GroupName = asker.may_group("name", &header.name)?.get().clone();
+        let timers: Vec<_> = header.timers.iter().map(|timer| (timer.id, timer.at_ms)).collect();
+        let mut upload = self.node.imports.upload(name, header.state_version, &timers).await?;
+        loop {
+            match next_part(&mut parts).await? {
+                Part::State(bytes) if (1..=UPLOAD_CHUNK_BYTES_MAX).contains(&bytes.len()) => {
+                    upload = upload.write(bytes).await?;
+                }
+                Part::State(_) => {
+                    return Err(validate::invalid(
+                        "state",
+                        format!("a part must have 1 to {UPLOAD_CHUNK_BYTES_MAX} bytes"),
+                    ));
+                }
+                Part::Header(_) => return Err(validate::invalid("header", "it was sent twice")),
+                Part::End(total_bytes) => return Ok(upload.finish(total_bytes).await?),
+            }
+        }
+    }
+}
+
+async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part, ApiError> {
+    let Ok(message) = tokio::time::timeout(IDLE_TIMEOUT, parts.message()).await else {
+        let what = "the next part of the state".to_owned();
+        return Err(RequestError::DeadlineExceeded { what, waited: IDLE_TIMEOUT }.into());
+    };
+    let message = message.map_err(|status| validate::invalid("part", status.message()))?;
+    message
+        .and_then(|message| message.part)
+        .ok_or_else(|| validate::invalid("part", "the upload ended early"))
+}
+
+fn import_group(request: v1::BeginImportRequest) -> Result<ImportGroup, ApiError> {
+    let source = request.source.ok_or_else(|| validate::invalid("source", "it is required"))?;
+    let digest = source.digest[..]
+        .try_into()
+        .map_err(|_| validate::invalid("source.digest", "it must have 32 bytes"))?;
+    let execution =
+        (request.execution != 0).then(|| ExecutionVersion::try_from(request.execution)).transpose();
+    Ok(ImportGroup {
+        create: validate::create_group(&request.group.unwrap_or_default())?,
+        execution: execution.map_err(|error| validate::invalid("execution", error.to_string()))?,
+        source: Source {
+            cluster: source.cluster,
+            group: GroupId(source.group),
+            name: validate::name("source.name", &source.name)?,
+            index: source.index,
+            term: source.term,
+            time_ms: source.time_ms,
+            digest: StateDigest(digest),
+        },
+        replace: request.replace,
+        paused: request.paused,
+    })
+}
+
+fn token(exported: v1::ExportedToken) -> Result<Token, ApiError> {
+    let token = exported.token.unwrap_or_default();
+    NewToken::check_name(&token.name).map_err(|error| validate::invalid("name", error.to_string()))?;
+    let secret = SecretDigest::try_from(&exported.secret_digest[..]);
+    Ok(Token {
+        id: TokenId(token.id),
+        grant: tenancy::grant(tenancy::tenant_name(&token.tenant)?, token.role())?,
+        secret: secret.map_err(|error| validate::invalid("secret_digest", error.to_string()))?,
+        name: token.name,
+        expires_ms: (token.expires_ms > 0).then_some(token.expires_ms),
+        created_ms: token.created_ms,
+        created_by: token.created_by,
+        // The catalog assigns it.
+        index: 0,
+    })
+}

@@ -1,0 +1,79 @@
+//! What a backup token can read, and what the audit log shows of it.
+
+use super::*;
+use quorate_catalog::Act;
+use quorate_proto::reason;
+
+/// A client with a new backup token, and that token's ID.
+async fn backup_client(served: &Served, tenant: &str) -> (Client, u64) {
+    let (name, role) = ("backup".to_owned(), v1::TokenRole::Backup.into());
+    let request = v1::CreateTokenRequest { name, tenant: tenant.to_owned(), role, ..Default::default() };
+    let client = connect(served);
+    let created = client.create_token(request).await.expect("a token");
+    client.replace_token(&created.text).expect("a valid header");
+    (client, created.token.expect("a record").id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_reads_only_its_own_data() {
+    let (served, admin) = start(|_| {}).await;
+    admin.create_tenant("other").await.expect("a tenant");
+    let foreign = create(&admin, "other/secret", &Guest::store()).await;
+    admin.pause_group(STORE, true).await.expect("paused");
+    let (tenant, _) = backup_client(&served, "acme").await;
+    let (cluster, _) = backup_client(&served, "").await;
+
+    let denied = begin(&tenant, &foreign.name, "").await.expect_err("another tenant's");
+    assert_eq!(denied.reason, reason::PERMISSION_DENIED);
+    let cursor = export(&cluster, &foreign.name, "").await.cursor();
+    assert_eq!(follow(&tenant, "", cursor.clone()).await, gap(v1::FollowGap::NoReplica));
+    let catalog = v1::FollowCursor { group: 0, ..cursor };
+    assert_eq!(follow(&cluster, "", catalog).await, gap(v1::FollowGap::NoReplica));
+
+    for (name, expected) in [("acme", reason::PLUGIN_NOT_FOUND), ("other", reason::PERMISSION_DENIED)] {
+        assert_eq!(
+            tenant.download_plugin(name, &foreign.plugin_digest).await.expect_err(name).reason,
+            expected
+        );
+    }
+    let own = export(&tenant, STORE, "").await;
+    let plugin = tenant.download_plugin("acme", &own.description.initial_plugin).await.expect("its own");
+    assert_eq!(plugin, store_plugin().bytes());
+
+    let request =
+        |tenant: &str, access| v1::ExportCatalogRequest { tenant: tenant.to_owned(), access, local: false };
+    for request in [request("other", false), request("acme", true)] {
+        assert_eq!(
+            tenant.export_catalog(request).await.expect_err("denied").reason,
+            reason::PERMISSION_DENIED
+        );
+    }
+    let counts = |of: &v1::ExportCatalogResponse| {
+        [of.tenants.len(), of.plugins.len(), of.groups.len(), of.tokens.len()]
+    };
+    let part = tenant.export_catalog(request("", false)).await.expect("its own");
+    assert_eq!((counts(&part), part.audit.is_empty(), part.is_whole_cluster), ([1, 2, 2, 0], true, false));
+    assert_eq!(part.paused_groups, [own.cursor().group]);
+    let all = cluster.export_catalog(request("", true)).await.expect("everything");
+    assert_eq!((counts(&all), all.audit.is_empty(), all.is_whole_cluster), ([2, 3, 3, 2], false, true));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_are_audited_and_end_with_their_token() {
+    let (served, admin) = start(|config| config.export_bytes_per_second_max = 65_536).await;
+    let (client, token) = backup_client(&served, "acme").await;
+    let cursor = export(&client, MEMORY, "").await.cursor();
+    for _ in 0..3 {
+        follow(&client, "", cursor.clone()).await;
+    }
+    fill(&admin, 8).await;
+    let running = begin(&client, STORE, "").await.expect("it starts");
+
+    let records = served.node.rights.refusals.list().await.expect("the audit log");
+    let count =
+        |act: Act| records.iter().filter(|of| of.method == act.method()).map(|of| of.count).sum::<u64>();
+    assert_eq!([Act::ExportGroup, Act::FollowLogs].map(count), [2, 1]);
+
+    admin.revoke_token(token).await.expect("revoked");
+    assert_eq!(finish(running).await.err().expect("it is interrupted").reason, reason::TOKEN_INVALID);
+}

@@ -1,0 +1,159 @@
+//! New groups, and the names that lead to groups.
+
+use super::{
+    CatalogState,
+    apply::{Changed, check_room, next},
+    members::{check_voters, unfit},
+};
+use crate::{CatalogError, CatalogReply, Group, NewGroup, Node, Phase, catalog_group, limits::GROUPS_MAX};
+use quorate_types::{ExecutionVersion, GroupId, GroupName, Member, MemberRole, NodeId, ReplicaId};
+use std::sync::Arc;
+
+impl CatalogState {
+    pub(super) fn create_group(&mut self, new: &NewGroup, time_ms: u64) -> Changed {
+        self.check_name_is_free(&new.name)?;
+        let group = self.plan_group(new, 0, time_ms)?;
+        self.add_group(&group);
+        let evicted = self.evict_for_group_quota(new.name.tenant(), time_ms);
+        let change =
+            format!("group {} created as number {}, running {}{evicted}", new.name, group.id, new.plugin);
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    pub(super) fn check_name_is_free(&self, name: &GroupName) -> Result<(), CatalogError> {
+        let holder = self.names.get(name).copied();
+        match holder.or_else(|| (*name == catalog_group().name).then_some(GroupId::CATALOG)) {
+            Some(id) => Err(CatalogError::NameTaken { name: name.clone(), id }),
+            None => Ok(()),
+        }
+    }
+
+    /// Validates a new group, which takes the place of `replaced` others in its tenant's quota, and returns its record.
+    pub(super) fn plan_group(
+        &self,
+        new: &NewGroup,
+        replaced: usize,
+        time_ms: u64,
+    ) -> Result<Group, CatalogError> {
+        let NewGroup { name, nodes, witnesses, limits, .. } = new;
+        if name.detached_id().is_some() {
+            return Err(CatalogError::Malformed {
+                cause: "the name of a new group must not contain '~'".into(),
+            });
+        }
+        let published = self.known_plugin(&new.plugin)?;
+        limits.validate()?;
+        check_room("groups", self.groups.len(), GROUPS_MAX)?;
+        self.check_group_quotas(name, limits, replaced)?;
+        check_voters(nodes.len(), witnesses.len())?;
+        let engine_fingerprint = self.fingerprint_of(nodes, new.execution)?;
+        self.check_witnesses(nodes, witnesses)?;
+
+        let id = GroupId(next(self.last_group, "groups")?);
+        let mut last_replica = self.last_replica;
+        let mut members = Vec::with_capacity(nodes.len() + witnesses.len());
+        let voters = nodes.iter().map(|node| (*node, MemberRole::Voter));
+        for (node, role) in voters.chain(witnesses.iter().map(|node| (*node, MemberRole::Witness))) {
+            last_replica = next(last_replica, "replicas")?;
+            members.push(Member { replica: ReplicaId(last_replica), node, role });
+        }
+        Ok(Group {
+            id,
+            name: name.clone(),
+            // The names in it are shared with all other groups that run it.
+            plugin: published.reference.clone(),
+            digest: published.digest,
+            kind: published.kind,
+            engine_fingerprint,
+            founders: members.clone(),
+            members,
+            changes: 0,
+            change: None,
+            epoch: 0,
+            initial_plugin: published.digest,
+            upgrades_asked: 0,
+            upgrades: Vec::new(),
+            freeze_after_traps: new.freeze_after_traps,
+            alarms: Vec::new(),
+            execution: new.execution,
+            limits: limits.clone(),
+            initial_settings: None,
+            checkpoints: new.checkpoints,
+            created_ms: time_ms,
+            phase: Phase::Active,
+            origin: None,
+        })
+    }
+
+    pub(super) fn add_group(&mut self, group: &Group) {
+        assert!(self.group(group.id).is_none(), "ID {} was given to a group before", group.id);
+        self.last_group = group.id.0;
+        self.last_replica =
+            group.members.iter().map(|member| member.replica.0).fold(self.last_replica, u64::max);
+        self.put_group(group);
+        self.bind_name(group);
+    }
+
+    /// Moves a group to another phase, and renames it accordingly.
+    pub(super) fn enter_phase(&mut self, mut group: Group, phase: Phase) -> Group {
+        Arc::make_mut(&mut self.names).remove(&group.name);
+        group.name = if phase == Phase::Active { group.name.base() } else { group.name.detached(group.id) };
+        group.phase = phase;
+        self.put_group(&group);
+        self.bind_name(&group);
+        group
+    }
+
+    fn bind_name(&mut self, group: &Group) {
+        Arc::make_mut(&mut self.names).insert(group.name.clone(), group.id);
+        if group.phase == Phase::Active
+            && let Some(mut deleted) = self.undeletable(&group.name).cloned()
+            && let Phase::Deleted { is_superseded, .. } = &mut deleted.phase
+        {
+            *is_superseded = true;
+            self.put_group(&deleted);
+        }
+    }
+
+    /// The deleted groups and the imports of a name.
+    pub(super) fn detached_from(&self, name: &GroupName) -> impl Iterator<Item = &Group> + use<'_> {
+        let base = name.base();
+        let names = self.names.range(name.detached(GroupId(0))..);
+        names.take_while(move |(name, _)| name.base() == base).filter_map(|(_, id)| self.group(*id))
+    }
+
+    /// The engine of the first of these nodes, if they can hold a group on this execution version together.
+    fn fingerprint_of(&self, nodes: &[NodeId], execution: ExecutionVersion) -> Result<String, CatalogError> {
+        let mut first: Option<&Node> = None;
+        for (place, id) in nodes.iter().enumerate() {
+            let node = self.active_node(*id)?;
+            if nodes[..place].contains(id) {
+                return Err(unfit(format!("node {id} is named twice")));
+            }
+            let first = *first.get_or_insert(node);
+            if execution.depends_on_engine() && node.engine_fingerprint != first.engine_fingerprint {
+                let cause = format!(
+                    "nodes {} and {id} run different engines ({} and {}), on which a plugin may behave \
+                    differently",
+                    first.id, first.engine_fingerprint, node.engine_fingerprint
+                );
+                return Err(unfit(cause));
+            }
+        }
+        first
+            .map(|node| node.engine_fingerprint.clone())
+            .ok_or_else(|| unfit("a group has at least one replica"))
+    }
+
+    /// Whether a new group with data on these nodes can have these witnesses. They run nothing, so any engine
+    /// will do.
+    fn check_witnesses(&self, nodes: &[NodeId], witnesses: &[NodeId]) -> Result<(), CatalogError> {
+        for (place, id) in witnesses.iter().enumerate() {
+            self.active_node(*id)?;
+            if nodes.contains(id) || witnesses[..place].contains(id) {
+                return Err(unfit(format!("node {id} is named twice")));
+            }
+        }
+        Ok(())
+    }
+}

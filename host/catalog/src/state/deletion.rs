@@ -1,0 +1,164 @@
+//! Deleting groups, retaining their data for a while, and undeleting them.
+
+use super::{
+    CatalogState,
+    apply::{Changed, push_bounded},
+};
+use crate::{
+    CatalogError, CatalogReply, Group, Phase, Tombstone,
+    limits::{DELETE_RETENTION_MS_MAX, TENANT_DELETED_GROUPS_MAX, TOMBSTONES_MAX},
+};
+use quorate_types::{GroupId, GroupName};
+use std::sync::Arc;
+
+/// The number of removed groups that one audit record names.
+const NAMES_IN_RECORD_MAX: usize = 10;
+
+impl CatalogState {
+    /// The period for which the data of a deleted group is retained, in milliseconds.
+    #[must_use]
+    pub fn delete_retention_ms(&self) -> u64 {
+        self.delete_retention_ms
+    }
+
+    /// Whether a group is deleted but retained, or is still being imported.
+    #[must_use]
+    pub fn is_detached(&self, id: GroupId) -> bool {
+        self.group(id).is_some_and(|group| !group.phase.is_active())
+    }
+
+    /// The names of a tenant's deleted groups, in the order of their expiry.
+    #[must_use]
+    pub fn deleted_groups(&self, tenant: &str) -> Vec<GroupName> {
+        let mut deleted: Vec<_> = self.groups_of(tenant).filter(|group| group.phase.is_deleted()).collect();
+        deleted.sort_by_key(|group| (group.phase.expires_ms(), group.id));
+        deleted.into_iter().map(|group| group.name.clone()).collect()
+    }
+
+    pub(super) fn set_retention(&mut self, retention_ms: u64) -> Changed {
+        if retention_ms > DELETE_RETENTION_MS_MAX {
+            let name = "retention_ms".to_owned();
+            return Err(CatalogError::LimitOutside {
+                name,
+                value: retention_ms,
+                min: 0,
+                max: DELETE_RETENTION_MS_MAX,
+            });
+        }
+        let change = (retention_ms != self.delete_retention_ms)
+            .then(|| format!("retention of deleted groups set to {retention_ms} ms"));
+        self.delete_retention_ms = retention_ms;
+        Ok((CatalogReply::Acknowledged, change))
+    }
+
+    /// Purges the group of this name, or else the deleted group that had it last.
+    pub(super) fn delete_group(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let retained = self.undeletable(name).filter(|_| name.detached_id().is_none());
+        let name = &retained.map_or(name, |group| &group.name).clone();
+        let tombstone =
+            self.purge(name, time_ms).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })?;
+        let change = format!("group {name}, number {}, deleted", tombstone.id);
+        Ok((CatalogReply::GroupDeleted(tombstone), Some(change)))
+    }
+
+    pub(super) fn soft_delete(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let group = self.known_group_named(name)?.clone();
+        if self.delete_retention_ms == 0 || group.phase != Phase::Active {
+            return self.delete_group(name, time_ms);
+        }
+        let evicted = self.keep_deleted_at_most(name.tenant(), TENANT_DELETED_GROUPS_MAX - 1, time_ms);
+        let expires_ms = time_ms.saturating_add(self.delete_retention_ms);
+        let group = self.enter_phase(group, Phase::Deleted { expires_ms, is_superseded: false });
+        let change = format!("group {name}, number {}, deleted and retained{evicted}", group.id);
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    /// The deleted group that was the last to have this name.
+    pub(super) fn undeletable(&self, name: &GroupName) -> Option<&Group> {
+        self.detached_from(name)
+            .find(|group| matches!(group.phase, Phase::Deleted { is_superseded: false, .. }))
+    }
+
+    pub(super) fn undelete(&mut self, name: &GroupName) -> Changed {
+        let is_meant =
+            |group: &&Group| group.phase.is_deleted() && name.detached_id().is_none_or(|id| id == group.id);
+        let Some(group) = self.undeletable(name).filter(is_meant) else {
+            if let Some(superseded) = self.detached_from(name).filter(is_meant).max_by_key(|group| group.id) {
+                return Err(CatalogError::NotUndeletable { name: superseded.name.clone() });
+            }
+            self.check_name_is_free(name)?;
+            return Err(CatalogError::GroupUnknown { name: name.clone() });
+        };
+        // A deleted group does not keep its tenant's plugin published, and does not count towards the quota of groups.
+        let published = self.known_plugin(&group.plugin)?;
+        if published.digest != group.digest {
+            return Err(CatalogError::VersionTaken {
+                reference: group.plugin.clone(),
+                digest: published.digest,
+            });
+        }
+        self.check_group_quotas(name, &group.limits, 0)?;
+        let group = self.enter_phase(group.clone(), Phase::Active);
+        let change = format!("group {}, number {}, undeleted", group.name, group.id);
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    pub(super) fn expire(&mut self, time_ms: u64) -> Changed {
+        let expired = self.groups().filter(|group| group.phase.expires_ms().is_some_and(|at| at <= time_ms));
+        let expired: Vec<_> = expired.map(|group| group.name.clone()).collect();
+        let purged = self.purge_all(&expired, time_ms);
+        Ok((
+            CatalogReply::Acknowledged,
+            (!purged.is_empty()).then(|| format!("detached groups expired{purged}")),
+        ))
+    }
+
+    pub(super) fn evict(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let is_deleted = self.group_named(name).is_some_and(|group| group.phase.is_deleted());
+        let purged = is_deleted.then(|| self.purge(name, time_ms));
+        Ok((
+            CatalogReply::Acknowledged,
+            purged.map(|_| format!("group {name} purged, because its tenant exceeds its storage quota")),
+        ))
+    }
+
+    /// Purges deleted groups until they fit into the unused part of the tenant's quota of groups.
+    pub(super) fn evict_for_group_quota(&mut self, tenant: &str, time_ms: u64) -> String {
+        let Some(max) = self.access.tenant(tenant).and_then(|tenant| tenant.quotas.groups_max) else {
+            return String::new();
+        };
+        let unused =
+            usize::try_from(max).unwrap_or(usize::MAX).saturating_sub(self.live_groups_of(tenant).count());
+        self.keep_deleted_at_most(tenant, unused, time_ms)
+    }
+
+    pub(super) fn keep_deleted_at_most(&mut self, tenant: &str, kept: usize, time_ms: u64) -> String {
+        let deleted = self.deleted_groups(tenant);
+        self.purge_all(&deleted[..deleted.len().saturating_sub(kept)], time_ms)
+    }
+
+    /// Purges groups, and returns a clause to append to the audit record; empty if there are none.
+    pub(super) fn purge_all(&mut self, names: &[GroupName], time_ms: u64) -> String {
+        for name in names {
+            self.purge(name, time_ms);
+        }
+        let named: Vec<_> = names.iter().take(NAMES_IN_RECORD_MAX).map(ToString::to_string).collect();
+        match names.len() - named.len() {
+            _ if names.is_empty() => String::new(),
+            0 => format!("; purged {}", named.join(", ")),
+            more => format!("; purged {} and {more} more", named.join(", ")),
+        }
+    }
+
+    /// Removes a group from the catalog, so that the nodes destroy its replicas.
+    fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
+        let group = self.group_named(name)?;
+        let tombstone =
+            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.lead_ms() };
+        Arc::make_mut(&mut self.groups).remove(&tombstone.id);
+        Arc::make_mut(&mut self.names).remove(name);
+        self.forget_pause(tombstone.id);
+        push_bounded(&mut self.tombstones, tombstone.clone(), TOMBSTONES_MAX);
+        Some(tombstone)
+    }
+}

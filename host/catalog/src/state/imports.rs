@@ -1,0 +1,173 @@
+//! Groups and tokens that come from a backup.
+//!
+//! An imported group starts with one replica, whose log begins after a snapshot that a client uploads. An ordinary
+//! membership change adds the others. Only then does the group get its name, so a name never leads to a partial group.
+
+use super::{
+    CatalogState,
+    apply::{Changed, check_room, check_text},
+};
+use crate::{
+    CatalogError, CatalogReply, Group, Import, MembersEdit, NewImport, Origin, Phase, Source, Token,
+    limits::{
+        ACTOR_BYTES_MAX, IMPORT_STALL_MS_MAX, SOURCE_AHEAD_MS_MAX, SOURCE_CLUSTER_BYTES_MAX,
+        TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX,
+    },
+};
+use quorate_types::{GroupName, MemberRole, Position};
+use std::sync::Arc;
+
+/// No group commits more entries per millisecond, on average over its life.
+const INDEXES_PER_MS: u64 = 1_000;
+
+impl CatalogState {
+    pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> Changed {
+        let (name, source) = (&new.group.name, &new.source);
+        check_text("the source's cluster ID", &source.cluster, SOURCE_CLUSTER_BYTES_MAX)?;
+        let replaces = self.group_named(name).filter(|_| new.replace).map(|group| group.id);
+        if replaces.is_none() {
+            self.check_name_is_free(name)?;
+        }
+        // Two imports could finish in the wrong order, and so make the name's indexes go backwards.
+        let aborted: Vec<_> =
+            self.detached_from(name).filter(is_import).map(|group| group.name.clone()).collect();
+        let imports = self.groups_of(name.tenant()).filter(is_import).count() - aborted.len();
+        check_room("unfinished imports of this tenant", imports, TENANT_IMPORTS_MAX)?;
+        let start_ms = self.start_ms(name, source, time_ms)?;
+        let mut group =
+            self.plan_group(&new.group, aborted.len() + usize::from(replaces.is_some()), time_ms)?;
+
+        group.name = name.detached(group.id);
+        group.members.truncate(1);
+        group.founders.truncate(1);
+        // Terms need the same headroom as indexes, because a recovery from quorum loss skips 2^24 of them.
+        let index = start_ms.saturating_mul(INDEXES_PER_MS);
+        group.origin = Some(Arc::new(Origin {
+            source: source.clone(),
+            index,
+            term: index,
+            lead_ms: start_ms - time_ms,
+            replaces,
+        }));
+        group.phase = Phase::Importing(Arc::new(Import {
+            expires_ms: time_ms.saturating_add(IMPORT_STALL_MS_MAX),
+            has_state: false,
+            nodes: new.group.nodes.clone(),
+            witnesses: new.group.witnesses.clone(),
+        }));
+        let purged = self.purge_all(&aborted, time_ms);
+        self.add_group(&group);
+        if new.paused {
+            Arc::make_mut(&mut self.access).paused_groups.insert(group.id);
+        }
+        let change = format!(
+            "import of group {} started from {} at index {}{purged}",
+            group.name, source.name, source.index
+        );
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    /// The time from which the first index and term of an imported group derive.
+    ///
+    /// Clients may have seen entries that no backup has, so the source's position is not enough. A clock outruns every
+    /// history, also a lost one. It is the catalog's, unless the source or an earlier import of the name is ahead.
+    fn start_ms(&self, name: &GroupName, source: &Source, time_ms: u64) -> Result<u64, CatalogError> {
+        let of_source = source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
+        if of_source > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
+            let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();
+            return Err(CatalogError::Malformed { cause });
+        }
+        let existing = self.detached_from(name).chain(self.group_named(name)).map(Group::lead_ms);
+        let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.lead_ms);
+        let lead_ms = existing.chain(purged).max().unwrap_or(0);
+        Ok(time_ms.saturating_add(lead_ms).max(of_source).saturating_add(1))
+    }
+
+    pub(super) fn renew_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let (group, import) = self.known_import(name)?;
+        Ok((CatalogReply::Group(self.put_import(group, import, time_ms)), None))
+    }
+
+    pub(super) fn state_uploaded(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let (_, import) = self.known_import(name)?;
+        if !import.has_state {
+            let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
+            let witnesses = import.witnesses.iter().map(|node| (*node, MemberRole::Witness));
+            self.change_members(name, &MembersEdit::All(voters.chain(witnesses).collect()), time_ms)?;
+        }
+        let (group, _) = self.known_import(name)?;
+        Ok((CatalogReply::Group(self.put_import(group, Import { has_state: true, ..import }, time_ms)), None))
+    }
+
+    pub(super) fn finish_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        let (group, import) = self.known_import(name)?;
+        let voters = group.members.iter().filter(|member| member.role.votes()).count();
+        if !import.has_state || group.change.is_some() || voters < import.nodes.len() + import.witnesses.len()
+        {
+            return Err(CatalogError::ImportIncomplete { name: name.clone() });
+        }
+        let (base, replaces) = (name.base(), group.origin.as_ref().and_then(|origin| origin.replaces));
+        let is_replacing = replaces.is_some() && self.names.get(&base).copied() == replaces;
+        if !is_replacing {
+            self.check_name_is_free(&base)?;
+        }
+        // Evicting first spares the replaced group, so that a tenant at its quota can still undo the replacement.
+        let evicted = self.evict_for_group_quota(name.tenant(), time_ms);
+        let mut change = format!("group {base} imported as number {}{evicted}", group.id);
+        if is_replacing && let (_, Some(deleted)) = self.soft_delete(&base, time_ms)? {
+            change = format!("{change}; {deleted}");
+        }
+        // A restore to an earlier time must select the group that had the name until now.
+        let group = Group { created_ms: time_ms, ..group };
+        Ok((CatalogReply::Group(self.enter_phase(group, Phase::Active)), Some(change)))
+    }
+
+    /// Refuses a membership change that no leader could carry out, and that the upload would overwrite.
+    pub(super) fn check_has_state(&self, name: &GroupName) -> Result<(), CatalogError> {
+        if self.known_group_named(name)?.phase.awaits_state() {
+            return Err(CatalogError::ImportIncomplete { name: name.clone() });
+        }
+        Ok(())
+    }
+
+    fn known_import(&self, name: &GroupName) -> Result<(Group, Import), CatalogError> {
+        let group = self.known_group_named(name)?;
+        match &group.phase {
+            Phase::Importing(import) => Ok((group.clone(), Import::clone(import))),
+            _ => Err(CatalogError::GroupUnknown { name: name.clone() }),
+        }
+    }
+
+    fn put_import(&mut self, mut group: Group, import: Import, time_ms: u64) -> Group {
+        let expires_ms = time_ms.saturating_add(IMPORT_STALL_MS_MAX);
+        group.phase = Phase::Importing(Arc::new(Import { expires_ms, ..import }));
+        self.put_group(&group);
+        group
+    }
+
+    pub(super) fn import_tokens(&mut self, tokens: &[Token], position: Position) -> Changed {
+        let mut access = self.access().clone();
+        for token in tokens {
+            if access.token(token.id).is_some_and(|known| known.secret == token.secret) {
+                continue;
+            }
+            // The lower bound keeps a revoked token revoked, and the upper bound leaves IDs for new tokens.
+            if token.id.0 <= access.last_token || u32::try_from(token.id.0).is_err() {
+                return Err(CatalogError::TokenConflict { token: token.id });
+            }
+            check_text("a token's name", &token.name, TOKEN_NAME_BYTES_MAX)?;
+            check_text("a token's creator", &token.created_by, ACTOR_BYTES_MAX)?;
+            token.grant.tenant().map(|tenant| self.tenant(tenant)).transpose()?;
+            check_room("tokens", access.tokens.len(), TOKENS_MAX)?;
+            access.last_token = token.id.0;
+            access.tokens.insert(token.id, Token { index: position.index, ..token.clone() });
+        }
+        let added = access.tokens.len() - self.access.tokens.len();
+        self.access = Arc::new(access);
+        Ok((CatalogReply::Acknowledged, (added > 0).then(|| format!("tokens imported: {added}"))))
+    }
+}
+
+fn is_import(group: &&Group) -> bool {
+    matches!(group.phase, Phase::Importing(_))
+}

@@ -1,0 +1,248 @@
+use super::fixtures::{
+    cluster, complete, create, delete, furnished, group, ids, must, publish, raise, remove_plugin,
+    set_members, voters,
+};
+use crate::{
+    AccessChange, CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Grant,
+    LifecycleChange::{
+        self, BeginImport, Evict, Expire, FinishImport, RenewImport, SoftDelete, StateUploaded, Undelete,
+    },
+    NewImport, Quotas, Source, Token,
+    limits::{DELETE_RETENTION_MS_DEFAULT as DAY_MS, IMPORT_STALL_MS_MAX},
+};
+use quorate_replica::ports::StateDigest;
+use quorate_types::{GroupId, GroupName, Level, Position, SecretDigest, TenantName, TokenId};
+
+const NOW_MS: u64 = 1_800_000_000_000;
+
+fn name(text: &str) -> GroupName {
+    text.parse().expect("a name")
+}
+
+fn acme() -> TenantName {
+    "acme".parse().expect("a name")
+}
+
+fn names(state: &CatalogState) -> Vec<String> {
+    state.groups().map(|group| group.name.to_string()).collect()
+}
+
+/// A new cluster with the group `acme/a`.
+fn new_cluster() -> CatalogState {
+    let mut state = furnished();
+    let raise = Change::RaiseLevel {
+        level: Level::READ,
+        cluster: cluster(7),
+        readers: ids(&[1, 2, 3, 4]),
+        is_new: true,
+    };
+    let tenant = Change::Access(AccessChange::CreateTenant { name: acme() });
+    must(&mut state, [raise, tenant, create("acme/a", "acme/kv@1", &[1])]);
+    state
+}
+
+/// Applies a change, and checks that everything survives encoding, and that a refusal changes nothing.
+fn apply(state: &mut CatalogState, time_ms: u64, change: Change) -> Result<(), CatalogError> {
+    let (before, command) = (state.clone(), CatalogCommand { actor: "ada".into(), change, requester: None });
+    assert_eq!(CatalogCommand::decode(&command.encode()).as_ref(), Ok(&command));
+    let result = state.apply(Position { index: 9, ordinal: 1, time_ms }, &command);
+    assert_eq!(CatalogState::decode(&state.encode()).as_ref(), Ok(&*state));
+    if let Err(error) = &result {
+        assert_eq!((&CatalogError::decode(&error.encode()), &before), (error, &*state));
+    }
+    result.map(|_: CatalogReply| ())
+}
+
+fn step(state: &mut CatalogState, after_ms: u64, change: LifecycleChange) -> Result<(), CatalogError> {
+    apply(state, NOW_MS + after_ms, Change::Lifecycle(change))
+}
+
+#[track_caller]
+fn steps(state: &mut CatalogState, after_ms: u64, changes: impl IntoIterator<Item = LifecycleChange>) {
+    for change in changes {
+        step(state, after_ms, change).expect("a valid change");
+    }
+}
+
+fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
+    let Change::CreateGroup(group) = create(target, "acme/kv@1", nodes) else { unreachable!() };
+    let source = Source {
+        cluster: "old".into(),
+        group: GroupId(5),
+        name: name("acme/a"),
+        index,
+        term: 2,
+        time_ms: 3,
+        digest: StateDigest([4; 32]),
+    };
+    BeginImport(Box::new(NewImport { group, source, replace, paused: false }))
+}
+
+fn finish(import: &str) -> [LifecycleChange; 2] {
+    [StateUploaded(name(import)), FinishImport(name(import))]
+}
+
+fn groups_max(max: u64) -> Change {
+    let quotas = Some(Quotas { groups_max: Some(max), ..Quotas::default() });
+    Change::Access(AccessChange::ChangeTenant { name: acme(), shares_plugins: None, paused: None, quotas })
+}
+
+#[test]
+fn a_deleted_group_can_be_undeleted_for_a_day() {
+    let mut state = new_cluster();
+    let before = group(&state, "acme/a");
+    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    assert!(state.is_paused(&name("acme/a~1")));
+    assert_eq!(group(&state, "acme/a~1").info(), before.info());
+    steps(&mut state, DAY_MS - 1, [Expire]);
+    let mut expired = state.clone();
+    steps(&mut expired, DAY_MS, [Expire]);
+    assert!(expired.was_deleted(before.id));
+    steps(&mut state, DAY_MS - 1, [Undelete(name("acme/a"))]);
+    assert_eq!(group(&state, "acme/a"), before);
+}
+
+#[test]
+fn a_deleted_group_keeps_a_shared_plugin_until_it_is_purged_by_its_former_name() {
+    let mut state = new_cluster();
+    must(&mut state, [delete("acme/a"), create("other/a", "acme/kv@1", &[1])]);
+    steps(&mut state, 0, [SoftDelete(name("other/a"))]);
+    assert!(matches!(
+        apply(&mut state, 0, remove_plugin("acme/kv@1")),
+        Err(CatalogError::PluginInUse { .. })
+    ));
+    must(&mut state, [delete("other/a"), remove_plugin("acme/kv@1")]);
+}
+
+#[test]
+fn an_upgraded_cluster_retains_nothing() {
+    let mut state = furnished();
+    must(&mut state, [raise(&[1, 2, 3, 4]), create("acme/a", "acme/kv@1", &[1])]);
+    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    assert!(state.was_deleted(GroupId(1)));
+}
+
+#[test]
+fn undelete_needs_an_unused_name_and_the_same_plugin() {
+    let mut state = new_cluster();
+    steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
+    must(&mut state, [remove_plugin("acme/kv@1"), publish("acme/kv@1", b"other bytes")]);
+    assert!(matches!(step(&mut state, 0, Undelete(name("acme/a"))), Err(CatalogError::VersionTaken { .. })));
+    must(&mut state, [create("acme/a", "acme/kv@1", &[1]), delete("acme/a")]);
+    for asked in ["acme/a", "acme/a~1"] {
+        assert_eq!(
+            step(&mut state, 0, Undelete(name(asked))),
+            Err(CatalogError::NotUndeletable { name: name("acme/a~1") })
+        );
+    }
+    assert!(apply(&mut state, NOW_MS, create("acme/a~9", "acme/kv@1", &[1])).is_err());
+}
+
+#[test]
+fn deleted_groups_yield_to_quotas_and_go_with_their_tenant() {
+    let mut state = new_cluster();
+    must(&mut state, [groups_max(2), create("acme/b", "acme/kv@1", &[1])]);
+    steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
+    steps(&mut state, 1, [SoftDelete(name("acme/a"))]);
+    must(&mut state, [create("acme/c", "acme/kv@1", &[1])]);
+    assert_eq!(names(&state), ["acme/a~1", "acme/c"]);
+    steps(&mut state, 2, [Evict(name("acme/a~1")), Evict(name("acme/c")), SoftDelete(name("acme/c"))]);
+    assert_eq!(names(&state), ["acme/c~3"]);
+    must(&mut state, [Change::Access(AccessChange::DeleteTenant { name: acme() })]);
+    assert!(names(&state).is_empty());
+}
+
+#[test]
+fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
+    let mut state = new_cluster();
+    must(&mut state, [groups_max(1)]);
+    assert!(matches!(
+        step(&mut state, 0, begin("acme/a", &[1], false, 9)),
+        Err(CatalogError::NameTaken { .. })
+    ));
+    assert!(matches!(
+        step(&mut state, 0, begin("acme/b", &[1], true, 9)),
+        Err(CatalogError::QuotaExceeded { .. })
+    ));
+    let incomplete = Err(CatalogError::ImportIncomplete { name: name("acme/a~2") });
+    for change in [begin("acme/a", &[2, 3, 4], true, 9), StateUploaded(name("acme/a~2"))] {
+        steps(&mut state, 0, [change]);
+        assert_eq!(step(&mut state, 0, FinishImport(name("acme/a~2"))), incomplete);
+    }
+    must(&mut state, [complete(2, 1)]);
+    steps(&mut state, 5, [FinishImport(name("acme/a~2"))]);
+    assert_eq!(group(&state, "acme/a").created_ms, NOW_MS + 5);
+    assert_eq!(names(&state), ["acme/a~1", "acme/a"]);
+    assert_eq!(group(&state, "acme/a").members.len(), 3);
+}
+
+#[test]
+fn an_import_never_replaces_a_group_that_was_created_meanwhile() {
+    let mut state = new_cluster();
+    steps(&mut state, 0, [begin("acme/a", &[1], true, 9), StateUploaded(name("acme/a~2"))]);
+    must(&mut state, [delete("acme/a"), create("acme/a", "acme/kv@1", &[1])]);
+    assert!(matches!(
+        step(&mut state, 0, FinishImport(name("acme/a~2"))),
+        Err(CatalogError::NameTaken { .. })
+    ));
+}
+
+#[test]
+fn indexes_rise_with_every_restore_even_after_a_source_that_was_ahead() {
+    let mut state = new_cluster();
+    let first_index = |state: &CatalogState| group(state, "acme/a").origin.expect("imported").index;
+    let ahead = (NOW_MS + 60_000) * 1_000;
+    steps(&mut state, 0, [begin("acme/a", &[1], true, ahead)].into_iter().chain(finish("acme/a~2")));
+    let first = first_index(&state);
+    assert!(first > ahead && first < 1 << 53);
+    steps(&mut state, 1_000, [begin("acme/a", &[1], true, 9)].into_iter().chain(finish("acme/a~3")));
+    assert!(first_index(&state) > first + 1_000_000);
+    must(&mut state, [delete("acme/a"), delete("acme/a~2")]);
+    steps(&mut state, 2_000, [begin("acme/a", &[1], false, 9)].into_iter().chain(finish("acme/a~4")));
+    assert!(first_index(&state) > first + 2_000_000);
+    assert!(step(&mut state, 0, begin("acme/b", &[1], false, u64::MAX)).is_err());
+}
+
+#[test]
+fn a_restored_group_that_was_recovered_many_times_can_be_restored() {
+    let mut state = new_cluster();
+    steps(&mut state, 0, [begin("acme/b", &[1], false, 9)]);
+    let term = group(&state, "acme/b~2").origin.expect("imported").term + (100 << 24);
+    let BeginImport(mut import) = begin("acme/c", &[1], false, 9) else { unreachable!() };
+    import.source.term = term;
+    steps(&mut state, 0, [BeginImport(import)]);
+    assert!(group(&state, "acme/c~3").origin.expect("imported").term > term);
+}
+
+#[test]
+fn an_import_ends_when_it_stalls_or_is_begun_again() {
+    let mut state = new_cluster();
+    steps(&mut state, 0, [begin("acme/b", &[1], false, 9), begin("acme/b", &[1], false, 9)]);
+    assert!(apply(&mut state, 0, set_members("acme/b~3", voters(&[2]))).is_err());
+    steps(&mut state, 1, [RenewImport(name("acme/b~3"))]);
+    steps(&mut state, IMPORT_STALL_MS_MAX, [Expire]);
+    assert_eq!(names(&state), ["acme/a", "acme/b~3"]);
+    steps(&mut state, IMPORT_STALL_MS_MAX + 1, [Expire]);
+    assert_eq!(names(&state), ["acme/a"]);
+}
+
+#[test]
+fn importing_tokens_is_repeatable_but_revives_and_overwrites_none() {
+    let import = |secret: u8| {
+        Change::Access(AccessChange::ImportTokens(vec![Token {
+            id: TokenId(7),
+            name: "nightly".into(),
+            grant: Grant::Backup { tenant: Some(acme()) },
+            secret: SecretDigest::try_from(&[secret; 32][..]).expect("32 bytes"),
+            expires_ms: None,
+            created_ms: 1,
+            created_by: "ada".into(),
+            index: 0,
+        }]))
+    };
+    let (mut state, conflict) = (new_cluster(), Err(CatalogError::TokenConflict { token: TokenId(7) }));
+    must(&mut state, [import(1), import(1)]);
+    assert_eq!(apply(&mut state, 0, import(2)), conflict);
+    must(&mut state, [Change::Access(AccessChange::RevokeToken { token: TokenId(7) })]);
+    assert_eq!(apply(&mut state, 0, import(1)), conflict);
+}

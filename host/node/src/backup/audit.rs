@@ -1,0 +1,58 @@
+//! Keeps routine backups from displacing other records in the node's audit log.
+
+use quorate_types::TokenId;
+use std::{collections::BTreeMap, time::Duration};
+
+/// The period for which a caller's calls are counted.
+const PERIOD: Duration = Duration::from_secs(3_600);
+/// The number of exports per caller and period whose record names the group.
+const NAMED_EXPORTS_MAX: u64 = 100;
+
+/// Counts the calls of each token. `None` stands for all callers without a token. Times are monotonic.
+#[derive(Debug, Default)]
+pub struct AuditPace {
+    period_start: Duration,
+    calls: BTreeMap<Option<TokenId>, Calls>,
+}
+
+#[derive(Debug, Default)]
+struct Calls {
+    exports: u64,
+    has_followed: bool,
+}
+
+impl AuditPace {
+    /// Whether the record of this export names its group. Otherwise it names the tenant, so that records merge.
+    pub fn names_export(&mut self, now: Duration, token: Option<TokenId>) -> bool {
+        let calls = self.calls(now, token);
+        calls.exports += 1;
+        calls.exports <= NAMED_EXPORTS_MAX
+    }
+
+    /// Whether this poll for log entries is recorded. Only a caller's first poll in each hour is.
+    pub fn records_follow(&mut self, now: Duration, token: Option<TokenId>) -> bool {
+        !std::mem::replace(&mut self.calls(now, token).has_followed, true)
+    }
+
+    fn calls(&mut self, now: Duration, token: Option<TokenId>) -> &mut Calls {
+        if self.calls.is_empty() || now.saturating_sub(self.period_start) >= PERIOD {
+            *self = Self { period_start: now, calls: BTreeMap::new() };
+        }
+        self.calls.entry(token).or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_token_has_its_own_allowance_in_each_period() {
+        let mut pace = AuditPace::default();
+        for (now, token) in [(PERIOD, 1), (PERIOD, 2), (PERIOD * 2, 1)] {
+            let token = Some(TokenId(token));
+            assert_eq!((0..500).filter(|_| pace.records_follow(now, token)).count(), 1);
+            assert_eq!((0..500).filter(|_| pace.names_export(now, token)).count(), 100);
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Purges deleted groups early while their tenant needs the storage.
+
+use quorate_types::GroupName;
+
+/// The consecutive measurements that must call for an eviction. They are fewer than it takes to mark groups as full, and
+/// enough for the previous eviction to show in the tenant's usage.
+const MEASUREMENTS_MIN: u32 = 4;
+
+/// Decides when a tenant's next deleted group is purged.
+#[derive(Clone, Debug, Default)]
+pub struct Eviction {
+    candidate: Option<GroupName>,
+    measurements: u32,
+}
+
+impl Eviction {
+    /// Records a measurement, and returns the group to purge. `candidate` is the deleted group that expires first, if
+    /// the tenant needs storage.
+    pub fn measure(&mut self, candidate: Option<GroupName>) -> Option<GroupName> {
+        if candidate != self.candidate {
+            *self = Self { candidate, measurements: 0 };
+        }
+        self.measurements = self.measurements.saturating_add(1);
+        self.candidate.clone().filter(|_| self.measurements >= MEASUREMENTS_MIN)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_is_measured_again_after_each_eviction() {
+        let mut eviction = Eviction::default();
+        let mut evicts = |name: &str| eviction.measure(name.parse().ok()).is_some();
+        assert_eq!(["a/b~1"; 4].map(&mut evicts), [false, false, false, true]);
+        assert_eq!(["a/b~2", "a/b~2", "a/b~2", "", "a/b~2"].map(&mut evicts), [false; 5]);
+    }
+}

@@ -1,0 +1,87 @@
+//! Runs another plugin on a recorded history, and compares its results with the original's.
+
+use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
+use crate::{CommittedEntry, EntryBody, Order, ports::Call};
+use quorate_types::PluginDigest;
+use std::collections::BTreeMap;
+
+/// A command or timer whose outcome, events or timer changes depend on the plugin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The position within the entry, from 0.
+    pub ordinal: u32,
+    /// The command or timer.
+    pub input: CallInput,
+    /// The result with the recorded plugin; absent for a timer that did not fire.
+    pub recorded: Option<Call>,
+    /// The result with the candidate; absent for a timer that did not fire.
+    pub candidate: Option<Call>,
+}
+
+impl Replayer {
+    /// Migrates the state to a candidate plugin without consuming an index, so that later entries keep their random
+    /// numbers. From now on, apply only [`ReplayedEntry::for_candidate`], and check no digests.
+    ///
+    /// # Errors
+    /// Returns [`ReplayFault::Migration`] if an upgrade to this plugin would fail.
+    pub fn switch_plugin(&mut self, plugin: PluginDigest) -> Result<(), ReplayFault> {
+        self.observer.rest();
+        self.replica.wake()?;
+        match self.replica.activate_in_place(plugin)? {
+            None => Ok(()),
+            Some(cause) => Err(ReplayFault::Migration { index: self.applied().index, cause }),
+        }
+    }
+}
+
+impl ReplayedEntry {
+    /// The entry as a candidate applies it. The candidate stays in place of every recorded upgrade, but follows
+    /// reconfigurations and checkpoints.
+    #[must_use]
+    pub fn for_candidate(&self) -> CommittedEntry {
+        let time_ms = self.time_ms;
+        let no_op = EntryBody::Commands { time_ms, commands: Vec::new() };
+        let body = match &self.entry.body {
+            EntryBody::VerifyDigest { .. } => no_op,
+            EntryBody::Order { .. } if self.failure().is_some() => no_op,
+            // An upgrade also unfreezes the group.
+            EntryBody::Order { order, .. } if order.activation().is_some() => {
+                EntryBody::Order { time_ms, order: Order::Unfreeze }
+            }
+            body => body.clone(),
+        };
+        CommittedEntry { body, ..self.entry }
+    }
+
+    /// The calls of this entry that ended differently for the candidate. Fuel and log lines are not compared.
+    #[must_use]
+    pub fn differences(&self, candidate: &Self) -> Vec<Difference> {
+        // The plugins can have different timers pending, so timers are matched by ID.
+        let key = |call: &ReplayedCall| match call.input {
+            CallInput::Command(_) => u64::from(call.ordinal),
+            CallInput::Timer(id) => id,
+        };
+        let difference = |of: &ReplayedCall, recorded: Option<&Call>, candidate: Option<&Call>| Difference {
+            ordinal: of.ordinal,
+            input: of.input.clone(),
+            recorded: recorded.cloned(),
+            candidate: candidate.cloned(),
+        };
+        let mut unmatched: BTreeMap<_, _> = candidate.calls.iter().map(|call| (key(call), call)).collect();
+        let mut differences = Vec::new();
+        for recorded in &self.calls {
+            let other = unmatched.remove(&key(recorded)).map(|other| &other.call);
+            if !other.is_some_and(|other| has_same_effects(&recorded.call, other)) {
+                differences.push(difference(recorded, Some(&recorded.call), other));
+            }
+        }
+        differences.extend(unmatched.into_values().map(|extra| difference(extra, None, Some(&extra.call))));
+        differences
+    }
+}
+
+fn has_same_effects(left: &Call, right: &Call) -> bool {
+    is_same_outcome(&left.outcome, &right.outcome)
+        && left.events == right.events
+        && left.timers == right.timers
+}

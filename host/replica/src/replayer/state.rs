@@ -1,0 +1,103 @@
+//! The state at the end of a replay.
+
+use super::ReplayIdentity;
+use crate::{
+    StoreStream,
+    portable::PairReader,
+    ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest},
+};
+use bytes::Bytes;
+use quorate_types::{GroupSettings, MachineKind, PluginDigest};
+use std::io::Read;
+
+/// The size of the pieces in which a snapshot is read.
+const PIECE_BYTES: u64 = 1 << 20;
+
+/// Everything that an import needs besides the state's bytes. Sessions are not imported.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateSummary {
+    /// The kind of machine, which determines the format of the bytes.
+    pub kind: MachineKind,
+    /// The plugin that the group ran at this index.
+    pub plugin: PluginDigest,
+    /// That plugin's state version.
+    pub state_version: u32,
+    /// The execution version and the limits at this index.
+    pub settings: GroupSettings,
+    /// The pending timers.
+    pub timers: PendingTimers,
+    /// The number of consecutive traps that freezes the group; 0 means never.
+    pub freeze_after: u32,
+    /// Whether the group was frozen.
+    pub is_frozen: bool,
+    /// The index of the last recorded entry in the state.
+    pub index: u64,
+    /// That entry's Raft term.
+    pub term: u64,
+    /// The group's time, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// The rolling digest at this index.
+    pub digest: StateDigest,
+}
+
+impl StateSummary {
+    /// Summarizes a base that can be imported without a replay. Returns `None` if it has a tail.
+    #[must_use]
+    pub fn of_base(identity: &ReplayIdentity, header: &SnapshotHeader) -> Option<Self> {
+        header.tail.is_none().then(|| Self::new(identity, &header.point, header.kind, header.state_version))
+    }
+
+    pub(super) fn new(
+        identity: &ReplayIdentity,
+        point: &AppliedPoint,
+        kind: MachineKind,
+        state_version: u32,
+    ) -> Self {
+        Self {
+            kind,
+            plugin: identity.code_at(point).plugin,
+            state_version,
+            settings: identity.settings_at(point).clone(),
+            timers: point.timers.clone(),
+            freeze_after: point.poison.freeze_after,
+            is_frozen: point.poison.is_frozen(),
+            index: point.index,
+            term: point.term,
+            time_ms: point.time_ms,
+            digest: point.digest,
+        }
+    }
+}
+
+/// Streams a state from the scratch space: raw pairs for a store machine, and the snapshot for a memory machine.
+pub struct StateReader(Source);
+
+enum Source {
+    Store(Box<PairReader>),
+    Snapshot(Box<dyn Read + Send>),
+}
+
+impl StateReader {
+    pub(super) fn of_store(stream: StoreStream) -> Self {
+        Self(Source::Store(Box::new(PairReader::new(stream))))
+    }
+
+    pub(super) fn of_snapshot(source: Box<dyn Read + Send>) -> Self {
+        Self(Source::Snapshot(source))
+    }
+
+    /// Returns the next piece of about 1 MiB, or `None` at the end.
+    ///
+    /// # Errors
+    /// Fails if the scratch space cannot be read.
+    pub fn next_piece(&mut self) -> Result<Option<Bytes>, HostFault> {
+        match &mut self.0 {
+            Source::Store(pairs) => pairs.next_piece(),
+            Source::Snapshot(source) => {
+                let mut piece = Vec::new();
+                source.by_ref().take(PIECE_BYTES).read_to_end(&mut piece)?;
+                Ok((!piece.is_empty()).then(|| piece.into()))
+            }
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! A store's state as plain pairs, without the blocks of a snapshot stream.
+//!
+//! One inserted key moves every later block boundary, so the stream itself would defeat incremental backups.
+
+use super::{
+    StoreStream,
+    format::{BLOCK_BYTES_MAX, BLOCK_HEADER_BYTES, Block, Encoder},
+};
+use crate::ports::{GroupLimits, HostFault, SnapshotHeader};
+use bytes::{BufMut, Bytes, BytesMut};
+use std::{mem, ops::Range};
+
+/// The size at which a block is closed.
+const BLOCK_BYTES_TARGET: usize = 1 << 20;
+
+/// Reads a store's state as plain pairs.
+#[derive(Debug)]
+pub struct PairReader(StoreStream);
+
+impl PairReader {
+    /// Reads a stream that has not been read yet.
+    #[must_use]
+    pub fn new(stream: StoreStream) -> Self {
+        Self(stream)
+    }
+
+    /// The header of the state.
+    #[must_use]
+    pub fn header(&self) -> &SnapshotHeader {
+        self.0.header()
+    }
+
+    /// The next whole pairs, about 1 MiB of them unless one is larger; `None` at the end.
+    ///
+    /// # Errors
+    /// If the store cannot be read.
+    pub fn next_piece(&mut self) -> Result<Option<Bytes>, HostFault> {
+        while self.0.advance()? {
+            if self.0.is_at_block() {
+                return Ok(Some(self.0.piece().slice(BLOCK_HEADER_BYTES..)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Validates untrusted plain pairs, which may arrive in pieces of any size, and turns them into a snapshot stream.
+#[derive(Debug)]
+pub struct PairFramer {
+    encoder: Encoder,
+    /// The beginning of the stream, until it is returned with the first block.
+    magic: Option<Bytes>,
+    /// Space for a block header, the block's validated pairs, and any incomplete pair.
+    buffer: BytesMut,
+    /// The end of the validated pairs in `buffer`.
+    validated: usize,
+    pairs: u64,
+    last_key: Option<Vec<u8>>,
+    key_bytes_max: u64,
+    value_bytes_max: u64,
+}
+
+impl Default for PairFramer {
+    /// Accepts every pair that a snapshot can hold.
+    fn default() -> Self {
+        let (encoder, magic) = Encoder::begin();
+        Self {
+            encoder,
+            magic: Some(magic),
+            buffer: BytesMut::zeroed(BLOCK_HEADER_BYTES),
+            validated: BLOCK_HEADER_BYTES,
+            pairs: 0,
+            last_key: None,
+            key_bytes_max: BLOCK_BYTES_MAX.into(),
+            value_bytes_max: BLOCK_BYTES_MAX.into(),
+        }
+    }
+}
+
+impl PairFramer {
+    /// Accepts only keys and values within a group's limits.
+    #[must_use]
+    pub fn within(limits: &GroupLimits) -> Self {
+        Self {
+            key_bytes_max: limits.key_bytes_max,
+            value_bytes_max: limits.value_bytes_max,
+            ..Self::default()
+        }
+    }
+
+    /// Adds the next bytes, and returns the next pieces of the stream, if a block is complete.
+    ///
+    /// # Errors
+    /// If the keys do not ascend, or a key or a value is too large.
+    pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<Bytes>, HostFault> {
+        let mut pieces = Vec::new();
+        for bytes in bytes.chunks(BLOCK_BYTES_TARGET) {
+            self.buffer.extend_from_slice(bytes);
+            self.validate()?;
+            if self.validated >= BLOCK_BYTES_TARGET {
+                self.close_block(&mut pieces)?;
+            }
+        }
+        Ok(pieces)
+    }
+
+    /// Returns the rest of the stream.
+    ///
+    /// # Errors
+    /// If the last pair is incomplete.
+    pub fn finish(mut self) -> Result<Vec<Bytes>, HostFault> {
+        if self.validated < self.buffer.len() {
+            return Err(HostFault::because("the state ends within a key or a value"));
+        }
+        let mut pieces = Vec::new();
+        self.close_block(&mut pieces)?;
+        pieces.push(self.encoder.end());
+        Ok(pieces)
+    }
+
+    fn validate(&mut self) -> Result<(), HostFault> {
+        while let Some(key) = self.part_at(self.validated, "key", self.key_bytes_max)?
+            && let Some(value) = self.part_at(key.end, "value", self.value_bytes_max)?
+        {
+            let key = &self.buffer[key];
+            if self.last_key.as_deref().is_some_and(|last| last >= key) {
+                return Err(HostFault::because("the keys of the state are not in ascending order"));
+            }
+            key.clone_into(self.last_key.get_or_insert_default());
+            self.validated = value.end;
+            self.pairs += 1;
+        }
+        Ok(())
+    }
+
+    /// The place of the key or value whose length is at `offset`; `None` if it has not arrived completely.
+    fn part_at(&self, offset: usize, part: &str, bytes_max: u64) -> Result<Option<Range<usize>>, HostFault> {
+        let Some((length, rest)) = self.buffer[offset..].split_first_chunk() else { return Ok(None) };
+        let (start, bytes) = (offset + length.len(), u32::from_le_bytes(*length));
+        if u64::from(bytes) > bytes_max {
+            return Err(HostFault::because(format!(
+                "a {part} has {bytes} bytes, but {part}_bytes_max is {bytes_max}"
+            )));
+        }
+        Ok((bytes as usize <= rest.len()).then(|| start..start + bytes as usize))
+    }
+
+    fn close_block(&mut self, pieces: &mut Vec<Bytes>) -> Result<(), HostFault> {
+        pieces.extend(self.magic.take());
+        if self.pairs == 0 {
+            return Ok(());
+        }
+        let mut next = BytesMut::with_capacity(2 * BLOCK_BYTES_TARGET);
+        next.put_bytes(0, BLOCK_HEADER_BYTES);
+        next.extend_from_slice(&self.buffer[self.validated..]);
+        let mut block = mem::replace(&mut self.buffer, next);
+        block.truncate(mem::replace(&mut self.validated, BLOCK_HEADER_BYTES));
+        pieces.push(self.encoder.block(Block::of_encoded(block, mem::take(&mut self.pairs)))?);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StreamDecoder;
+
+    fn plain(parts: &[&[u8]]) -> Vec<u8> {
+        let length = |part: &[u8]| u32::try_from(part.len()).expect("small").to_le_bytes();
+        parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
+    }
+
+    fn framed(mut framer: PairFramer, plain: &[u8], piece_bytes: usize) -> Result<Vec<Bytes>, HostFault> {
+        let mut pieces = Vec::new();
+        for piece in plain.chunks(piece_bytes) {
+            pieces.extend(framer.push(piece)?);
+        }
+        pieces.extend(framer.finish()?);
+        let (mut decoder, mut parts) = (StreamDecoder::default(), Vec::new());
+        decoder.push(pieces.concat().into());
+        while let Some(block) = decoder.next_block().expect("a valid stream") {
+            parts.extend(block.into_iter().flat_map(|(key, value)| [key, value]));
+        }
+        assert!(decoder.has_ended());
+        Ok(parts)
+    }
+
+    #[test]
+    fn pairs_are_framed_however_they_are_split() {
+        let large = vec![7; BLOCK_BYTES_TARGET + 1];
+        let parts: [&[u8]; 8] = [b"", b"first", b"a", &large, b"b", b"", b"c", &large];
+        for piece_bytes in [3, 4_099, usize::MAX] {
+            assert!(framed(PairFramer::default(), &plain(&parts), piece_bytes).expect("valid") == parts);
+        }
+        assert!(framed(PairFramer::default(), &[], 1).expect("valid").is_empty());
+    }
+
+    #[test]
+    fn invalid_pairs_are_refused_by_name() {
+        let limits = GroupLimits { key_bytes_max: 2, value_bytes_max: 3, ..GroupLimits::default() };
+        for (bytes, cause) in [
+            (plain(&[b"a", b"1", b"a", b"2"]), "ascending"),
+            (plain(&[b"abc", b"1"]), "key_bytes_max is 2"),
+            (plain(&[b"a", b"1234"]), "value_bytes_max is 3"),
+            (vec![0xff; 4], "key_bytes_max"),
+            (plain(&[b"a"]), "ends within"),
+        ] {
+            let error = framed(PairFramer::within(&limits), &bytes, 1).expect_err(cause).to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}

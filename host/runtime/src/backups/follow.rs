@@ -1,0 +1,159 @@
+//! Answers the cursors of a client that archives logs. An idle group costs no disk read, and is not woken.
+
+use super::{Backups, Cursor, EntryBatch, Gap, Holds, LogPosition, Parts, log::LogReader};
+use crate::{requests::Router, view::ReplicaState};
+use quorate_catalog::CatalogState;
+use quorate_consensus::{EntryBody, Role};
+use quorate_node::backup::{Continuation, Holder};
+use quorate_storage::RaftStore;
+use quorate_types::{GroupId, TenantName};
+use std::{ops::RangeInclusive, sync::Arc, vec};
+
+/// A replica whose state is further behind its own log is not current, in milliseconds of log time.
+const APPLY_LAG_MS_MAX: u64 = 2_000;
+
+/// A follower's progress in one group.
+#[derive(Clone, Copy, Debug)]
+pub struct FollowCursor {
+    /// The group.
+    pub group: GroupId,
+    /// The last entry that the follower has stored; none to request only the applied position.
+    pub stored: Option<Cursor>,
+    /// Whether to return the entries after `stored`.
+    pub wants_entries: bool,
+}
+
+/// A part of the answer for one cursor: any number of `Entries`, and then one of the others.
+#[derive(Clone, Debug)]
+pub enum FollowPart {
+    /// The next entries.
+    Entries(EntryBatch),
+    /// The end of the entries.
+    Applied {
+        /// The replica's applied position.
+        position: LogPosition,
+        /// Whether the replica is in contact with its group, and keeps up with its log.
+        is_current: bool,
+        /// Whether the replica leads, and has applied an entry of its term.
+        is_leader: bool,
+    },
+    /// The replica cannot continue.
+    Gap(Gap),
+}
+
+impl Backups {
+    /// Answers the cursors in order, and holds the log after each for `follower`. If `tenant` is set, the groups of
+    /// other tenants appear not to exist.
+    #[must_use]
+    pub fn follow(
+        &self,
+        tenant: Option<TenantName>,
+        follower: Option<Arc<str>>,
+        cursors: Vec<FollowCursor>,
+    ) -> Parts<(GroupId, FollowPart)> {
+        let poll = Poll {
+            router: self.router.clone(),
+            store: self.store.clone(),
+            holds: self.holds.clone(),
+            catalog: self.catalog.cluster.catalog_state(),
+            tenant,
+            follower,
+            cursors: cursors.into_iter(),
+            unfinished: None,
+        };
+        Box::new(poll.map(Ok))
+    }
+}
+
+struct Poll {
+    router: Arc<Router>,
+    store: Arc<RaftStore>,
+    holds: Arc<Holds>,
+    catalog: Arc<CatalogState>,
+    tenant: Option<TenantName>,
+    follower: Option<Arc<str>>,
+    cursors: vec::IntoIter<FollowCursor>,
+    unfinished: Option<Answer>,
+}
+
+/// The rest of the answer for one cursor.
+struct Answer {
+    log: LogReader,
+    indexes: Option<RangeInclusive<u64>>,
+    end: FollowPart,
+}
+
+impl Poll {
+    fn answer(&self, FollowCursor { group, stored, wants_entries }: FollowCursor) -> Result<Answer, Gap> {
+        let record = self.catalog.group(group).ok_or(Gap::NoReplica)?;
+        if self.tenant.as_ref().is_some_and(|tenant| tenant.as_str() != record.name.tenant()) {
+            return Err(Gap::NoReplica);
+        }
+        let replica = self.router.replica(group).map_err(|_| Gap::NoReplica)?;
+        let shared = &replica.shared;
+        let (position, is_running) = {
+            let progress = shared.progress();
+            (LogPosition::from(&*progress.applied), matches!(progress.state, ReplicaState::Running))
+        };
+        // A joining replica has no state before its first snapshot.
+        if position.cursor.index == 0 {
+            return Err(Gap::NoReplica);
+        }
+        let log = LogReader {
+            router: self.router.clone(),
+            store: self.store.clone(),
+            group,
+            replica: shared.replica,
+        };
+        let extent = log.extent(position.cursor)?;
+        let indexes = match stored.map(|stored| extent.after(stored, |index| Ok(log.entry(index)?.term))) {
+            Some(Continuation::Gap(gap)) => return Err(gap),
+            Some(Continuation::Entries(indexes)) if wants_entries => Some(indexes),
+            _ => None,
+        };
+        if let (Some(follower), Some(stored)) = (&self.follower, stored) {
+            self.holds.hold(group, Holder::Follower(follower.clone()), stored.index);
+        }
+        let lead = shared.lead();
+        let is_leader = lead.role == Role::Leader && lead.term == position.cursor.term;
+        let is_current = is_running
+            && position.cursor.epoch >= record.epoch.max(stored.map_or(0, |stored| stored.epoch))
+            && lead.leader.is_some()
+            && !shared.events.is_stalled()
+            && keeps_up(&log, &position, extent.last_index);
+        Ok(Answer { log, indexes, end: FollowPart::Applied { position, is_current, is_leader } })
+    }
+}
+
+fn keeps_up(log: &LogReader, applied: &LogPosition, last_index: u64) -> bool {
+    let last_time_ms = || EntryBody::peek_time_ms(&log.entry(last_index).ok()?.data);
+    last_index <= applied.cursor.index
+        || last_time_ms().is_some_and(|time_ms| time_ms.saturating_sub(applied.time_ms) <= APPLY_LAG_MS_MAX)
+}
+
+impl Iterator for Poll {
+    type Item = (GroupId, FollowPart);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut answer = match self.unfinished.take() {
+            Some(answer) => answer,
+            None => {
+                let cursor = self.cursors.next()?;
+                match self.answer(cursor) {
+                    Ok(answer) => answer,
+                    Err(gap) => return Some((cursor.group, FollowPart::Gap(gap))),
+                }
+            }
+        };
+        let group = answer.log.group;
+        let part = match answer.indexes.as_mut().map_or(Ok(None), |indexes| answer.log.next_batch(indexes)) {
+            Ok(Some(batch)) => {
+                self.unfinished = Some(answer);
+                FollowPart::Entries(batch)
+            }
+            Ok(None) => answer.end,
+            Err(gap) => FollowPart::Gap(gap),
+        };
+        Some((group, part))
+    }
+}

@@ -1,0 +1,130 @@
+//! Serves backup clients: exports of groups, their logs, and the plugins that they run.
+//!
+//! Each stream is an iterator that may block on the disk. A [`Transfer`] runs it on the background threads.
+
+mod export;
+mod follow;
+mod holds;
+mod log;
+mod transfer;
+
+pub use export::{ExportDescription, ExportPart};
+pub use follow::{FollowCursor, FollowPart};
+pub(crate) use holds::Holds;
+pub use log::{EntryBatch, LogPosition};
+pub use quorate_node::backup::{Cursor, Gap, PluginIdentity, TransferKind};
+pub use transfer::{Transfer, TransferPermit, TransferPool};
+
+use crate::{
+    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginBytes, requests::Router, view::GroupView,
+};
+use bytes::Bytes;
+use quorate_catalog::{CatalogState, Group, Who};
+use quorate_node::backup::{AuditPace, may_download};
+use quorate_storage::RaftStore;
+use quorate_types::{ClusterId, GroupId, NodeId, PluginDigest, TenantName, TokenId};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The maximum size of a chunk, in bytes. Chunks are encoded and encrypted on the threads that also serve commands.
+const CHUNK_BYTES_MAX: usize = 256 * 1024;
+
+/// The parts of a stream. Reading them may block, and must stop at the first error.
+pub type Parts<T> = Box<dyn Iterator<Item = Result<T, RequestError>> + Send>;
+
+/// Reads data out of the cluster. Callers must have checked the client's permissions.
+pub struct Backups {
+    /// Admits and runs the streams.
+    pub transfers: Arc<TransferPool>,
+    pub(crate) holds: Arc<Holds>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) store: Arc<RaftStore>,
+    pub(crate) plugins: Arc<PluginBytes>,
+    pub(crate) engine_fingerprint: String,
+    pub(crate) audit: Mutex<AuditPace>,
+}
+
+impl Backups {
+    /// The cluster's ID and its catalog. Unless `is_local` is set, a quorum confirms that the catalog is current.
+    ///
+    /// # Errors
+    /// If the node belongs to no cluster, or no quorum responds in time.
+    pub async fn catalog(
+        &self,
+        is_local: bool,
+        deadline: Deadline,
+    ) -> Result<(ClusterId, Arc<CatalogState>), RequestError> {
+        if is_local {
+            self.router.entered(deadline).await?;
+        } else {
+            self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        }
+        let cluster = &self.catalog.cluster;
+        let id =
+            cluster.id().ok_or_else(|| not_ready(GroupId::CATALOG, "the cluster's ID is not known yet"))?;
+        Ok((id, cluster.catalog_state()))
+    }
+
+    /// The views of these catalog records.
+    pub fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
+        self.catalog.group_views(groups)
+    }
+
+    /// The chunks of a plugin, which is fetched from a peer if this node lacks it.
+    ///
+    /// # Errors
+    /// If the plugin does not belong to the tenant's backup, or no node provides it in time.
+    pub async fn plugin(
+        &self,
+        tenant: &TenantName,
+        digest: PluginDigest,
+        deadline: Deadline,
+    ) -> Result<Parts<Bytes>, RequestError> {
+        let not_found = || RequestError::PluginNotFound { reference: digest.to_string() };
+        let allowed = self.catalog.find(deadline, |state| may_download(state, tenant, digest).then_some(()));
+        allowed.await?.ok_or_else(not_found)?;
+        if !self.store.has_plugin(digest) {
+            let cluster = &self.catalog.cluster;
+            let peers: Vec<NodeId> =
+                cluster.reachable().into_iter().filter(|node| *node != cluster.node()).collect();
+            if tokio::time::timeout(deadline.remaining(), self.plugins.fetch(digest, &peers)).await
+                != Ok(true)
+            {
+                return Err(not_ready(GroupId::CATALOG, "no reachable node has provided the plugin"));
+            }
+        }
+        let bytes = self.plugins.get(digest).await.map_err(|why| RequestError::Internal { why })?;
+        // A slice in a stalled connection would keep the whole plugin in memory after its transfer has ended.
+        Ok(Box::new(chunks(bytes.ok_or_else(not_found)?).map(|chunk| Ok(Bytes::copy_from_slice(&chunk)))))
+    }
+
+    /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
+    pub fn audit_names_export(&self, who: Who) -> bool {
+        lock(&self.audit).names_export(clock::monotonic(), token_of(who))
+    }
+
+    /// Counts a poll for log entries, and returns whether it gets an audit record.
+    pub fn audit_records_follow(&self, who: Who) -> bool {
+        lock(&self.audit).records_follow(clock::monotonic(), token_of(who))
+    }
+}
+
+fn token_of(who: Who) -> Option<TokenId> {
+    match who {
+        Who::Token(token) => Some(token),
+        Who::Anyone | Who::Local => None,
+    }
+}
+
+fn chunks(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
+    std::iter::from_fn(move || (!bytes.is_empty()).then(|| bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX))))
+}
+
+/// An error after which the client can try again, or try another node.
+fn not_ready(group: GroupId, why: impl Into<String>) -> RequestError {
+    RequestError::GroupNotReady { group, why: why.into() }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

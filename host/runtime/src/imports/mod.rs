@@ -1,0 +1,162 @@
+//! Groups that are created from an uploaded state.
+
+mod upload;
+
+pub use upload::StateUpload;
+
+use crate::{
+    Deadline, RequestError,
+    catalog::Catalog,
+    clock,
+    controller::Control,
+    groups::{Groups, REPLICAS_DEFAULT},
+    quotas::TenantQuotas,
+    view::{CreateGroup, GroupView},
+};
+use quorate_catalog::{
+    Change, Group, LifecycleChange, NewImport, Phase, Source, limits::IMPORT_STALL_MS_MAX,
+};
+use quorate_storage::DataFolder;
+use quorate_transport::Background;
+use quorate_types::{ExecutionVersion, GroupName, Level};
+use std::{sync::Arc, time::Duration};
+
+/// The longest time for which one call waits for an import to finish.
+const FINISH_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// An import that is to begin.
+#[derive(Clone, Debug)]
+pub struct ImportGroup {
+    /// The new group.
+    pub create: CreateGroup,
+    /// The execution version; `None` for the default.
+    pub execution: Option<ExecutionVersion>,
+    /// The source of the state.
+    pub source: Source,
+    /// Whether it may replace the group that now has the name.
+    pub replace: bool,
+    /// Whether the group stays paused afterwards.
+    pub paused: bool,
+}
+
+/// The progress of an import.
+#[derive(Clone, Debug)]
+pub struct ImportProgress {
+    /// The new group.
+    pub group: GroupView,
+    /// The pending step; `None` once the import is finished.
+    pub waits_for: Option<String>,
+    /// The name under which the replaced group is retained.
+    pub replaced: Option<GroupName>,
+}
+
+/// Serves restores and forks.
+pub struct Imports {
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) groups: Arc<Groups>,
+    pub(crate) quotas: Arc<TenantQuotas>,
+    pub(crate) control: Arc<Control>,
+    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) background: Arc<Background>,
+    pub(crate) uploading: upload::Uploading,
+}
+
+impl Imports {
+    /// Creates a detached group. Its only member waits for [`Imports::upload`].
+    ///
+    /// # Errors
+    /// If the cluster is not finalized, or the group could not be created in the ordinary way either.
+    pub async fn begin(&self, import: ImportGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
+        let ImportGroup { create, execution, source, replace, paused } = import;
+        let wanted = create.replicas.unwrap_or(REPLICAS_DEFAULT);
+        // This also waits for a new cluster to reach its level.
+        let mut group = self.groups.place(create, deadline).await.map_err(|error| match error {
+            // Its remedy would suggest creating an empty group under the name.
+            RequestError::GroupUnplaced { available, why, .. } => {
+                RequestError::NotEnoughNodes { wanted, available, why }
+            }
+            error => error,
+        })?;
+        self.catalog.require_finalized(Level::BACKUPS, "restoring or forking a group", deadline).await?;
+        group.execution = execution.unwrap_or(group.execution);
+        let begin = LifecycleChange::BeginImport(Box::new(NewImport { group, source, replace, paused }));
+        let group = self.catalog.change_group(Change::Lifecycle(begin), deadline).await?;
+        tracing::info!(group = %group.name, "import started");
+        Ok(group)
+    }
+
+    /// Gives an imported group its name if it is ready, and otherwise reports the pending step. Repeating it is safe.
+    ///
+    /// # Errors
+    /// If the import is unknown or not on this node, the plugin cannot load the state, or the name has been taken.
+    pub async fn finish(&self, name: &GroupName, deadline: Deadline) -> Result<ImportProgress, RequestError> {
+        let patience = deadline.at_most(FINISH_WAIT_MAX);
+        loop {
+            let group = self.find(name, deadline).await?;
+            if group.phase == Phase::Active {
+                return Ok(self.finished(self.catalog.group_view(&group)));
+            }
+            let Some(waits_for) = self.pending_step(&group, patience).await? else {
+                let finish = Change::Lifecycle(LifecycleChange::FinishImport(name.clone()));
+                let group = self.catalog.change_group(finish, deadline).await?;
+                tracing::info!(group = %group.name, id = %group.id, "import finished");
+                return Ok(self.finished(group));
+            };
+            if !patience.allows_another_look().await {
+                self.renew(name, deadline).await?;
+                let group = self.catalog.group_view(&group);
+                return Ok(ImportProgress { group, waits_for: Some(waits_for), replaced: None });
+            }
+        }
+    }
+
+    /// The import with this temporary name, also once it is finished.
+    async fn find(&self, name: &GroupName, deadline: Deadline) -> Result<Group, RequestError> {
+        // The name was authorized, and the ID alone could be another tenant's.
+        let is_it = |group: &&Group| {
+            group.name.base() == name.base() && group.origin.is_some() && !group.phase.is_deleted()
+        };
+        let found =
+            self.catalog.find(deadline, |state| state.group(name.detached_id()?).filter(is_it).cloned());
+        let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
+        if group.phase != Phase::Active && group.replica_on(self.catalog.cluster.node()).is_none() {
+            let why = format!("this node holds no replica of {name}; call the node that Begin named");
+            return Err(RequestError::InvalidArgument { what: "the node", why });
+        }
+        Ok(group)
+    }
+
+    async fn pending_step(&self, group: &Group, patience: Deadline) -> Result<Option<String>, RequestError> {
+        if let Some(alarm) = group.alarms.iter().find(|alarm| group.is_founder(alarm.replica)) {
+            return Err(invalid(&group.name, &alarm.what));
+        }
+        // A read succeeds only once the plugin has loaded the state, and a majority follows a leader.
+        if let Err(error) = self.catalog.requests.barrier(group.id, patience).await {
+            return Ok(Some(format!("the first replica to start: {error}")));
+        }
+        let step = || self.control.lock().members_wait_for(group.id);
+        Ok(group.change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
+    }
+
+    fn finished(&self, group: GroupView) -> ImportProgress {
+        let replaced = group.origin.as_ref().and_then(|origin| self.groups.name_of(origin.replaces?));
+        ImportProgress { group, waits_for: None, replaced }
+    }
+
+    /// Postpones the expiry of an import, if half of its time has passed.
+    async fn renew(&self, name: &GroupName, deadline: Deadline) -> Result<(), RequestError> {
+        let expires_ms = self.find(name, deadline).await?.phase.expires_ms();
+        if expires_ms
+            .is_some_and(|at_ms| at_ms.saturating_sub(clock::now().wall_ms) < IMPORT_STALL_MS_MAX / 2)
+        {
+            self.catalog
+                .change(Change::Lifecycle(LifecycleChange::RenewImport(name.clone())), deadline)
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+fn invalid(name: &GroupName, why: &impl ToString) -> RequestError {
+    RequestError::ImportInvalid { name: name.base(), why: why.to_string() }
+}

@@ -1,0 +1,69 @@
+//! `quorate backup`
+
+mod create;
+mod key;
+mod list;
+pub(crate) mod options;
+pub(crate) mod progress;
+pub(crate) mod restore;
+pub(crate) mod run;
+pub(crate) mod time;
+mod verify;
+
+use super::{exit::Exit, failure::Failure, output::Output};
+use clap::Subcommand;
+use quorate_backup::BackupError;
+use quorate_proto::reason;
+
+const HELP: &str = r#"Examples:
+  quorate backup key create backup.key
+  quorate backup create backups --cluster --key backup.key
+  quorate backup list s3://bucket/prefix --key backup.key --credentials s3.toml
+
+Credentials file for s3:// (TOML):
+  access_key_id = "..."
+  secret_access_key = "..."
+  region = "eu-west-1"
+  # Optional: session_token, endpoint, allow_http
+
+For az://, the file has `account` and `access_key`. For gs://, it is a service account's JSON key."#;
+
+/// `quorate backup`
+#[derive(Debug, Subcommand)]
+#[command(after_help = HELP)]
+pub(crate) enum BackupCommand {
+    /// Back up a group, a tenant or the whole cluster once.
+    Create(create::CreateArguments),
+    /// Run scheduled backups, with optional log archiving and retention.
+    Run(run::RunArguments),
+    /// List the times and indexes that an archive can restore.
+    List(list::ListArguments),
+    /// Read and check every backup in an archive.
+    Verify(verify::VerifyArguments),
+    /// Restore a group, a tenant or a cluster from an archive.
+    Restore(Box<restore::RestoreArguments>),
+    /// Create encryption keys for archives.
+    #[command(subcommand)]
+    Key(key::KeyCommand),
+}
+
+pub(super) async fn run(command: BackupCommand, output: Output) -> Result<Exit, Failure> {
+    match command {
+        BackupCommand::Create(arguments) => create::run(&arguments, output).await?,
+        BackupCommand::Run(arguments) => run::run(&arguments, output).await?,
+        BackupCommand::List(arguments) => list::run(&arguments, output).await?,
+        BackupCommand::Verify(arguments) => verify::run(&arguments, output).await?,
+        BackupCommand::Restore(arguments) => restore::run(*arguments, output).await?,
+        BackupCommand::Key(command) => key::run(command, output)?,
+    }
+    Ok(Exit::Done)
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        let exit = if error.reason == reason::OUTCOME_UNKNOWN { Exit::Unknown } else { Exit::Failed };
+        let [cause, cure] =
+            [error.cause, error.remedy].map(|text| Some(text).filter(|text| !text.is_empty()));
+        Self { reason: error.reason, message: error.message, cause, cure, exit }
+    }
+}

@@ -1,0 +1,129 @@
+//! `quorate backup run`
+
+use super::options::{ArchiveArguments, ScopeArguments};
+use crate::cli::{
+    arguments::ServerArguments,
+    failure::Failure,
+    output::{Output, Report},
+    server,
+    stop::stop_on_signals_debounced,
+    systemd::notify,
+};
+use clap::Args;
+use humantime::{format_duration, parse_duration};
+use quorate_backup::{
+    BackupError,
+    capture::{RunOptions, Runner},
+    plan::time_text,
+};
+use quorate_client::ClientConfig;
+use quorate_proto::errors;
+use sd_notify::NotifyState;
+use serde::Serialize;
+use std::{io::ErrorKind, net::SocketAddr, ops::RangeInclusive, time::Duration};
+use tokio::net::TcpListener;
+
+/// The bounds of `--every` and `--keep`: one second to 100 years.
+const PERIODS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(100 * 31_557_600);
+/// Nodes release their log holds after ten minutes without a poll.
+const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(300);
+/// `timeout` signals both its child and the process group. The duplicate must not abort the final flush.
+const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
+
+const HELP: &str = "\
+The service keeps no local state, and resumes from the archive. It backs up new groups as they appear. Once started, \
+it retries after node and store failures.
+
+With --continuous, SIGTERM archives the remaining commands for up to 20 seconds. Exit code 0 then means that every \
+command acknowledged before the signal is archived.
+
+Examples:
+  quorate backup run backups --tenant acme --every 1d --keep 30d --key backup.key
+  quorate backup run backups --cluster --continuous --key backup.key --metrics-listen 127.0.0.1:7301";
+
+#[derive(Args, Debug)]
+#[command(after_help = HELP)]
+pub(crate) struct RunArguments {
+    #[command(flatten)]
+    archive: ArchiveArguments,
+    #[command(flatten)]
+    scope: ScopeArguments,
+    /// The interval between backups. They start at multiples of it: with 6h, at 00:00, 06:00, 12:00 and 18:00 UTC.
+    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = |text: &str| duration(text, &PERIODS))]
+    every: Duration,
+    /// The period that stays restorable, such as 30d. Older data is deleted after each complete backup.
+    /// [default: delete nothing]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| duration(text, &PERIODS))]
+    keep: Option<Duration>,
+    /// Also archive the log, so that any time or index between backups can be restored.
+    #[arg(long)]
+    continuous: bool,
+    /// How often to look for new groups and entries. With --continuous, each poll writes one object per changed group.
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = |text: &str| duration(text, &POLL_INTERVALS))]
+    poll_interval: Duration,
+    /// Serve Prometheus metrics at /metrics on this IP address and port, without TLS or authentication.
+    #[arg(long, value_name = "ADDRESS")]
+    metrics_listen: Option<SocketAddr>,
+    #[command(flatten)]
+    server: ServerArguments,
+}
+
+fn duration(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
+    let duration = parse_duration(text).map_err(|error| error.to_string())?;
+    if !range.contains(&duration) {
+        return Err(format!(
+            "must be between {} and {}",
+            format_duration(*range.start()),
+            format_duration(*range.end())
+        ));
+    }
+    Ok(duration)
+}
+
+pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), Failure> {
+    let &RunArguments { every, keep, continuous: is_continuous, poll_interval, .. } = arguments;
+    // A backup can only start at a poll.
+    let poll_interval = poll_interval.min(every);
+    let options =
+        RunOptions { scope: arguments.scope.required()?, every, keep, is_continuous, poll_interval };
+    let client = server::client(&arguments.server, ClientConfig::default())?;
+    let archive = arguments.archive.open_for_writing()?;
+    let listener = match arguments.metrics_listen {
+        Some(address) => Some(listen(address).await?),
+        None => None,
+    };
+    let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
+    let runner = Runner::start(&client, &archive, options).await?;
+    // Not earlier: the metrics of a service that repeatedly fails to start must be absent, so that the alert fires.
+    if let Some(listener) = listener {
+        tokio::spawn(runner.metrics().serve(listener));
+    }
+    notify(&[NotifyState::Ready]);
+    let archived_until_ms = runner.run(stop.cancelled()).await?;
+    output.print(&RunReport { archived_until_ms })
+}
+
+async fn listen(address: SocketAddr) -> Result<TcpListener, BackupError> {
+    let listener = TcpListener::bind(address).await.map_err(|error| {
+        let kind = if error.kind() == ErrorKind::AddrInUse {
+            errors::ADDRESS_IN_USE
+        } else {
+            errors::ADDRESS_UNAVAILABLE
+        };
+        BackupError::new(kind, format!("cannot serve metrics on {address}: {error}"))
+            .with_remedy("set --metrics-listen to a local address with a free port above 1023")
+    })?;
+    tracing::info!("metrics are at http://{}/metrics", listener.local_addr().unwrap_or(address));
+    Ok(listener)
+}
+
+#[derive(Debug, Serialize)]
+struct RunReport {
+    archived_until_ms: u64,
+}
+
+impl Report for RunReport {
+    fn human(&self) -> String {
+        format!("stopped; all changes until {} are archived", time_text(self.archived_until_ms))
+    }
+}

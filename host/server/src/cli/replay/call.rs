@@ -1,0 +1,207 @@
+//! The printed form of a command or timer, and of its results.
+
+use crate::cli::payload::Payload;
+use quorate_backup::plan::time_text;
+use quorate_replica::{
+    ports::{Call, LogLine, Outcome, SessionAnswer, TrapKind},
+    replayer::{CallInput, ReplayedEntry},
+};
+use serde::Serialize;
+use std::fmt::{self, Display, Formatter};
+
+/// Escapes text that a client or a plugin chose, so that it cannot pose as another line of output.
+pub(super) fn one_line(text: impl Display) -> String {
+    Payload(text.to_string().into()).to_string().replace('\n', "\\n")
+}
+
+/// A position in the log, and what happened there.
+#[derive(Serialize)]
+pub(super) struct Heading {
+    pub(super) index: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ordinal: Option<u32>,
+    time_ms: u64,
+    #[serde(flatten)]
+    subject: Subject,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Subject {
+    Command(Payload),
+    Timer(u64),
+    Description(String),
+}
+
+impl Heading {
+    pub(super) fn of_call(entry: &ReplayedEntry, ordinal: u32, input: &CallInput) -> Self {
+        let subject = match input {
+            CallInput::Command(command) => match command.bytes() {
+                Some(bytes) => Subject::Command(Payload(bytes.clone())),
+                None => Subject::Description("session request".to_owned()),
+            },
+            CallInput::Timer(id) => Subject::Timer(*id),
+        };
+        Self { index: entry.entry.index, ordinal: Some(ordinal), time_ms: entry.time_ms, subject }
+    }
+
+    pub(super) fn of_entry(entry: &ReplayedEntry, description: String) -> Self {
+        Self {
+            index: entry.entry.index,
+            ordinal: None,
+            time_ms: entry.time_ms,
+            subject: Subject::Description(description),
+        }
+    }
+}
+
+impl Display for Heading {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        let ordinal = self.ordinal.map(|ordinal| format!(".{ordinal}")).unwrap_or_default();
+        write!(out, "{}{ordinal}  {}  ", self.index, time_text(self.time_ms))?;
+        match &self.subject {
+            Subject::Command(command) => write!(out, "command: {}", one_line(command)),
+            Subject::Timer(id) => write!(out, "timer {id}"),
+            Subject::Description(description) => out.write_str(description),
+        }
+    }
+}
+
+/// An outcome, with the JSON fields of `quorate submit`.
+#[derive(Serialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub(super) enum OutcomeReport {
+    Reply {
+        reply: Payload,
+    },
+    Rejection {
+        rejection: Payload,
+    },
+    Trapped {
+        trap: &'static str,
+        message: String,
+    },
+    /// The host answered, and the plugin's state is unchanged.
+    Skipped {
+        message: String,
+    },
+}
+
+impl From<&Outcome> for OutcomeReport {
+    fn from(outcome: &Outcome) -> Self {
+        let skipped = |message: &str| Self::Skipped { message: message.to_owned() };
+        match outcome {
+            Outcome::Reply(reply) => Self::Reply { reply: Payload(reply.clone()) },
+            Outcome::Rejection(rejection) => Self::Rejection { rejection: Payload(rejection.clone()) },
+            Outcome::Trapped(trap) => {
+                Self::Trapped { trap: trap_name(trap.kind), message: trap.message.clone() }
+            }
+            Outcome::Frozen => skipped("the group was frozen"),
+            Outcome::Full => skipped("the tenant was at its quota"),
+            Outcome::Session(SessionAnswer::Refused(refusal)) => skipped(&refusal.to_string()),
+            Outcome::Session(_) => skipped("the request only updated a session"),
+        }
+    }
+}
+
+fn trap_name(kind: TrapKind) -> &'static str {
+    match kind {
+        TrapKind::OutOfFuel => "out_of_fuel",
+        TrapKind::OutOfMemory => "out_of_memory",
+        TrapKind::StackOverflow => "stack_overflow",
+        TrapKind::LimitExceeded => "limit_exceeded",
+        TrapKind::NotAllowed => "not_allowed",
+        TrapKind::Instruction => "instruction",
+        TrapKind::Watchdog => "watchdog",
+        TrapKind::EntryFull => "entry_full",
+    }
+}
+
+impl Display for OutcomeReport {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reply { reply } => write!(out, "reply: {}", one_line(reply)),
+            Self::Rejection { rejection } => write!(out, "rejected: {}", one_line(rejection)),
+            Self::Trapped { trap, message } => write!(out, "trapped ({trap}): {}", one_line(message)),
+            Self::Skipped { message } => write!(out, "skipped: {message}"),
+        }
+    }
+}
+
+/// Everything that one call produced.
+#[derive(Serialize)]
+pub(super) struct Effects {
+    #[serde(flatten)]
+    outcome: OutcomeReport,
+    fuel: u64,
+    /// The command was a retry, and its session supplied the earlier outcome.
+    repeated: bool,
+    events: Vec<EventReport>,
+    timers: Vec<TimerReport>,
+    logs: Vec<LogReport>,
+}
+
+#[derive(Serialize)]
+struct EventReport {
+    topic: String,
+    payload: Payload,
+}
+
+#[derive(Serialize)]
+struct TimerReport {
+    id: u64,
+    /// Absent if the timer was cancelled.
+    at_ms: Option<u64>,
+}
+
+#[derive(Serialize)]
+pub(super) struct LogReport {
+    level: String,
+    message: String,
+}
+
+impl From<&LogLine> for LogReport {
+    fn from(line: &LogLine) -> Self {
+        Self { level: line.level.to_string(), message: line.message.clone() }
+    }
+}
+
+impl Display for LogReport {
+    fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
+        write!(out, "log {}: {}", self.level, one_line(&self.message))
+    }
+}
+
+impl From<&Call> for Effects {
+    fn from(call: &Call) -> Self {
+        let events = call.events.iter();
+        let events = events.map(|event| EventReport {
+            topic: event.topic.to_string(),
+            payload: Payload(event.payload.clone()),
+        });
+        Self {
+            outcome: (&call.outcome).into(),
+            fuel: call.fuel,
+            repeated: call.repeats.is_some(),
+            events: events.collect(),
+            timers: call.timers.iter().map(|(&id, &at_ms)| TimerReport { id, at_ms }).collect(),
+            logs: call.logs.iter().map(LogReport::from).collect(),
+        }
+    }
+}
+
+impl Effects {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = vec![self.outcome.to_string()];
+        lines.extend(self.repeated.then(|| "retry: not executed again".to_owned()));
+        for EventReport { topic, payload } in &self.events {
+            lines.push(format!("event {}: {}", one_line(topic), one_line(payload)));
+        }
+        lines.extend(self.timers.iter().map(|TimerReport { id, at_ms }| match at_ms {
+            Some(at_ms) => format!("timer {id}: set to {}", time_text(*at_ms)),
+            None => format!("timer {id}: cancelled"),
+        }));
+        lines.extend(self.logs.iter().map(ToString::to_string));
+        lines
+    }
+}

@@ -1,0 +1,94 @@
+//! `quorate replay`
+
+mod arguments;
+mod call;
+mod listing;
+mod report;
+
+pub(crate) use arguments::{ReplayArguments, ScratchArguments};
+
+use super::{
+    backup::progress::progress,
+    exit::Exit,
+    failure::Failure,
+    lines,
+    local_plugin::COMPONENT_BYTES_MAX,
+    output::{Output, reader_gone},
+    stop::stop_on_signals,
+};
+use bytes::Bytes;
+use call::OutcomeReport;
+use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, Search, Span};
+use quorate_proto::reason;
+use report::{Line, QueryReport, Totals};
+
+enum Mode {
+    List { step: bool },
+    Query(Bytes),
+    Compare { plugin: Bytes },
+    Bisect(Bytes, Search),
+}
+
+impl Mode {
+    fn of(arguments: &ReplayArguments) -> Result<Self, Failure> {
+        Ok(if let Some(request) = &arguments.query {
+            Self::Query(request.clone().into())
+        } else if let Some(request) = &arguments.bisect {
+            Self::Bisect(request.clone().into(), if arguments.every { Search::Every } else { Search::First })
+        } else if let Some(file) = &arguments.plugin {
+            Self::Compare { plugin: lines::read_whole(file, COMPONENT_BYTES_MAX)? }
+        } else {
+            Self::List { step: arguments.step }
+        })
+    }
+}
+
+pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<Exit, Failure> {
+    let mode = Mode::of(arguments)?;
+    let archive = arguments.source.open()?;
+    let (history, span) = arguments.resolve(&archive).await?;
+    // Success would claim that there are no differences, although nothing was examined.
+    if span.entries() == 0 && !matches!(mode, Mode::Query(_)) {
+        let message =
+            format!("the selected range has the state at index {}, but no entries to replay", span.last);
+        return Err(Failure::new(reason::BACKUP_POINT_NOT_COVERED, message)
+            .cause("only `quorate backup run --continuous` archives every entry")
+            .cure("choose a range that `quorate backup list` shows, or read the state with --query"));
+    }
+    let exit_if_unread = if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Done };
+    let (options, progress, interrupted) =
+        (arguments.scratch.options(), progress(output), stop_on_signals()?);
+    let work = move |context: &ReplayContext| execute(context, mode, span, output);
+    tokio::select! {
+        biased;
+        result = replay::run(&archive, &history, &options, &progress, work) => result,
+        () = interrupted.cancelled() => Err(Failure::new(reason::INTERRUPTED, "the replay was interrupted")),
+        () = reader_gone() => Ok(exit_if_unread),
+    }
+}
+
+fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> Result<Exit, Failure> {
+    match mode {
+        Mode::List { step } => listing::run(context, span, step, output).map(|()| Exit::Done),
+        Mode::Query(request) => {
+            let answer = QueryReport::new(span.last, &context.query_at(span.last, &request)?);
+            output.print(&answer)?;
+            Ok(answer.exit())
+        }
+        Mode::Compare { plugin } => {
+            let Comparison { commands, differences } =
+                context.compare(span, &plugin, |entry, difference| {
+                    output.print(&Line::difference(entry, &difference))
+                })?;
+            output.print(&Line::summary(span, Totals::Compared { commands, differences }))?;
+            Ok(if differences == 0 { Exit::Done } else { Exit::Failed })
+        }
+        Mode::Bisect(request, search) => {
+            let Bisection { initial, changes } =
+                context.bisect(span, &request, search, |change| output.print(&Line::change(&change)))?;
+            let (initial, every) = (OutcomeReport::from(&initial), search == Search::Every);
+            output.print(&Line::summary(span, Totals::Searched { initial, changes, every }))?;
+            Ok(Exit::Done)
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! The records that `quorate replay` prints.
+
+use super::call::{Effects, Heading, LogReport, OutcomeReport, one_line};
+use crate::cli::{
+    exit::Exit,
+    output::{Report, count},
+};
+use quorate_backup::replay::{Change, Span};
+use quorate_replica::{
+    CheckpointResult, EntryBody, Order,
+    ports::Call,
+    replayer::{Difference, ReplayedCall, ReplayedEntry},
+};
+use serde::Serialize;
+
+/// One record. In JSON, it is an object whose only key names the variant.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Line {
+    Call {
+        #[serde(flatten)]
+        heading: Heading,
+        #[serde(flatten)]
+        effects: Effects,
+    },
+    Operation {
+        #[serde(flatten)]
+        heading: Heading,
+        failure: Option<String>,
+        logs: Vec<LogReport>,
+    },
+    Answer(QueryReport),
+    Difference {
+        #[serde(flatten)]
+        heading: Heading,
+        recorded: Option<Effects>,
+        candidate: Option<Effects>,
+    },
+    Change {
+        #[serde(flatten)]
+        heading: Heading,
+        before: OutcomeReport,
+        after: OutcomeReport,
+        restore_index: u64,
+        /// The entry's other commands, which a restore to `restore_index` also omits.
+        other_commands: u64,
+    },
+    Summary {
+        first_index: u64,
+        last_index: u64,
+        #[serde(flatten)]
+        totals: Totals,
+    },
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Totals {
+    Listed { commands: u64 },
+    Compared { commands: u64, differences: u64 },
+    Searched { initial: OutcomeReport, changes: u64, every: bool },
+}
+
+impl Line {
+    pub(super) fn call(entry: &ReplayedEntry, call: &ReplayedCall) -> Self {
+        Self::Call {
+            heading: Heading::of_call(entry, call.ordinal, &call.input),
+            effects: (&call.call).into(),
+        }
+    }
+
+    /// Describes an entry that affects the plugin without being a command.
+    pub(super) fn operation(entry: &ReplayedEntry) -> Option<Self> {
+        Some(Self::Operation {
+            heading: Heading::of_entry(entry, describe(entry)?),
+            failure: entry.failure(),
+            logs: entry.logs.iter().map(LogReport::from).collect(),
+        })
+    }
+
+    pub(super) fn difference(entry: &ReplayedEntry, difference: &Difference) -> Self {
+        Self::Difference {
+            heading: Heading::of_call(entry, difference.ordinal, &difference.input),
+            recorded: difference.recorded.as_ref().map(Effects::from),
+            candidate: difference.candidate.as_ref().map(Effects::from),
+        }
+    }
+
+    pub(super) fn change(Change { entry, answer }: &Change<'_>) -> Self {
+        let heading = match &answer.cause {
+            Some(call) => Heading::of_call(entry, call.ordinal, &call.input),
+            None => {
+                let passive = || "no command: the answer depends on the time or the index".to_owned();
+                Heading::of_entry(entry, describe(entry).unwrap_or_else(passive))
+            }
+        };
+        let cause = answer.cause.as_ref().map(|call| call.ordinal);
+        Self::Change {
+            heading,
+            before: (&answer.before).into(),
+            after: (&answer.after).into(),
+            restore_index: entry.entry.index - 1,
+            other_commands: entry.plugin_calls().filter(|call| Some(call.ordinal) != cause).count() as u64,
+        }
+    }
+
+    pub(super) fn summary(span: Span, totals: Totals) -> Self {
+        Self::Summary { first_index: span.after + 1, last_index: span.last, totals }
+    }
+}
+
+fn describe(entry: &ReplayedEntry) -> Option<String> {
+    let EntryBody::Order { order, .. } = &entry.entry.body else {
+        let has_ended = !matches!(entry.checkpoint.as_ref()?, CheckpointResult::UnderWay { .. });
+        return has_ended.then(|| "checkpoint".to_owned());
+    };
+    Some(match order {
+        Order::Activate(upgrade) | Order::ActivateWhole(upgrade) => {
+            format!("upgrade to plugin {}", upgrade.plugin)
+        }
+        Order::Reconfigure { edit, .. } => format!("reconfiguration: {edit}"),
+        Order::Unfreeze => "unfreeze".to_owned(),
+        Order::FreezeAfter { traps: 0 } => "trap policy: never freeze".to_owned(),
+        Order::FreezeAfter { traps } => {
+            format!("trap policy: freeze after {}", count((*traps).into(), "trap", "traps"))
+        }
+        Order::Full { .. } => "quota reached".to_owned(),
+        Order::Room => "below the quota again".to_owned(),
+    })
+}
+
+impl Report for Line {
+    fn human(&self) -> String {
+        match self {
+            Self::Call { heading, effects } => block(heading, effects.lines()),
+            Self::Operation { heading, failure, logs } => {
+                let failure = failure.iter().map(|failure| format!("failed: {}", one_line(failure)));
+                block(heading, failure.chain(logs.iter().map(ToString::to_string)))
+            }
+            Self::Answer(answer) => answer.human(),
+            Self::Difference { heading, recorded, candidate } => block(
+                heading,
+                side("recorded ", recorded.as_ref()).chain(side("candidate", candidate.as_ref())),
+            ),
+            Self::Change { heading, before, after, restore_index, other_commands } => {
+                let mut lines = vec![
+                    format!("before  {before}"),
+                    format!("after   {after}"),
+                    format!(
+                        "To restore the state before it, run `quorate backup restore` with --index {restore_index}."
+                    ),
+                ];
+                if *other_commands > 0 {
+                    let others = count(*other_commands, "other command", "other commands");
+                    lines.push(format!(
+                        "Entry {} also holds {others}, which that restore omits too.",
+                        heading.index
+                    ));
+                }
+                block(heading, lines)
+            }
+            Self::Summary { first_index, last_index, totals } => {
+                format!("entries {first_index} to {last_index}: {}", totals.human())
+            }
+        }
+    }
+}
+
+impl Totals {
+    fn human(&self) -> String {
+        match self {
+            Self::Listed { commands } => count(*commands, "command", "commands"),
+            Self::Compared { commands, differences } => {
+                format!(
+                    "{}, {}",
+                    count(*commands, "command", "commands"),
+                    count(*differences, "difference", "differences")
+                )
+            }
+            Self::Searched { initial, changes: 0, every: true } => {
+                format!("the answer never changed ({initial})")
+            }
+            Self::Searched { initial, changes: 0, every: false } => {
+                format!("no change found ({initial}); --every also finds changes that were undone")
+            }
+            Self::Searched { changes, every: true, .. } => count(*changes, "change", "changes"),
+            Self::Searched { every: false, .. } => {
+                "stopped at the first change found; --every lists all".to_owned()
+            }
+        }
+    }
+}
+
+fn block(heading: &Heading, lines: impl IntoIterator<Item = String>) -> String {
+    lines.into_iter().fold(heading.to_string(), |text, line| text + "\n  " + &line)
+}
+
+fn side(label: &str, effects: Option<&Effects>) -> impl Iterator<Item = String> {
+    let lines = effects.map_or_else(|| vec!["did not fire".to_owned()], Effects::lines);
+    lines.into_iter().map(move |line| format!("{label}  {line}"))
+}
+
+/// An answer, printed like that of `quorate query`.
+#[derive(Serialize)]
+pub(super) struct QueryReport {
+    #[serde(flatten)]
+    outcome: OutcomeReport,
+    index: u64,
+    fuel: u64,
+}
+
+impl QueryReport {
+    pub(super) fn new(index: u64, call: &Call) -> Self {
+        Self { outcome: (&call.outcome).into(), index, fuel: call.fuel }
+    }
+
+    pub(super) fn exit(&self) -> Exit {
+        match self.outcome {
+            OutcomeReport::Reply { .. } => Exit::Done,
+            OutcomeReport::Rejection { .. } => Exit::Rejected,
+            OutcomeReport::Trapped { .. } => Exit::Trapped,
+            OutcomeReport::Skipped { .. } => Exit::Failed,
+        }
+    }
+}
+
+impl Report for QueryReport {
+    fn human(&self) -> String {
+        match &self.outcome {
+            OutcomeReport::Reply { reply } => reply.to_string(),
+            outcome => outcome.to_string(),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The first snapshot of an imported group, written from untrusted bytes.
+
+use super::{IncomingTables, SnapshotStore, manifest::Manifest};
+use crate::GroupState;
+use bytes::Bytes;
+use quorate_replica::{
+    portable::PairFramer,
+    ports::{GroupLimits, HostFault, SnapshotHeader, SnapshotWriter, Snapshots, StateStore},
+};
+use quorate_types::MachineKind;
+use std::sync::Arc;
+
+/// The reason why an import failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportFailure {
+    /// The state is malformed, or exceeds the group's limits.
+    #[error("{0}")]
+    Invalid(String),
+    /// The node could not store it.
+    #[error(transparent)]
+    Storage(#[from] HostFault),
+}
+
+/// Writes a state as the snapshot of a replica that has never been opened. All methods block.
+pub struct SnapshotImport {
+    sink: Sink,
+    /// `None` for a memory machine, whose bytes are opaque.
+    framer: Option<PairFramer>,
+    bytes: u64,
+    snapshot_bytes_max: u64,
+}
+
+struct Sink {
+    snapshots: Arc<SnapshotStore>,
+    state: Arc<GroupState>,
+    header: SnapshotHeader,
+    target: Option<Target>,
+}
+
+enum Target {
+    /// For a memory machine, and for a store that is too small for table files.
+    File(Box<dyn SnapshotWriter>),
+    /// Table files, which the database ingests without copying them.
+    Tables(Box<IncomingTables>),
+}
+
+impl SnapshotImport {
+    /// Starts an import. Only one may run per group at a time.
+    ///
+    /// # Errors
+    /// If the replica has a snapshot already.
+    pub fn begin(
+        snapshots: Arc<SnapshotStore>,
+        state: Arc<GroupState>,
+        header: SnapshotHeader,
+        limits: &GroupLimits,
+    ) -> Result<Self, ImportFailure> {
+        if !snapshots.list().is_empty() {
+            return Err(ImportFailure::Invalid("the group has received a state already".to_owned()));
+        }
+        Ok(Self {
+            framer: (header.kind == MachineKind::Store).then(|| PairFramer::within(limits)),
+            sink: Sink { snapshots, state, header, target: None },
+            bytes: 0,
+            snapshot_bytes_max: limits.snapshot_bytes_max,
+        })
+    }
+
+    /// Appends the next bytes: plain pairs for a store machine, or saved bytes for a memory machine.
+    ///
+    /// # Errors
+    /// If they are invalid or cannot be written.
+    pub fn write(&mut self, bytes: Bytes) -> Result<(), ImportFailure> {
+        self.bytes = self.bytes.saturating_add(bytes.len() as u64);
+        let max = self.snapshot_bytes_max;
+        match &mut self.framer {
+            Some(framer) => {
+                Ok(self.sink.write(&framer.push(&bytes).map_err(|fault| invalid(&fault))?, Sink::tables)?)
+            }
+            None if self.bytes > max => {
+                Err(ImportFailure::Invalid(format!("the state exceeds snapshot_bytes_max, which is {max}")))
+            }
+            None => Ok(self.sink.write(&[bytes], Sink::file)?),
+        }
+    }
+
+    /// Makes the snapshot durable, so that the replica opens from it.
+    ///
+    /// # Errors
+    /// If the state is incomplete or cannot be written.
+    pub fn finish(mut self) -> Result<(), ImportFailure> {
+        if let Some(framer) = self.framer {
+            self.sink.write(&framer.finish().map_err(|fault| invalid(&fault))?, Sink::file)?;
+        }
+        Ok(self.sink.finish()?)
+    }
+}
+
+fn invalid(fault: &HostFault) -> ImportFailure {
+    ImportFailure::Invalid(fault.to_string())
+}
+
+impl Sink {
+    fn file(&self) -> Result<Target, HostFault> {
+        Ok(Target::File(self.snapshots.begin(&self.header)?))
+    }
+
+    fn tables(&self) -> Result<Target, HostFault> {
+        let manifest = Manifest::of_stream(self.snapshots.group(), self.header.clone(), 0);
+        let tables = self.snapshots.receive_stream(&self.state, &manifest.bytes)?;
+        // A transfer between nodes resumes, but a client may send other bytes the second time.
+        if tables.received_bytes() != Some(0) {
+            return Err(HostFault::because("an earlier upload was interrupted; begin the import again"));
+        }
+        Ok(Target::Tables(Box::new(tables)))
+    }
+
+    /// Writes pieces of the snapshot. The very first piece calls `open`.
+    fn write(
+        &mut self,
+        pieces: &[Bytes],
+        open: fn(&Self) -> Result<Target, HostFault>,
+    ) -> Result<(), HostFault> {
+        for piece in pieces {
+            let target = self.target.take().map_or_else(|| open(self), Ok)?;
+            match self.target.insert(target) {
+                Target::File(file) => file.write_all(piece)?,
+                Target::Tables(tables) => tables.write(tables.received_bytes().unwrap_or_default(), piece)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<(), HostFault> {
+        match self.target.take().map_or_else(|| self.file(), Ok)? {
+            Target::File(file) => file.finish().map(drop),
+            Target::Tables(tables) => {
+                tables.finish()?;
+                // Opening a received snapshot makes it the replica's own.
+                self.snapshots.open(self.header.point.index)?;
+                // Only this handle knows the tables. If it cannot ingest them, the replica reads them when it opens.
+                self.state.take_in(&self.header.point).map(drop)
+            }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! A node does not trust the state that a client imports.
+
+use super::Fixture;
+use quorate_client::{Client, ClientError};
+use quorate_end_to_end::wait;
+use quorate_proto::v1::{
+    BeginImportRequest, CreateGroupRequest, GroupLimits, GroupSource, ImportedTimer, UploadStateHeader,
+};
+
+fn pairs(parts: &[&[u8]]) -> Vec<u8> {
+    let length = |part: &[u8]| u32::try_from(part.len()).expect("small").to_le_bytes();
+    parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
+}
+
+/// Replaces a group by a state with timers of these IDs.
+async fn replace(
+    fixture: &Fixture,
+    name: &str,
+    state: Vec<u8>,
+    timers: &[u64],
+    versions_ahead: u32,
+) -> Result<(), ClientError> {
+    let client = Client::connect(fixture.cluster.addresses()).await?;
+    let described = client.describe_group(name).await?;
+    let limits = GroupLimits {
+        key_bytes_max: Some(64),
+        timers_max: Some(2),
+        snapshot_bytes_max: Some(1 << 20),
+        ..GroupLimits::default()
+    };
+    let plugin = described.group.expect("a group").plugin;
+    let group = CreateGroupRequest {
+        name: name.to_owned(),
+        plugin,
+        limits: Some(limits),
+        ..CreateGroupRequest::default()
+    };
+    let source = GroupSource {
+        cluster: "elsewhere".to_owned(),
+        name: name.to_owned(),
+        digest: vec![0; 32].into(),
+        ..GroupSource::default()
+    };
+    let request = BeginImportRequest {
+        group: Some(group),
+        source: Some(source),
+        replace: true,
+        ..BeginImportRequest::default()
+    };
+    let begun = client.begin_import(request).await?;
+    let (address, name) = (fixture.cluster.node(begun.node).address(), begun.group.expect("a group").name);
+    let header = UploadStateHeader {
+        name: name.clone(),
+        state_version: described.replica.expect("a replica").state_version + versions_ahead,
+        timers: timers.iter().map(|id| ImportedTimer { id: *id, at_ms: u64::MAX }).collect(),
+    };
+    let mut upload = client.upload_state_at(address, header).await?;
+    upload.send(state.into()).await?;
+    upload.finish().await?;
+    wait::until("the import ends", async || match client.finish_import_at(address, &name).await {
+        Ok(progress) if !progress.is_finished => Err(progress.waits_for),
+        ended => Ok(ended),
+    })
+    .await?;
+    assert!(client.finish_import_at(address, &name).await?.is_finished, "finishing can be repeated");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invalid_state_is_refused_and_replaces_nothing() {
+    let fixture = Fixture::start(3).await.with_groups().await;
+    fixture.ok("submit test/pairs 'put kept yes'");
+    fixture.ok("submit test/count 'add 7'");
+    for (group, state, timers, cause) in [
+        ("test/pairs", pairs(&[b"b", b"1", b"a", b"2"]), &[][..], "ascending"),
+        ("test/pairs", pairs(&[&[0; 65], b"1"]), &[], "key_bytes_max"),
+        ("test/pairs", pairs(&[b"a"]), &[], "ends within"),
+        ("test/pairs", Vec::new(), &[1, 2, 3], "timers_max"),
+        ("test/pairs", Vec::new(), &[1, 1], "same ID"),
+        ("test/count", vec![0; (1 << 20) + 1], &[], "snapshot_bytes_max"),
+        ("test/count", b"?".to_vec(), &[], "too short for a counter"),
+    ] {
+        let error = replace(&fixture, group, state, timers, 0).await.expect_err(cause);
+        assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
+    }
+    // Large enough to be written as table files.
+    let value = vec![7; 700_000];
+    let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);
+    let error = replace(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
+    assert!(error.message.contains("the plugin expects"), "{error}");
+    // The failed imports remain, and must not hold up a rolling restart.
+    for node in 1..=3 {
+        fixture.ok(&format!("node wait {node} --timeout 1min"));
+    }
+    fixture.ok("tenant create test");
+    fixture.ok("tenant quota test --stored-bytes 2000000");
+    let error = replace(&fixture, "test/pairs", large.clone(), &[], 0).await.expect_err("over the quota");
+    assert_eq!(error.reason, "QUOTA_EXCEEDED");
+    assert_eq!(
+        [fixture.ok("query test/pairs 'get kept'"), fixture.ok("submit test/count 'add 1'")],
+        ["yes", "8"]
+    );
+
+    fixture.ok("tenant quota test --stored-bytes 3000000");
+    replace(&fixture, "test/pairs", large, &[], 0).await.expect("a valid state");
+    assert!(fixture.json("group snapshot test/pairs")["size_bytes"].as_u64() > Some(2_100_000));
+}

@@ -1,0 +1,232 @@
+//! `quorate backup run`
+
+use super::Fixture;
+use quorate_end_to_end::{Background, Settings, component, plain_http::ask, wait};
+use serde_json::Value;
+use std::fs;
+
+const RUN: &str = "backup run ARCHIVE --cluster --poll-interval 100ms --metrics-listen 127.0.0.1:0";
+/// No scheduled base interferes with the log.
+const LOG_ONLY: &str = "--continuous --every 100years";
+const SHORT_LOGS: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 0\n";
+
+async fn fixture(nodes: u64, configuration: &str) -> Fixture {
+    let settings = Settings { nodes, configuration: configuration.to_owned(), ..Settings::default() };
+    Fixture::start_with(settings).await.with_groups().await
+}
+
+async fn logged(service: &Background, text: &str, times: usize) {
+    wait::until(text, async || {
+        (service.log().matches(text).count() >= times).then_some(()).ok_or_else(|| service.log())
+    })
+    .await;
+}
+
+/// Starts a service, and waits for its first complete backup.
+async fn start(fixture: &Fixture, options: &str) -> Background {
+    let service = fixture.spawn(&format!("{RUN} {options}"));
+    logged(&service, "completed a backup", 1).await;
+    service
+}
+
+async fn stop(service: Background) {
+    let output = service.terminate().await;
+    assert_eq!(output.code, 0, "{output:?}");
+}
+
+async fn metric(service: &Background, name: &str, is_expected: fn(f64) -> bool) {
+    let log = service.log();
+    let address = log.split("http://").nth(1).and_then(|rest| rest.split('/').next()).expect("an address");
+    wait::until(name, async || {
+        let page = ask(address, "GET /metrics", "", b"").await.body;
+        let value = page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+        value.is_some_and(is_expected).then_some(()).ok_or(page)
+    })
+    .await;
+}
+
+/// The `bases` or `ranges` of all of the group's histories.
+fn listed(fixture: &Fixture, group: &str, field: &str) -> Vec<Value> {
+    let list = fixture.json("backup list ARCHIVE");
+    let histories = list["groups"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter(|row| row["name"] == format!("test/{group}"));
+    histories.flat_map(|history| history[field].as_array().expect("a list").clone()).collect()
+}
+
+async fn submit(fixture: &Fixture, group: &str, command: &str) -> u64 {
+    fixture.cluster.submit(group, command).await.position.expect("a position").index
+}
+
+/// Submits a command, and waits until it is restorable.
+async fn archive(fixture: &Fixture, group: &str, command: &str) {
+    let index = submit(fixture, group, command).await;
+    wait::until(&format!("{group} is archived up to {index}"), async || {
+        let ranges = listed(fixture, group, "ranges");
+        let is_covered = ranges.last().is_some_and(|range| range["last_index"].as_u64() >= Some(index));
+        is_covered.then_some(()).ok_or(format!("{ranges:?}"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_stays_complete_through_a_store_outage_a_kill_and_a_stop() {
+    let fixture = fixture(1, SHORT_LOGS).await;
+    fixture.fails("backup run ARCHIVE --cluster --keep 0s", "must be between");
+    fixture.fails("backup run ARCHIVE test/missing", "GROUP_NOT_FOUND");
+    let service = start(&fixture, LOG_ONLY).await;
+    let rules = include_str!("../../../../../observability/alerts.yml");
+    let words = rules.split(|character: char| !character.is_ascii_lowercase() && character != '_');
+    for name in words.filter(|word| word.starts_with("quorate_backup_")) {
+        metric(&service, name, |value| value >= 0.0).await;
+    }
+    fixture.cluster.create("late", "counter").await;
+    archive(&fixture, "late", "add 1").await;
+    let idle = fixture.objects("/count/");
+
+    // A file in place of its directory makes the log unwritable, while snapshots would compact it.
+    archive(&fixture, "pairs", "put key 0").await;
+    let object = fixture.objects("/pairs/").into_iter().find(|path| path.iter().any(|part| part == "log"));
+    let directory = object.expect("a log object").parent().expect("a directory").to_owned();
+    fs::rename(&directory, fixture.path("moved")).expect("a rename");
+    fs::write(&directory, "").expect("a file");
+    for number in 0..100 {
+        submit(&fixture, "pairs", &format!("put key {number}")).await;
+    }
+    metric(&service, "quorate_backup_failures_total", |failures| failures > 0.0).await;
+    metric(&service, "quorate_backup_lag_seconds", |lag| lag > 1.0).await;
+    fs::remove_file(&directory).expect("a file");
+    fs::create_dir_all(&directory).expect("a directory");
+    for file in super::files_under(&fixture.path("moved")) {
+        fs::rename(&file, directory.join(file.file_name().expect("a name"))).expect("a rename");
+    }
+    metric(&service, "quorate_backup_lag_seconds", |lag| lag < 1.0).await;
+    // The two entries of one digest comparison may each add a log object and a mark.
+    assert!(fixture.objects("/count/").len() <= idle.len() + 4, "polling an idle group causes no writes");
+
+    service.kill();
+    submit(&fixture, "pairs", "put key while-down").await;
+    // After its first poll, only the final flush archives anything.
+    let service = fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY}"));
+    logged(&service, "completed a backup", 1).await;
+    submit(&fixture, "pairs", "put key last").await;
+    submit(&fixture, "late", "add 6").await;
+    fixture.ok("group delete test/late");
+    stop(service).await;
+    assert_eq!(["bases", "ranges"].map(|field| listed(&fixture, "pairs", field).len()), [1, 1]);
+    assert_eq!(fixture.ok("replay ARCHIVE test/pairs --query 'get key'"), "last");
+    assert_eq!(fixture.ok("replay ARCHIVE test/late --query get"), "7");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
+    let fixture = fixture(1, &format!("{SHORT_LOGS}[backups]\nexport_bytes_per_second_max = 0\n")).await;
+    let index =
+        fixture.json("backup create ARCHIVE test/pairs")["groups"][0]["index"].as_u64().expect("an index");
+    fixture.cluster.outgrow_log("pairs", index + 1, |number| format!("put key {number}")).await;
+    let service = start(&fixture, LOG_ONLY).await;
+    archive(&fixture, "pairs", "put key after-gap").await;
+    metric(&service, "quorate_backup_gaps_total", |gaps| gaps == 1.0).await;
+    assert_eq!(listed(&fixture, "pairs", "ranges").len(), 2);
+    stop(service).await;
+
+    // This backlog needs more than one log object.
+    for number in 0..120 {
+        submit(&fixture, "pairs", &format!("put key{number} {}", "x".repeat(50_000))).await;
+    }
+    stop(start(&fixture, LOG_ONLY).await).await;
+    assert_eq!(listed(&fixture, "pairs", "ranges").len(), 2);
+
+    // At this rate, the export takes over a minute.
+    fixture.cluster.node(1).reconfigure("second_max = 0", "second_max = 65536");
+    fixture.ok("node reload 1");
+    let service =
+        fixture.spawn("backup run ARCHIVE test/pairs --continuous --every 1s --poll-interval 100ms");
+    logged(&service, "started a base", 1).await;
+    archive(&fixture, "pairs", "put key during-base").await;
+    stop(service).await;
+    assert_eq!(listed(&fixture, "pairs", "bases").len(), 2, "the third base is unfinished");
+    fixture.ok("backup verify ARCHIVE");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
+    let mut fixture = fixture(3, "").await;
+    fixture.cluster.hand_to("count", 3).await;
+    // Without a catalog in the archive, only the log can bring the new plugin.
+    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY}"));
+    logged(&service, "completed a backup", 1).await;
+    let plugin = fs::read(component("second-counter")).expect("the plugin is built");
+    fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");
+    fixture.ok("group upgrade test/count test/counter@2 --timeout 60s");
+    fixture.cluster.node_mut(3).kill();
+    archive(&fixture, "count", "add 1").await;
+    assert_eq!((fixture.objects("/plugins/").len(), listed(&fixture, "count", "bases").len()), (2, 1));
+
+    fixture.cluster.node_mut(2).kill();
+    let options = format!(
+        "--survivors 1 --i-know-that-data-may-be-lost --server {}",
+        fixture.cluster.node(1).address()
+    );
+    for group in ["quorate/catalog", "test/count"] {
+        wait::until("the group is recovered", async || {
+            let output = fixture.run(&format!("group recover {group} {options}"));
+            (output.code == 0).then_some(()).ok_or(output.stderr)
+        })
+        .await;
+    }
+    archive(&fixture, "count", "add 2").await;
+    stop(service).await;
+    assert_eq!(fixture.json("backup list ARCHIVE")["groups"][1]["epoch"], 1);
+    assert_eq!(fixture.ok("replay ARCHIVE test/count --query get"), "3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_deletes_old_bases_and_keeps_the_newest() {
+    let fixture = fixture(1, "").await;
+    let service = start(&fixture, "--every 1s --keep 1s").await;
+    archive(&fixture, "pairs", "put key new").await;
+    wait::until("the old base has expired", async || {
+        let bases = listed(&fixture, "pairs", "bases");
+        (bases.len() == 1).then_some(()).ok_or(format!("{bases:?}"))
+    })
+    .await;
+    stop(service).await;
+    assert_eq!(listed(&fixture, "count", "bases").len(), 1);
+    assert_eq!(fixture.ok("replay ARCHIVE test/pairs --query 'get key'"), "new");
+    fixture.ok("backup verify ARCHIVE");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_tenant_is_restored_from_the_time_that_the_refusal_names() {
+    let fixture = fixture(1, "").await;
+    fixture.ok("tenant create test");
+    submit(&fixture, "pairs", "put key kept").await;
+    fixture.ok("backup create ARCHIVE --tenant test");
+    fixture.ok("group delete test/count --purge");
+    let service = fixture.spawn(&format!("backup run ARCHIVE --tenant test --poll-interval 5min {LOG_ONLY}"));
+    logged(&service, "completed a backup", 1).await;
+    fixture.ok("tenant delete test --yes");
+    stop(service).await;
+
+    let refusal = fixture.fails("backup restore ARCHIVE --tenant test", "BACKUP_NOT_FOUND");
+    let time = refusal.split_whitespace().skip_while(|word| *word != "--before").nth(1).expect("a time");
+    fixture.fails(&format!("backup restore ARCHIVE --tenant test --at {time}"), "--before");
+    let report = fixture.json(&format!("backup restore ARCHIVE --tenant test --before {time}"));
+    assert!(report["warnings"].to_string().contains("test/count is omitted"), "{report}");
+    assert_eq!(fixture.ok("query test/pairs 'get key'"), "kept");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_archives_new_tokens() {
+    let (source, mut target) = (Fixture::start(1).await, Fixture::start(1).await);
+    source.ok("token create first --role admin --out first.token");
+    let service = start(&source, "--every 100years").await;
+    source.ok("token create second --role admin --out second.token");
+    stop(service).await;
+    target.archive_arguments.clone_from(&source.archive_arguments);
+    let report = target.json("backup restore ARCHIVE --cluster --tokens --admin-token-out admin.token");
+    assert_eq!(report["tokens"]["count"], 2);
+}

@@ -1,0 +1,93 @@
+//! Compares archived entries, replayed states and imported groups with the history that the cluster committed.
+
+use super::{
+    Checks, Invariant, Numbers,
+    model::{Model, numbers_fingerprint},
+};
+use crate::machine::with_digest;
+use quorate_backup_plan::HistoryId;
+use quorate_catalog::Group;
+use quorate_consensus::{LogEntry, LogPoint};
+use quorate_replica::ports::AppliedPoint;
+use quorate_types::{GroupId, MachineKind};
+
+/// Parses a state in the format of an export, without the product's code.
+pub(crate) fn exported_numbers(kind: MachineKind, mut bytes: &[u8]) -> Option<Numbers> {
+    let mut fields = Vec::new();
+    match kind {
+        MachineKind::Memory => fields.extend(str::from_utf8(bytes).ok()?.split_whitespace()),
+        MachineKind::Store => {
+            while !bytes.is_empty() {
+                let (length, rest) = bytes.split_first_chunk()?;
+                let (field, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+                fields.push(str::from_utf8(field).ok()?);
+                bytes = rest;
+            }
+        }
+    }
+    fields.chunks(2).map(|pair| Some((pair[0].to_owned(), pair.get(1)?.parse().ok()?))).collect()
+}
+
+impl Checks {
+    /// Checks that these entries are committed, and belong to this history.
+    pub(crate) fn archived(&mut self, history: &HistoryId, entries: &[LogEntry]) {
+        self.check(history.group, |checks| {
+            for entry in entries {
+                let term = *checks.archived_terms.entry((history.epoch, entry.index)).or_insert(entry.term);
+                let problem = match checks.reference.in_any_epoch(entry.point()) {
+                    None if checks.committed.contains(entry.point()) && term == entry.term => continue,
+                    None => "is not committed",
+                    Some(applied) if applied.point.configuration.epoch > history.epoch => {
+                        "belongs to a later epoch"
+                    }
+                    Some(_) if term != entry.term => "conflicts with another archived entry",
+                    Some(_) => continue,
+                };
+                let what =
+                    format!("{:?} is archived in epoch {}, but {problem}", entry.point(), history.epoch);
+                return Err((Invariant::OneHistory, what));
+            }
+            Ok(())
+        });
+    }
+
+    /// Compares a replayed point, and optionally the state there, with the model.
+    pub(crate) fn compare_replayed(
+        &self,
+        group: GroupId,
+        point: &AppliedPoint,
+        numbers: Option<&Numbers>,
+    ) -> Result<(), String> {
+        let (index, term) = (point.index, point.term);
+        let known = self
+            .groups
+            .get(&group)
+            .and_then(|checks| checks.reference.in_any_epoch(LogPoint { index, term }));
+        let expected = match known {
+            Some(known) if known.point == *point => known.state,
+            Some(known) => {
+                return Err(format!("the replay reaches {point:?}, but the cluster had {:?}", known.point));
+            }
+            None if index == AppliedPoint::FIRST => Model::default().fingerprint(),
+            None => return Err(format!("no replica applied entry {index} of term {term}")),
+        };
+        match numbers {
+            Some(numbers)
+                if numbers_fingerprint(numbers.iter().map(|(name, number)| (name.as_str(), *number)))
+                    != expected =>
+            {
+                Err(format!("the state at index {index} differs from the model: {numbers:?}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Starts the model of an imported group, so that all other checks apply to it.
+    pub(crate) fn imported(&mut self, group: &Group, point: AppliedPoint, numbers: &Numbers, voters: usize) {
+        let version = with_digest(group.initial_plugin).map_or(0, |(_, version)| version);
+        let checks = self.groups.entry(group.id).or_default();
+        checks.requested_voters = voters;
+        checks.committed.begin_after(&point);
+        checks.reference.begin_at(Model::imported(numbers, version, point.time_ms), point);
+    }
+}

@@ -1,0 +1,191 @@
+//! Serves exports, log cursors and uploads, in place of `host/runtime/src/{backups,imports}`.
+
+use super::Local;
+use crate::{
+    archive::{State, TIME_SCALE},
+    checks::Invariant,
+    cluster::Simulation,
+    disk::{WrittenSnapshot, lock},
+    planted::Bug,
+};
+use bytes::Bytes;
+use quorate_backup_plan::{
+    HistoryId,
+    follow::{Position, Report},
+};
+use quorate_catalog::Group;
+use quorate_consensus::{Configuration, LogEntry};
+use quorate_node::{
+    backup::{Continuation, Cursor, Gap, ReplicaLog},
+    importing::first_snapshot,
+};
+use quorate_replica::{
+    portable::{PairFramer, PairReader, encode_header},
+    ports::{AppliedPoint, Poison, SnapshotHeader, SnapshotInfo, SnapshotTail},
+    replayer::ReplayIdentity,
+};
+use quorate_types::{GroupId, GroupSettings, MachineKind, NodeId};
+use std::{error::Error, ops::RangeInclusive, sync::Arc};
+
+/// Small enough that pieces end within keys, values and their lengths.
+const UPLOAD_PIECE_BYTES: usize = 7;
+
+/// A state at `start`, and the entries that lead from there to `end`.
+pub(crate) struct Export {
+    pub(crate) identity: ReplayIdentity,
+    pub(crate) header: Bytes,
+    /// `None` for a memory machine without a snapshot.
+    pub(crate) state: Option<Bytes>,
+    pub(crate) start: Position,
+    pub(crate) entries: Vec<LogEntry>,
+    pub(crate) end: Position,
+}
+
+fn position(point: &AppliedPoint) -> Position {
+    Position { index: point.index, term: point.term, time_ms: point.time_ms * TIME_SCALE }
+}
+
+impl Simulation {
+    /// A replica that responds to backup clients. The model cannot vouch for a corrupted or fenced one.
+    fn backup_source(&mut self, id: NodeId, group: GroupId) -> Option<&mut Local> {
+        let responds = self.node(id).suspended_until.is_none() && !self.is_excused(id, group);
+        self.local(id, group).filter(|local| responds && local.applied().index > 0)
+    }
+
+    /// Exports a replica as it is, like `--local`, so the export may be older than earlier ones.
+    pub(crate) fn export(&mut self, id: NodeId, history: &HistoryId) -> Option<Export> {
+        let catalog = self.known_catalog(id);
+        let group = catalog.group(history.group)?;
+        let local = self
+            .backup_source(id, group.id)
+            .filter(|local| local.applied().configuration.epoch == history.epoch)?;
+        let (header, state) = base_of(local, group)?;
+        let (start, end) = (position(&header.point), position(local.applied()));
+        let entries = self.read_log(id, group.id, start.index + 1..=end.index, usize::MAX);
+        let initial_settings = GroupSettings::clone(&group.initial_settings());
+        let identity =
+            ReplayIdentity { group: group.info(), initial_plugin: group.initial_plugin, initial_settings };
+        let is_complete = start.index + entries.len() as u64 == end.index;
+        is_complete.then(|| Export { identity, header: encode_header(&header), state, start, entries, end })
+    }
+
+    /// Answers a cursor with the replica's position, and the indexes of any entries that follow `stored`.
+    pub(crate) fn follow(
+        &mut self,
+        id: NodeId,
+        history: &HistoryId,
+        stored: Option<Position>,
+    ) -> Result<(Report, Option<RangeInclusive<u64>>), Gap> {
+        let is_current = self.status(id, history.group).is_some_and(|status| status.leader.is_some());
+        let local = self.backup_source(id, history.group).ok_or(Gap::NoReplica)?;
+        let applied = Cursor::from(local.applied());
+        let is_leader = local.leads() && local.term == applied.term;
+        let report = Report {
+            node: id,
+            epoch: applied.epoch,
+            applied: position(local.applied()),
+            is_current,
+            is_leader,
+        };
+        let Some(Position { index, term, .. }) = stored else { return Ok((report, None)) };
+        let log = lock(self.node(id).disk.log(history.group).ok_or(Gap::NoReplica)?);
+        let extent = ReplicaLog { truncated: log.truncated, applied, last_index: log.last().index };
+        let term_at = |index| log.entries.get(&index).map(|entry| entry.term).ok_or(Gap::NoReplica);
+        match extent.after(Cursor { epoch: history.epoch, index, term }, term_at) {
+            Continuation::Nothing => Ok((report, None)),
+            Continuation::Entries(indexes) => Ok((report, Some(indexes))),
+            Continuation::Gap(gap) => Err(gap),
+        }
+    }
+
+    pub(crate) fn read_log(
+        &self,
+        id: NodeId,
+        group: GroupId,
+        indexes: RangeInclusive<u64>,
+        bytes_max: usize,
+    ) -> Vec<LogEntry> {
+        let (first, last) = indexes.into_inner();
+        self.nodes[&id].disk.log(group).map(|log| lock(log).read(first, last, bytes_max)).unwrap_or_default()
+    }
+
+    /// Writes the first snapshot of an import, and returns its point. Returns `None` if the node is not ready.
+    /// Only a planted bug passes a `tail`.
+    pub(crate) fn upload(
+        &mut self,
+        group: &Group,
+        state: &State,
+        tail: Option<&SnapshotTail>,
+    ) -> Option<AppliedPoint> {
+        let founder = group.founders.first()?;
+        let node = self.node(founder.node);
+        if node.running.is_none() || !node.disk.holds(group.id, founder.replica) {
+            return None;
+        }
+        let mut snapshot = match imported_snapshot(&self.with_planted_origin(group), state) {
+            Ok(snapshot) => snapshot,
+            Err(error) => {
+                self.checks
+                    .violate(Invariant::Restorable, format!("{} refuses its state: {error}", group.name));
+                return None;
+            }
+        };
+        let point = snapshot.info.header.point.clone();
+        snapshot.info.header.tail = tail.cloned().map(|mut tail| {
+            tail.saved.index += point.index - state.summary.index;
+            Box::new(tail)
+        });
+        self.node(founder.node).disk.folder(group.id, founder.replica).snapshots.place(snapshot);
+        Some(point)
+    }
+
+    /// The group's record, which a planted bug changes to continue the source's indexes and terms.
+    pub(crate) fn with_planted_origin(&self, group: &Group) -> Group {
+        let mut group = group.clone();
+        if let Some(origin) =
+            group.origin.as_mut().filter(|_| self.settings.bug == Some(Bug::KeepSourceIndex))
+        {
+            let origin = Arc::make_mut(origin);
+            (origin.index, origin.term) = (origin.source.index + 1, origin.source.term + 1);
+        }
+        group
+    }
+}
+
+/// A store machine's current state, or a memory machine's newest snapshot or the start of its log.
+fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes>)> {
+    if group.kind == MachineKind::Store {
+        let mut pairs = PairReader::new(local.replica().state_now().ok()??.into_stream());
+        let mut bytes = Vec::new();
+        while let Some(piece) = pairs.next_piece().ok()? {
+            bytes.extend_from_slice(&piece);
+        }
+        return Some((pairs.header().clone(), Some(bytes.into())));
+    }
+    if let Some(SnapshotInfo { header, .. }) = local.snapshots.latest() {
+        let content = local.snapshots.get(header.point.index)?.content;
+        return Some((header, Some(content)));
+    }
+    let poison = Poison::freezing_after(group.freeze_after_traps);
+    let point = AppliedPoint { poison, ..AppliedPoint::initial(Configuration::new(group.founders.clone())) };
+    let state_version = local.replica().plugin().state_version();
+    Some((
+        SnapshotHeader { point, kind: group.kind, plugin: group.initial_plugin, state_version, tail: None },
+        None,
+    ))
+}
+
+fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Box<dyn Error>> {
+    let timers: Vec<_> = state.summary.timers.iter().collect();
+    let header = first_snapshot(group, state.summary.state_version, &timers)?;
+    let mut content = state.bytes.clone();
+    if group.kind == MachineKind::Store {
+        let (mut framer, mut pieces) = (PairFramer::within(&group.limits), Vec::new());
+        for piece in content.chunks(UPLOAD_PIECE_BYTES) {
+            pieces.extend(framer.push(piece)?);
+        }
+        pieces.extend(framer.finish()?);
+        content = pieces.concat().into();
+    }
+    Ok(WrittenSnapshot { info: SnapshotInfo { header, bytes: content.len() as u64 }, content })
+}
