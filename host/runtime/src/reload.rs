@@ -63,7 +63,7 @@ pub struct Reloader {
 
 crate::thread_safety::threads_share!(Reloader { source, targets });
 
-/// The parts that keep their own copy of a limit. All others read [`LiveConfig`](crate::LiveConfig).
+/// The parts that keep their own copy of a limit. All others read [`LiveConfig`].
 pub(crate) struct ReloadTargets {
     pub(crate) config: LiveConfig,
     pub(crate) inbox: Arc<ShardInbox>,
