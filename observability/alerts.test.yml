@@ -110,6 +110,8 @@ tests:
       - { series: 'quorate_disk_size_bytes{instance="one"}', values: "100x31" }
       - { series: 'quorate_clock_offset_seconds{instance="one"}', values: "0 -2x30" }
       - { series: 'quorate_groups_frozen{instance="one"}', values: "0 4x30" }
+      - { series: 'quorate_groups_stream_nearly_full{instance="one"}', values: "0 2x30" }
+      - { series: 'quorate_groups_idempotency_nearly_full{instance="one"}', values: "0 2x30" }
       - { series: 'quorate_groups_without_snapshot{instance="one"}', values: "0 6x30" }
       - { series: 'process_open_fds{job="quorate",instance="one"}', values: "10 95x30" }
       - { series: 'process_max_fds{job="quorate",instance="one"}', values: "100x31" }
@@ -172,6 +174,22 @@ tests:
             exp_annotations:
               summary: "4 groups led by one are frozen and refuse commands"
               runbook: docs/operate/alerts.md#quorategroupsfrozen
+      - { alertname: QuorateStreamNearlyFull, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateStreamNearlyFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "2 groups led by one are running out of space for unacknowledged events"
+              runbook: docs/operate/alerts.md#quoratestreamnearlyfull
+      - { alertname: QuorateIdempotencyKeysNearlyFull, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateIdempotencyKeysNearlyFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "2 groups led by one are running out of space for idempotency keys"
+              runbook: docs/operate/alerts.md#quorateidempotencykeysnearlyfull
       - { alertname: QuorateSnapshotsFail, eval_time: 15m, exp_alerts: [] }
       - alertname: QuorateSnapshotsFail
         eval_time: 17m

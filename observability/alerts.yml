@@ -106,6 +106,22 @@ groups:
         annotations:
           summary: "{{ $value }} groups led by {{ $labels.instance }} are frozen and refuse commands"
           runbook: docs/operate/alerts.md#quorategroupsfrozen
+      - alert: QuorateStreamNearlyFull
+        expr: quorate_groups_stream_nearly_full > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} groups led by {{ $labels.instance }} are running out of space for unacknowledged events"
+          runbook: docs/operate/alerts.md#quoratestreamnearlyfull
+      - alert: QuorateIdempotencyKeysNearlyFull
+        expr: quorate_groups_idempotency_nearly_full > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} groups led by {{ $labels.instance }} are running out of space for idempotency keys"
+          runbook: docs/operate/alerts.md#quorateidempotencykeysnearlyfull
       - alert: QuoratePluginTraps
         expr: sum by (cause) (rate(quorate_plugin_traps_total{call=~"command|timer",cause!="entry_full"}[10m])) > 0.01
         for: 15m

@@ -1,24 +1,8 @@
-//! Converts and checks group limits.
+//! Overrides the limits of a restored group.
 
 use crate::{BackupError, Result};
-use quorate_proto::{errors, v1};
-use quorate_types::{GroupLimits, GroupSettings, SettingsEdit, with_group_limits};
-
-/// Absent limits get their defaults.
-pub(crate) fn from_wire(limits: &v1::GroupLimits) -> GroupLimits {
-    let default = GroupLimits::default();
-    macro_rules! convert {
-        ($($name:ident),*) => { GroupLimits { $($name: limits.$name.unwrap_or(default.$name)),* } };
-    }
-    with_group_limits!(convert)
-}
-
-pub(crate) fn to_wire(limits: &GroupLimits) -> v1::GroupLimits {
-    macro_rules! convert {
-        ($($name:ident),*) => { v1::GroupLimits { $($name: Some(limits.$name)),* } };
-    }
-    with_group_limits!(convert)
-}
+use quorate_proto::errors;
+use quorate_types::{GroupSettings, SettingsEdit};
 
 /// Applies a user's overrides. Fails with `INVALID_ARGUMENT` if the resulting limits are invalid.
 pub(crate) fn overridden(settings: &GroupSettings, overrides: &SettingsEdit) -> Result<GroupSettings> {

@@ -4,13 +4,15 @@ use crate::{
     connections::Connection,
     credentials::Authorized,
     failed::{Failed, Failure},
+    reason,
     retry::{Next, Repeat, Route, waited_to_the_end},
     seldom::seldom,
 };
 use futures::future::select_all;
 use quorate_proto::v1::{
     access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
-    groups_client::GroupsClient, nodes_client::NodesClient, plugins_client::PluginsClient,
+    consumers_client::ConsumersClient, groups_client::GroupsClient, nodes_client::NodesClient,
+    plugins_client::PluginsClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -23,6 +25,10 @@ use tonic::{Request, metadata::MetadataValue};
 /// While nodes say nothing, a call that may be repeated is made so often at least within its deadline.
 const ATTEMPTS_MIN: u32 = 4;
 
+/// A retry may take this multiple of the time that its call has used. The first attempt thus leaves a silent node early,
+/// and a slow request still completes.
+const ATTEMPT_GROWTH_FACTOR: u32 = 3;
+
 /// What a call is about.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
@@ -32,6 +38,8 @@ pub(crate) struct Call<'a> {
     pub(crate) leader_only: bool,
     pub(crate) repeat: Repeat,
     pub(crate) deadline: Duration,
+    /// Whether a command that did not run because its log entry was full is sent again.
+    pub(crate) retries_entry_full: bool,
 }
 
 /// The first attempt of a call, which is on its way already.
@@ -96,6 +104,11 @@ impl Attempt {
 
     pub(crate) fn commands(&self) -> CommandsClient<Authorized> {
         CommandsClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
+    }
+
+    pub(crate) fn consumers(&self) -> ConsumersClient<Authorized> {
+        ConsumersClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
@@ -214,6 +227,11 @@ impl Client {
                 let fair = call.deadline / ATTEMPTS_MIN;
                 time_left.min(fair.max(self.config().attempt_time_min))
             }
+            Repeat::Deduplicated | Repeat::Redundant => {
+                let grown = call.deadline.saturating_sub(time_left).saturating_mul(ATTEMPT_GROWTH_FACTOR);
+                let shortest = self.config().attempt_time_min.saturating_mul(ATTEMPTS_MIN);
+                time_left.min(grown.max(self.patience(call)).max(shortest))
+            }
             Repeat::Once | Repeat::Read | Repeat::Harmless => time_left,
         }
     }
@@ -255,6 +273,14 @@ impl Client {
                 Ok(answer) => {
                     route.succeeded(&address, call.leader_only);
                     return Ok(answer);
+                }
+                // The node has used up the time of this attempt, but the call has more.
+                Err(Failed::Told(error))
+                    if error.reason == reason::DEADLINE_EXCEEDED
+                        && matches!(call.repeat, Repeat::Deduplicated | Repeat::Redundant)
+                        && self.attempt_time(call, given) < given.min(now.elapsed() * 2) =>
+                {
+                    Failed::Unsent(error)
                 }
                 Err(failed) => failed,
             };
@@ -310,7 +336,11 @@ impl Client {
             error = seldom(|| self.frozen(address)), if call.repeat == Repeat::Harmless => Err(Failed::Lost(error)),
         };
         answered.inspect_err(|failed| {
-            if !matches!(failed, Failed::Told(_)) {
+            // An open stream keeps the token that it was opened with.
+            let has_old_token = |error: &ClientError| {
+                error.reason == reason::TOKEN_INVALID && self.connections().credentials().has_source()
+            };
+            if !matches!(failed, Failed::Told(error) if !has_old_token(error)) {
                 self.connections().forget(address, &connection);
             }
         })

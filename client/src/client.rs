@@ -1,6 +1,7 @@
 use crate::{
     ClientConfig, ClientError,
     connections::{Connection, Connections, normal},
+    group::SharedSessions,
     leaders::Leaders,
 };
 use quorate_types::TraceContext;
@@ -22,6 +23,7 @@ pub struct Client {
     config: Arc<ClientConfig>,
     connections: Arc<Connections>,
     leaders: Arc<Leaders>,
+    sessions: Arc<SharedSessions>,
     /// The address that calls begin with.
     turn: Arc<AtomicUsize>,
     /// The place in a trace from which it calls.
@@ -112,6 +114,15 @@ impl Client {
         self.connections.replace_token(token)
     }
 
+    /// Makes this client and all its clones obtain their token from `source`, until [`Client::replace_token`] is called.
+    ///
+    /// `source` runs for every gRPC call or stream, and again after a node has refused the token, so it should return a
+    /// cached value without blocking. Surrounding whitespace is ignored. A malformed token fails the call with
+    /// `INVALID_ARGUMENT`.
+    pub fn set_token_source(&self, source: impl Fn() -> String + Send + Sync + 'static) {
+        self.connections.set_token_source(Arc::new(source));
+    }
+
     /// The same client, once a node can be reached.
     async fn connected(self) -> Result<Self, ClientError> {
         let mut last = None;
@@ -150,6 +161,7 @@ impl Client {
             config: Arc::new(config),
             connections: Arc::default(),
             leaders: Arc::default(),
+            sessions: Arc::default(),
             turn: Arc::default(),
             trace: None,
         })
@@ -194,6 +206,13 @@ impl Client {
         Self { addresses: [address.to_owned()].into(), turn: Arc::default(), ..self.clone() }
     }
 
+    /// A clone that tries the node after `address` first, even if `address` is a known leader.
+    pub(crate) fn starting_after(&self, address: &str) -> Self {
+        let position = self.addresses.iter().position(|known| known == address);
+        let turn = position.map_or_else(|| self.first_turn(), |position| position + 1);
+        Self { leaders: Arc::default(), turn: Arc::new(turn.into()), ..self.clone() }
+    }
+
     /// Returns the node addresses that the client was created with, normalized to `host:port` and deduplicated.
     #[must_use]
     pub fn addresses(&self) -> &[String] {
@@ -222,6 +241,10 @@ impl Client {
 
     pub(crate) fn connections(&self) -> &Connections {
         &self.connections
+    }
+
+    pub(crate) fn sessions(&self) -> &SharedSessions {
+        &self.sessions
     }
 
     pub(crate) fn leaders(&self) -> &Leaders {

@@ -5,15 +5,19 @@ use quorate_proto::v1::{QueryRequest, SubmitRequest};
 impl Client {
     /// Submits a command to `group` (`tenant/name`) and waits until it is applied.
     ///
-    /// The command is applied at most once. It is not retried after a lost response; for that, use a
-    /// [`Session`](crate::Session).
+    /// The command is applied at most once. It is not retried after a lost response; for that, use
+    /// [`GroupHandle::submit`](crate::GroupHandle::submit).
     ///
     /// # Errors
     /// If [`ClientError::outcome_unknown`] returns `true`, the command may have been applied, or may be applied later.
     /// After any other error, the command was not applied and will not be.
     pub async fn submit(&self, group: &str, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = command.into();
-        let request = || SubmitRequest { group: group.to_owned(), command: command.clone(), ticket: None };
+        let request = || SubmitRequest {
+            group: group.to_owned(),
+            command: command.clone(),
+            ..SubmitRequest::default()
+        };
         self.ask(self.at_leader(group, Repeat::Once), request).await?.try_into()
     }
 
@@ -40,10 +44,16 @@ impl Client {
     }
 
     pub(crate) fn at_leader<'a>(&self, group: &'a str, repeat: Repeat) -> Call<'a> {
-        Call { group: Some(group), leader_only: true, repeat, deadline: self.config().deadline }
+        Call { group: Some(group), leader_only: true, ..self.anywhere(repeat) }
     }
 
     pub(crate) fn anywhere(&self, repeat: Repeat) -> Call<'static> {
-        Call { group: None, leader_only: false, repeat, deadline: self.config().deadline }
+        Call {
+            group: None,
+            leader_only: false,
+            repeat,
+            deadline: self.config().deadline,
+            retries_entry_full: false,
+        }
     }
 }

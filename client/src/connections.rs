@@ -1,9 +1,10 @@
 use crate::{
     ClientConfig, ClientError,
     batch::Batches,
-    credentials::{Authorized, Credentials},
+    credentials::{Authorized, Credentials, TokenSource},
     error::{describe, innermost},
     heard::Heard,
+    key_support::KeySupport,
     seldom::seldom,
 };
 use quorate_tls::{Authorities, Connector, is_certificate_refused};
@@ -17,6 +18,9 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
+/// The flow-control window of an ordinary connection, in bytes. Each stream buffers at most 2 MiB. With the default of
+/// 5 MiB, three unread watches would block all other calls, including their own acknowledgements.
+const CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 /// The flow-control window of one transfer, in bytes.
 const TRANSFER_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// The number of unread transfers that fit into the window of their connection.
@@ -36,6 +40,7 @@ pub(crate) struct Connections {
     transfers: Mutex<FxHashMap<String, Authorized>>,
     /// What is shown with every call.
     credentials: Credentials,
+    pub(crate) key_support: KeySupport,
 }
 
 /// A connection to a node.
@@ -186,6 +191,17 @@ impl Connections {
         Ok(())
     }
 
+    /// Like [`Self::replace_token`], with a callback.
+    pub(crate) fn set_token_source(&self, source: TokenSource) {
+        self.credentials.set_source(source);
+        self.transfers().clear();
+        self.known().clear();
+    }
+
+    pub(crate) fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
     /// Connections from now on are over TLS, with nodes that these authorities have certified.
     pub(crate) fn replace_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
         self.credentials.believe(authorities)?;
@@ -201,7 +217,8 @@ impl Connections {
         config: &ClientConfig,
         first_word: Duration,
     ) -> Result<Authorized, ClientError> {
-        self.open_with(address, config, first_word, |endpoint| endpoint).await
+        let tune = |endpoint: Endpoint| endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        self.open_with(address, config, first_word, tune).await
     }
 
     /// The connection for bulk transfers to a node. On the ordinary one, their unread data would block other calls.

@@ -1,21 +1,40 @@
-use crate::ClientError;
+use crate::{ClientError, reason};
 use quorate_tls::Authorities;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::{
+    fmt,
+    sync::{Arc, PoisonError, RwLock},
+};
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataValue},
     service::{Interceptor, interceptor::InterceptedService},
     transport::Channel,
 };
+use tonic_types::{ErrorDetails, StatusExt};
 
 /// A channel that shows the client's token with every call, streams included.
 pub(crate) type Authorized = InterceptedService<Channel, Credentials>;
+
+/// A callback that returns the current token.
+pub(crate) type TokenSource = Arc<dyn Fn() -> String + Send + Sync>;
+
+#[derive(Clone)]
+enum Token {
+    Fixed(MetadataValue<Ascii>),
+    Source(TokenSource),
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Token").finish_non_exhaustive()
+    }
+}
 
 /// What a client shows to say who it is, and whom it believes. Clones share it, so that all have another at
 /// once.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
-    shown: Arc<RwLock<Option<MetadataValue<Ascii>>>>,
+    shown: Arc<RwLock<Option<Token>>>,
     /// The authorities of the nodes; none: they are spoken to without TLS.
     believed: Arc<RwLock<Option<Authorities>>>,
 }
@@ -36,20 +55,53 @@ impl Credentials {
 
     /// Calls from now on show this token.
     pub(crate) fn replace(&self, token: &str) -> Result<(), ClientError> {
-        // The error does not say the text, which is a secret.
-        let text = format!("Bearer {}", token.trim());
-        let mut value: MetadataValue<Ascii> =
-            text.parse().map_err(|_| ClientError::invalid("the token is malformed"))?;
-        value.set_sensitive(true);
-        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(value);
+        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Fixed(bearer(token)?));
         Ok(())
     }
+
+    pub(crate) fn set_source(&self, source: TokenSource) {
+        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Token::Source(source));
+    }
+
+    pub(crate) fn has_source(&self) -> bool {
+        matches!(self.token(), Some(Token::Source(_)))
+    }
+
+    /// The value of the `authorization` header for the next call.
+    pub(crate) fn header(&self) -> Result<Option<MetadataValue<Ascii>>, ClientError> {
+        match self.token() {
+            Some(Token::Fixed(value)) => Ok(Some(value)),
+            Some(Token::Source(source)) => bearer(&source()).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    fn token(&self) -> Option<Token> {
+        self.shown.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// The error omits the token, which is a secret.
+fn bearer(token: &str) -> Result<MetadataValue<Ascii>, ClientError> {
+    let text = format!("Bearer {}", token.trim_start_matches('\u{feff}').trim());
+    let mut value: MetadataValue<Ascii> =
+        text.parse().map_err(|_| ClientError::invalid("the token is malformed"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// Encodes an error as a node would, because an interceptor can only fail with a status.
+fn refusal(error: ClientError) -> Status {
+    let metadata =
+        [(reason::metadata::CAUSE.to_owned(), error.cause), (reason::metadata::CURE.to_owned(), error.cure)];
+    let details = ErrorDetails::with_error_info(error.reason, reason::DOMAIN, metadata);
+    Status::with_error_details(error.code, error.message, details)
 }
 
 impl Interceptor for Credentials {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(value) = &*self.shown.read().unwrap_or_else(PoisonError::into_inner) {
-            request.metadata_mut().insert("authorization", value.clone());
+        if let Some(value) = self.header().map_err(refusal)? {
+            request.metadata_mut().insert("authorization", value);
         }
         Ok(request)
     }

@@ -1,3 +1,4 @@
+use crate::retry::{NOT_READY, UNFIT};
 use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
@@ -23,6 +24,8 @@ pub struct ClientError {
     pub cure: String,
     /// Additional details from the node, as key-value pairs. The map is boxed because most errors have none.
     pub metadata: Box<BTreeMap<String, String>>,
+    /// The call failed between client and node. The reason alone cannot tell: a reset stream is `INTERNAL`.
+    pub(crate) is_of_transport: bool,
 }
 
 impl ClientError {
@@ -34,6 +37,21 @@ impl ClientError {
     #[must_use]
     pub fn outcome_unknown(&self) -> bool {
         self.reason == reason::OUTCOME_UNKNOWN
+    }
+
+    /// Returns `true` if nodes were unreachable, overloaded or unhealthy, so that the same call may succeed later.
+    /// Returns `false` for an [unknown outcome](Self::outcome_unknown).
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        let others = [
+            reason::UNREACHABLE,
+            reason::DEADLINE_EXCEEDED,
+            reason::NOT_LEADER,
+            reason::OVERLOADED,
+            reason::SESSION_WINDOW_FULL,
+        ];
+        self.is_of_transport
+            || NOT_READY.iter().chain(&UNFIT).chain(&others).any(|reason| self.reason == *reason)
     }
 
     /// For how long it is of no use to try again; zero: the node has not said.
@@ -50,6 +68,7 @@ impl ClientError {
             cause: kind.cause.to_owned(),
             cure: kind.remedy.to_owned(),
             metadata: Box::default(),
+            is_of_transport: false,
         }
     }
 
@@ -79,7 +98,7 @@ impl ClientError {
         let mut metadata: Box<BTreeMap<_, _>> = Box::new(metadata.into_iter().collect());
         let cause = metadata.remove(reason::metadata::CAUSE).unwrap_or_default();
         let cure = metadata.remove(reason::metadata::CURE).unwrap_or_default();
-        Self { code, reason, message, cause, cure, metadata }
+        Self { code, reason, message, cause, cure, metadata, is_of_transport: false }
     }
 
     /// The answer to something that may have been done is lost.
@@ -98,6 +117,39 @@ impl ClientError {
             "retry with the same sequence number while the session is open; after it has ended, check \
              the state",
         )
+    }
+
+    /// Replaces the remedy if the outcome is unknown.
+    pub(crate) fn if_unknown(self, remedy: &str) -> Self {
+        if self.outcome_unknown() { Self { cure: remedy.to_owned(), ..self } } else { self }
+    }
+
+    /// Converts a failure to open a session into the error of a command, which was certainly not applied.
+    pub(crate) fn before_submission(self) -> Self {
+        if self.outcome_unknown() {
+            Self::new(errors::DEADLINE_EXCEEDED, "no session could be opened in time")
+        } else {
+            self
+        }
+    }
+
+    pub(crate) fn entry_full() -> Self {
+        Self::new(errors::OVERLOADED, "the command did not run, because its log entry was full").explain(
+            "earlier commands in the entry reached the group's `entry_output_bytes_max`",
+            "try again, or raise the limit with `quorate group set`",
+        )
+    }
+
+    pub(crate) fn unsupported(address: &str, feature: &str) -> Self {
+        Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}")).explain(
+            "the node runs a release before 0.3.0",
+            "upgrade all nodes, and then run `quorate cluster finalize`",
+        )
+    }
+
+    pub(crate) fn closed() -> Self {
+        Self::invalid("the client is closed")
+            .explain("`close` was called on the client or one of its clones", "create a new client")
     }
 
     pub(crate) fn unreachable(address: &str, how: &str) -> Self {
@@ -161,7 +213,13 @@ impl ClientError {
                 Self::unreachable(address, &describe(status))
             }
             Code::Unimplemented => Self::unexpected("the server does not implement this method"),
-            _ => Self { code: status.code(), ..Self::unexpected(&describe(status)) },
+            code => {
+                let is_of_transport = matches!(
+                    code,
+                    Code::Internal | Code::DeadlineExceeded | Code::Aborted | Code::ResourceExhausted
+                );
+                Self { code, is_of_transport, ..Self::unexpected(&describe(status)) }
+            }
         }
     }
 

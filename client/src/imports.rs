@@ -28,16 +28,22 @@ pub struct StateUpload {
 }
 
 impl StateUpload {
+    /// Sends the next bytes of the encoded events, consumers and idempotency keys, of any length. All of the header's
+    /// `tables_bytes` must be sent before the state.
+    ///
+    /// # Errors
+    /// Fails like [`StateUpload::send`].
+    pub async fn send_tables(&mut self, tables: Bytes) -> Result<(), ClientError> {
+        self.send_chunks(tables, Part::Tables).await
+    }
+
     /// Sends the next bytes of the state, of any length. Waits while the node is behind.
     ///
     /// # Errors
     /// Fails if the node has refused the upload, the connection breaks, or the node accepts nothing for five minutes.
-    pub async fn send(&mut self, mut state: Bytes) -> Result<(), ClientError> {
+    pub async fn send(&mut self, state: Bytes) -> Result<(), ClientError> {
         self.sent_bytes += state.len() as u64;
-        while !state.is_empty() {
-            self.send_part(Part::State(state.split_to(state.len().min(CHUNK_BYTES_MAX)))).await?;
-        }
-        Ok(())
+        self.send_chunks(state, Part::State).await
     }
 
     /// Ends the upload, and waits until the state is durable on the node.
@@ -48,6 +54,13 @@ impl StateUpload {
         self.send_part(Part::End(self.sent_bytes)).await?;
         drop(self.parts);
         result_of(&mut self.call).await
+    }
+
+    async fn send_chunks(&mut self, mut bytes: Bytes, part: fn(Bytes) -> Part) -> Result<(), ClientError> {
+        while !bytes.is_empty() {
+            self.send_part(part(bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX)))).await?;
+        }
+        Ok(())
     }
 
     async fn send_part(&mut self, part: Part) -> Result<(), ClientError> {

@@ -5,14 +5,18 @@
 //! use quorate_client::{Client, Consistency, Outcome};
 //!
 //! let client = Client::connect(["10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]).await?;
-//! let submitted = client.submit("acme/counter", "add 3").await?;
+//! let counter = client.group("acme/counter");
+//! let submitted = counter.submit("add 3").await?;
 //! if let Outcome::Reply(reply) = submitted.outcome {
 //!     println!("{reply:?} at index {}", submitted.position.index);
 //! }
-//! let queried = client.query("acme/counter", "get", Consistency::Linearizable).await?;
+//! let queried = counter.query("get", Consistency::Linearizable).await?;
+//! client.close().await;
 //! # drop(queried); Ok(())
 //! # }
 //! ```
+//!
+//! A [`GroupHandle`] applies each command exactly once, resumes watches after failures, and manages consumers.
 //!
 //! # Retries
 //! The client retries a call until its [deadline](ClientConfig::deadline) if the request certainly had no effect:
@@ -25,9 +29,8 @@
 //! Reads and idempotent management calls are also retried after a lost response. Reads are hedged: if one node is slow,
 //! the client sends the request to other nodes as well.
 //!
-//! A command is **not** retried after a lost response, because it may have been applied. The call fails, and
-//! [`ClientError::outcome_unknown`] returns `true`. Use a [`Session`] to retry such commands safely: the group applies
-//! each command of a session at most once, however often it is submitted.
+//! [`GroupHandle::submit`] and a [`Session`] also retry a command after a lost response, because the group deduplicates
+//! it. [`Client::submit`] does **not**: the call fails, and [`ClientError::outcome_unknown`] returns `true`.
 //!
 //! # Errors
 //! A failed call returns a [`ClientError`]. In addition to the errors that each method lists, a call can fail because
@@ -57,9 +60,12 @@ mod credentials;
 mod deletion;
 mod error;
 mod failed;
+mod group;
 mod groups;
 mod heard;
 mod imports;
+mod items;
+mod key_support;
 mod leaders;
 mod nodes;
 mod pipeline;
@@ -72,6 +78,7 @@ mod together;
 mod transfer;
 mod upgrade;
 mod watch;
+mod window;
 
 pub use answer::{Consistency, Outcome, Queried, Submitted};
 pub use audit::{AuditWatch, Audited};
@@ -80,6 +87,7 @@ pub use client::Client;
 pub use config::ClientConfig;
 pub use error::ClientError;
 pub use failed::never_processed;
+pub use group::{Follow, FollowItem, GroupHandle};
 pub use imports::StateUpload;
 pub use pipeline::{Pipeline, Submission};
 pub use plugins::UploadProgress;
@@ -103,11 +111,13 @@ pub use quorate_proto::v1::{
     FollowRequest, FollowResponse, ImportedTimer, LogEntries, LogPosition, PluginIdentity, UploadStateHeader,
     follow_response,
 };
-pub use quorate_proto::v1::{ConfigChange, ReloadNodeResponse};
+pub use quorate_proto::v1::{
+    ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,
+};
 pub use quorate_types::mask_tokens;
 pub use session::{OnceCommand, Session};
 pub use transfer::ResponseStream;
-pub use watch::{Watch, Watched};
+pub use watch::{EventStream, Watch, WatchItem, WatchOptions, WatchStart, Watched};
 
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,10 @@ pub(crate) enum Repeat {
     Read,
     /// Doing it twice is harmless.
     Harmless,
+    /// Like `Harmless`, but normally quick, so a slow first attempt is abandoned.
+    Redundant,
+    /// A command of a group handle, with a ticket or an idempotency key. A slow first attempt is abandoned.
+    Deduplicated,
     /// It must not be done twice.
     Once,
     /// The group does it once, however often it is asked.
@@ -29,8 +33,33 @@ pub(crate) enum Next {
     GiveUp(ClientError),
 }
 
+/// Reasons after which another node, or the same one later, may succeed.
+pub(crate) const NOT_READY: [&str; 6] = [
+    reason::RIGHTS_OUTDATED,
+    reason::GROUP_NOT_READY,
+    reason::NOT_FOUNDED,
+    reason::NO_QUORUM,
+    reason::SHUTTING_DOWN,
+    reason::STORAGE_STALLED,
+];
+
+/// Reasons of a node that is broken or excluded. Another node may succeed, but a short wait does not help.
+pub(crate) const UNFIT: [&str; 7] = [
+    reason::REPLICA_FAILED,
+    reason::QUERY_FAILED,
+    reason::STORAGE_FAILED,
+    reason::STORAGE_FULL,
+    reason::FOLDER_LOST,
+    reason::FOLDER_RUNS_TWICE,
+    reason::NODE_REMOVED,
+];
+
 /// How often in a row a call follows a node's word on who leads before it takes a breath.
 const REDIRECTIONS_MAX: u32 = 3;
+
+/// After this many refusals for a full session, a command of a group handle gives up its sequence number. That number
+/// may be what keeps the group from discarding the replies of later commands.
+const WINDOW_REFUSALS_MAX: u32 = 3;
 
 /// The part of the time of an attempt that is left at most when a node has waited for a majority to the end. Nodes keep
 /// half of it for the answer, and may look for the last time a little before.
@@ -67,6 +96,7 @@ pub(crate) struct Route<'a> {
     may_be_done: bool,
     /// The client's token was refused; another one may have come in its place meanwhile.
     token_refused: bool,
+    window_refusals: u32,
 }
 
 impl<'a> Route<'a> {
@@ -87,6 +117,7 @@ impl<'a> Route<'a> {
             leader_unreached: None,
             may_be_done: matches!(repeat, Repeat::InSession { may_be_done: true }),
             token_refused: false,
+            window_refusals: 0,
         }
     }
 
@@ -160,7 +191,9 @@ impl<'a> Route<'a> {
     /// before whose answer was lost.
     pub(crate) fn in_the_end(&self, error: ClientError) -> ClientError {
         match self.repeat {
-            Repeat::InSession { .. } if self.may_be_done && !error.outcome_unknown() => {
+            Repeat::InSession { .. } | Repeat::Deduplicated
+                if self.may_be_done && !error.outcome_unknown() =>
+            {
                 ClientError::unresolved(&error)
             }
             _ => error,
@@ -183,7 +216,11 @@ impl<'a> Route<'a> {
                         self.client.begin_at(self.turn);
                         Next::GiveUp(ClientError::lost(&error.message))
                     }
-                    Repeat::Read | Repeat::Harmless | Repeat::InSession { .. } => {
+                    Repeat::Read
+                    | Repeat::Harmless
+                    | Repeat::Redundant
+                    | Repeat::Deduplicated
+                    | Repeat::InSession { .. } => {
                         self.may_be_done = true;
                         Next::Retry(self.backoff.wait())
                     }
@@ -207,6 +244,14 @@ impl<'a> Route<'a> {
                     }
                 }
             }
+            reason::SESSION_WINDOW_FULL if self.repeat == Repeat::Deduplicated && !self.may_be_done => {
+                self.window_refusals += 1;
+                if self.window_refusals < WINDOW_REFUSALS_MAX {
+                    Next::Retry(self.backoff.wait().max(error.retry_after()))
+                } else {
+                    Next::GiveUp(error)
+                }
+            }
             // The node is right, only the time is not.
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
                 Next::Retry(self.backoff.wait().max(error.retry_after()))
@@ -214,25 +259,11 @@ impl<'a> Route<'a> {
             reason::TOKEN_INVALID if !mem::replace(&mut self.token_refused, true) => {
                 Next::Retry(Duration::ZERO)
             }
-            reason::RIGHTS_OUTDATED
-            | reason::GROUP_NOT_READY
-            | reason::NOT_FOUNDED
-            | reason::NO_QUORUM
-            | reason::SHUTTING_DOWN
-            // The node hands over what it leads.
-            | reason::STORAGE_STALLED => {
+            reason if NOT_READY.contains(&reason) => {
                 self.elsewhere(address);
                 Next::Retry(self.backoff.wait())
             }
-            // Another node may be in better health, but none of them gets better by waiting.
-            reason::REPLICA_FAILED
-            | reason::QUERY_FAILED
-            | reason::STORAGE_FAILED
-            | reason::STORAGE_FULL
-            // The others have excluded the node.
-            | reason::FOLDER_LOST
-            | reason::FOLDER_RUNS_TWICE
-            | reason::NODE_REMOVED => {
+            reason if UNFIT.contains(&reason) => {
                 self.elsewhere(address);
                 self.unfit += 1;
                 if self.unfit < self.client.addresses().len() {

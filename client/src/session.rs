@@ -1,16 +1,16 @@
 //! Commands that are applied once, however often they are submitted.
 
-use crate::{Client, ClientError, Submitted, attempt::Attempt, retry::Repeat};
+use crate::{
+    Client, ClientError, Submitted,
+    attempt::Attempt,
+    retry::Repeat,
+    window::{Sequence, Window},
+};
 use bytes::Bytes;
 use quorate_proto::v1::{
-    CloseSessionRequest, KeepSessionRequest, OpenSessionRequest, SessionId, SubmitRequest, Ticket,
+    CloseSessionRequest, KeepSessionRequest, OpenSessionRequest, SessionId, SubmitRequest,
 };
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
-use tokio::sync::Notify;
+use std::{sync::Arc, time::Duration};
 
 /// A client's identity within a group, used to deduplicate retries. Created by [`Client::open_session`].
 ///
@@ -29,19 +29,8 @@ pub struct Session {
 struct Shared {
     client: Client,
     group: String,
-    id: SessionId,
     timeout: Duration,
-    commands_max: u64,
-    sequences: Mutex<Sequences>,
-    /// A sequence is done.
-    done: Notify,
-}
-
-#[derive(Debug)]
-struct Sequences {
-    next: u64,
-    /// Those that are not done.
-    pending: BTreeSet<u64>,
+    window: Arc<Window>,
 }
 
 /// A session command that can be resubmitted until its outcome is known. Created by [`Session::command`].
@@ -50,42 +39,9 @@ struct Sequences {
 #[derive(Debug)]
 pub struct OnceCommand {
     shared: Arc<Shared>,
-    sequence: u64,
+    sequence: Sequence,
     command: Bytes,
     may_be_done: bool,
-}
-
-impl Sequences {
-    fn answered_below(&self) -> u64 {
-        self.pending.first().copied().unwrap_or(self.next)
-    }
-
-    /// The next sequence, unless it is too far ahead of what is not done.
-    fn take(&mut self, commands_max: u64) -> Option<u64> {
-        if self.next - self.answered_below() >= commands_max {
-            return None;
-        }
-        let sequence = self.next;
-        self.next += 1;
-        self.pending.insert(sequence);
-        Some(sequence)
-    }
-}
-
-impl Shared {
-    fn sequences(&self) -> MutexGuard<'_, Sequences> {
-        self.sequences.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    async fn take(&self) -> u64 {
-        loop {
-            let done = self.done.notified();
-            if let Some(sequence) = self.sequences().take(self.commands_max) {
-                return sequence;
-            }
-            done.await;
-        }
-    }
 }
 
 impl Client {
@@ -97,24 +53,38 @@ impl Client {
     /// Fails if the group has reached its session limit, or no session can be opened before the deadline.
     pub async fn open_session(&self, group: &str, timeout: Duration) -> Result<Session, ClientError> {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX).max(1);
+        let (window, timeout) = self.open_window(group, timeout_ms, Repeat::Harmless).await?;
+        Ok(Session {
+            shared: Arc::new(Shared { client: self.clone(), group: group.to_owned(), timeout, window }),
+        })
+    }
+
+    /// Opens a session, and returns its window and its timeout.
+    pub(crate) async fn open_window(
+        &self,
+        group: &str,
+        timeout_ms: u64,
+        repeat: Repeat,
+    ) -> Result<(Arc<Window>, Duration), ClientError> {
         let request = OpenSessionRequest { group: group.to_owned(), timeout_ms };
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move { attempt.commands().open_session(request).await }
         };
         // One that was opened by an attempt whose answer is lost ends by itself.
-        let opened = self.call(self.at_leader(group, Repeat::Harmless), run).await?.into_inner();
+        let opened = self.call(self.at_leader(group, repeat), run).await?.into_inner();
         let nothing = || ClientError::unexpected("the node's response contains no session ID");
-        let shared = Shared {
-            client: self.clone(),
-            group: group.to_owned(),
-            id: opened.session.ok_or_else(nothing)?,
-            timeout: Duration::from_millis(opened.timeout_ms),
-            commands_max: opened.commands_max.max(1),
-            sequences: Mutex::new(Sequences { next: 1, pending: BTreeSet::new() }),
-            done: Notify::new(),
+        let window = Window::new(opened.session.ok_or_else(nothing)?, opened.commands_max);
+        Ok((window, Duration::from_millis(opened.timeout_ms)))
+    }
+
+    pub(crate) async fn close_session(&self, group: &str, session: SessionId) -> Result<(), ClientError> {
+        let request = CloseSessionRequest { group: group.to_owned(), session: Some(session) };
+        let run = |attempt: Attempt| {
+            let request = attempt.request(request.clone());
+            async move { attempt.commands().close_session(request).await }
         };
-        Ok(Session { shared: Arc::new(shared) })
+        self.call(self.at_leader(group, Repeat::Harmless), run).await.map(drop)
     }
 }
 
@@ -135,7 +105,7 @@ impl Session {
     /// Waits while the session's window of pending commands is full. The group sets the size of the window, which
     /// starts at the oldest [`OnceCommand`] that has not been dropped.
     pub async fn command(&self, command: impl Into<Bytes>) -> OnceCommand {
-        let sequence = self.shared.take().await;
+        let sequence = self.shared.window.take().await;
         OnceCommand { shared: self.shared.clone(), sequence, command: command.into(), may_be_done: false }
     }
 
@@ -144,9 +114,10 @@ impl Session {
     /// # Errors
     /// Fails if the session has ended, or the leader does not respond before the deadline.
     pub async fn keep_alive(&self) -> Result<(), ClientError> {
-        let Shared { client, group, id, .. } = &*self.shared;
-        let answered_below = self.shared.sequences().answered_below();
-        let request = KeepSessionRequest { group: group.clone(), session: Some(*id), answered_below };
+        let Shared { client, group, window, .. } = &*self.shared;
+        let answered_below = window.answered_below();
+        let request =
+            KeepSessionRequest { group: group.clone(), session: Some(window.session), answered_below };
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move { attempt.commands().keep_session(request).await }
@@ -159,19 +130,15 @@ impl Session {
     /// # Errors
     /// Fails if the leader does not respond before the deadline. The session then expires after its timeout.
     pub async fn close(self) -> Result<(), ClientError> {
-        let Shared { client, group, id, .. } = &*self.shared;
-        let request = CloseSessionRequest { group: group.clone(), session: Some(*id) };
-        let run = |attempt: Attempt| {
-            let request = attempt.request(request.clone());
-            async move { attempt.commands().close_session(request).await }
-        };
-        client.call(client.at_leader(group, Repeat::Harmless), run).await.map(drop)
+        let Shared { client, group, window, .. } = &*self.shared;
+        client.close_session(group, window.session).await
     }
 
     /// Returns the session ID used in logs and tickets: the Raft term in which the session was opened, and its number.
     #[must_use]
     pub fn id(&self) -> (u64, u64) {
-        (self.shared.id.term, self.shared.id.number)
+        let SessionId { term, number } = self.shared.window.session;
+        (term, number)
     }
 
     /// Returns the idle time after which the session expires.
@@ -185,7 +152,7 @@ impl OnceCommand {
     /// Returns the command's sequence number within its session, starting at 1.
     #[must_use]
     pub fn sequence(&self) -> u64 {
-        self.sequence
+        self.sequence.number
     }
 
     /// Submits the command, and retries until its outcome is known or the client's deadline expires.
@@ -196,12 +163,12 @@ impl OnceCommand {
     /// [`ClientError::outcome_unknown`] returns `true` if the outcome could not be determined before the deadline or
     /// the end of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&mut self) -> Result<Submitted, ClientError> {
-        let Shared { client, group, id, .. } = &*self.shared;
-        let (sequence, command) = (self.sequence, self.command.clone());
-        let request = || {
-            let answered_below = self.shared.sequences().answered_below().min(sequence);
-            let ticket = Some(Ticket { session: Some(*id), sequence, answered_below });
-            SubmitRequest { group: group.clone(), command: command.clone(), ticket }
+        let Shared { client, group, .. } = &*self.shared;
+        let request = || SubmitRequest {
+            group: group.clone(),
+            command: self.command.clone(),
+            ticket: Some(self.sequence.ticket()),
+            ..SubmitRequest::default()
         };
         let repeat = Repeat::InSession { may_be_done: self.may_be_done };
         // Whoever drops this on its way does not learn what became of it.
@@ -210,12 +177,5 @@ impl OnceCommand {
         let answered = answered.and_then(Submitted::try_from);
         self.may_be_done = answered.as_ref().is_err_and(ClientError::outcome_unknown);
         answered
-    }
-}
-
-impl Drop for OnceCommand {
-    fn drop(&mut self) {
-        self.shared.sequences().pending.remove(&self.sequence);
-        self.shared.done.notify_waiters();
     }
 }

@@ -9,14 +9,15 @@ use crate::{
     attempt::{Attempt, Begun, Call},
     batch::{Asked, REQUEST_BYTES_MAX},
     failed::Failed,
+    key_support,
     seldom::seldom,
 };
 use quorate_proto::v1::{
-    Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, batched_answer::Result as Answer,
-    outcome,
+    Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, TrapKind,
+    batched_answer::Result as Answer, outcome,
 };
 use tokio::time::Instant;
-use tonic::{Response, Status};
+use tonic::Status;
 
 /// A command or a query.
 pub(crate) trait Request: Sized {
@@ -25,13 +26,17 @@ pub(crate) trait Request: Sized {
     /// The bytes for the plugin.
     fn bytes(&self) -> usize;
 
+    fn has_key(&self) -> bool {
+        false
+    }
+
     fn into_asked(self) -> Asked;
 
     /// The answer if it is one to such a request.
     fn response(answer: Answer) -> Result<Self::Response, Answer>;
 
     /// Makes it a call of its own.
-    async fn alone(self, attempt: &Attempt) -> Result<Response<Self::Response>, Status>;
+    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status>;
 }
 
 impl Request for SubmitRequest {
@@ -39,6 +44,10 @@ impl Request for SubmitRequest {
 
     fn bytes(&self) -> usize {
         self.command.len()
+    }
+
+    fn has_key(&self) -> bool {
+        !self.idempotency_key.is_empty()
     }
 
     fn into_asked(self) -> Asked {
@@ -49,8 +58,8 @@ impl Request for SubmitRequest {
         if let Answer::Applied(applied) = answer { Ok(applied) } else { Err(answer) }
     }
 
-    async fn alone(self, attempt: &Attempt) -> Result<Response<SubmitResponse>, Status> {
-        attempt.commands().submit(attempt.request(self)).await
+    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status> {
+        Ok(Answer::Applied(attempt.commands().submit(attempt.request(self)).await?.into_inner()))
     }
 }
 
@@ -69,8 +78,8 @@ impl Request for QueryRequest {
         if let Answer::Queried(queried) = answer { Ok(queried) } else { Err(answer) }
     }
 
-    async fn alone(self, attempt: &Attempt) -> Result<Response<QueryResponse>, Status> {
-        attempt.commands().query(attempt.request(self)).await
+    async fn alone(self, attempt: &Attempt) -> Result<Answer, Status> {
+        Ok(Answer::Queried(attempt.commands().query(attempt.request(self)).await?.into_inner()))
     }
 }
 
@@ -90,6 +99,15 @@ fn said_bytes(answer: &Answer) -> usize {
     }
 }
 
+/// Whether the command did not run because its log entry was full, and the call retries in that case.
+fn needs_next_entry(call: Call<'_>, answer: &Answer) -> bool {
+    let Answer::Applied(SubmitResponse { outcome: Some(Outcome { result, .. }), .. }) = answer else {
+        return false;
+    };
+    call.retries_entry_full
+        && matches!(result, Some(outcome::Result::Trapped(trap)) if trap.kind() == TrapKind::EntryFull)
+}
+
 impl Client {
     /// Makes a call with the request that `request` gives for each attempt.
     pub(crate) async fn ask<R: Request>(
@@ -103,7 +121,10 @@ impl Client {
             && let Some(answer) = sent.answer_unless_reminded().await
         {
             let other = match answer {
-                Ok(answer) if said_bytes(&answer) <= self.config().answer_bytes_max => {
+                Ok(answer)
+                    if said_bytes(&answer) <= self.config().answer_bytes_max
+                        && !needs_next_entry(call, &answer) =>
+                {
                     match R::response(answer) {
                         Ok(response) => return Ok(response),
                         Err(other) => Ok(other),
@@ -113,12 +134,16 @@ impl Client {
             };
             sent.put_back(other);
         }
-        seldom(|| self.go_on(call, started, begun, |attempt| self.attempt_with(attempt, &request))).await
+        seldom(|| self.go_on(call, started, begun, |attempt| self.attempt_with(call, attempt, &request)))
+            .await
     }
 
     /// Sends a request, if there is nothing to find out or to wait for before that.
     fn begin(&self, call: Call<'_>, request: impl Request, now: Instant) -> Option<Begun> {
-        if !self.travels_together(&request) || call.deadline < self.config().attempt_time_min {
+        if !self.travels_together(&request)
+            || self.needs_key_check(&request)
+            || call.deadline < self.config().attempt_time_min
+        {
             return None;
         }
         let speaking = |address: &str| self.connections().speaking(address, self.config(), now);
@@ -141,19 +166,35 @@ impl Client {
         self.config().batches && request.bytes() <= REQUEST_BYTES_MAX
     }
 
+    fn needs_key_check(&self, request: &impl Request) -> bool {
+        request.has_key() && !self.connections().key_support.is_confirmed()
+    }
+
     async fn attempt_with<R: Request>(
         &self,
+        call: Call<'_>,
         mut attempt: Attempt,
         request: impl Fn() -> R,
     ) -> Result<R::Response, Failed> {
+        if self.needs_key_check(&request()) {
+            seldom(|| key_support::check(&attempt)).await?;
+        }
         let together = self.travels_together(&request());
         let answer = if together { attempt.together(|| request().into_asked()).await } else { None };
-        let Some(answer) = answer.transpose()? else {
-            let answered = seldom(|| request().alone(&attempt)).await;
-            return answered
-                .map(Response::into_inner)
-                .map_err(|status| Failed::of(attempt.address(), &status));
+        let answer = match answer {
+            Some(Err(unsent @ Failed::Unsent(_))) => {
+                // A malformed token ends the stream before it has a caller to report the error to.
+                self.connections().credentials().header().map_err(Failed::Told)?;
+                return Err(unsent);
+            }
+            Some(answer) => answer?,
+            None => seldom(|| request().alone(&attempt))
+                .await
+                .map_err(|status| Failed::of(attempt.address(), &status))?,
         };
+        if needs_next_entry(call, &answer) {
+            return Err(Failed::Told(ClientError::entry_full()));
+        }
         let lost = |what: &str| Failed::Lost(ClientError::unexpected(what));
         let (bytes, bytes_max) = (said_bytes(&answer), self.config().answer_bytes_max);
         if bytes > bytes_max {

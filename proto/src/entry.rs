@@ -5,6 +5,7 @@ mod command;
 mod configuration;
 mod encoding;
 mod order;
+mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ pub use command::{Command, Ticket};
 pub use configuration::Configuration;
 pub use encoding::ENTRY_FORMAT;
 pub use order::{Activation, Order};
+pub use retention::{ConsumerChange, ConsumerCommand, KeyedCommand};
 
 /// The size of a state's digest.
 const DIGEST_BYTES: usize = 32;

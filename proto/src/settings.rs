@@ -1,6 +1,6 @@
 //! The stored form of a group's settings, which the catalog, the group's log and its snapshots share.
 
-use crate::catalog::v1 as wire;
+use crate::{catalog::v1 as wire, v1};
 use quorate_types::{
     ExecutionVersion, GroupLimits, GroupSettings, SettingsEdit, UnknownExecutionVersion, UnknownLimit,
     with_group_limits,
@@ -20,17 +20,59 @@ pub enum SettingsError {
     NoLimits,
 }
 
+/// The stored form of one limit. An optional field is omitted at the limit's default, which therefore must never change.
+trait StoredLimit {
+    fn store(value: u64, default: u64) -> Self;
+    fn load(self, default: u64) -> u64;
+}
+
+impl StoredLimit for u64 {
+    fn store(value: u64, _: u64) -> Self {
+        value
+    }
+
+    fn load(self, _: u64) -> u64 {
+        self
+    }
+}
+
+impl StoredLimit for Option<u64> {
+    fn store(value: u64, default: u64) -> Self {
+        (value != default).then_some(value)
+    }
+
+    fn load(self, default: u64) -> u64 {
+        self.unwrap_or(default)
+    }
+}
+
 macro_rules! convert_limits {
     ($($field:ident),*) => {
         impl From<&GroupLimits> for wire::GroupLimits {
             fn from(limits: &GroupLimits) -> Self {
-                Self { $($field: limits.$field),* }
+                let defaults = GroupLimits::default();
+                Self { $($field: StoredLimit::store(limits.$field, defaults.$field)),* }
             }
         }
 
         impl From<wire::GroupLimits> for GroupLimits {
             fn from(limits: wire::GroupLimits) -> Self {
-                Self { $($field: limits.$field),* }
+                let defaults = Self::default();
+                Self { $($field: limits.$field.load(defaults.$field)),* }
+            }
+        }
+
+        impl From<&GroupLimits> for v1::GroupLimits {
+            fn from(limits: &GroupLimits) -> Self {
+                Self { $($field: Some(limits.$field)),* }
+            }
+        }
+
+        /// Absent limits get their defaults.
+        impl From<v1::GroupLimits> for GroupLimits {
+            fn from(limits: v1::GroupLimits) -> Self {
+                let defaults = Self::default();
+                Self { $($field: limits.$field.unwrap_or(defaults.$field)),* }
             }
         }
     };

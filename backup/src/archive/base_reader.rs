@@ -22,8 +22,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// The number of chunks that a reader downloads ahead. They take at most 32 MiB.
 pub(super) const PREFETCH_CHUNKS: usize = 8;
-/// The limit for a snapshot header, which is held in memory.
-const HEADER_BYTES_MAX: u64 = 1 << 30;
+/// The limit for a snapshot header, which is held in memory. It exceeds the 2 GiB of sessions, events and idempotency
+/// keys that a snapshot can have.
+const HEADER_BYTES_MAX: u64 = 3 << 30;
 
 impl wire::Chunk {
     /// Whether a listing has the chunk with its full size.

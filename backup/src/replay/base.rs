@@ -4,7 +4,6 @@ use super::ReplayContext;
 use crate::{
     BackupError, Task,
     archive::{Archive, Base, StateReader},
-    limits,
     plan::{BaseName, History},
 };
 use bytes::{Buf, Bytes};
@@ -62,11 +61,7 @@ impl DecodedBase {
         let description = &stored.description;
         let execution = ExecutionVersion::from_wire(description.initial_execution)
             .map_err(|error| refused(errors::ARCHIVE_FORMAT_UNSUPPORTED, &error))?;
-        let limits = description
-            .initial_limits
-            .as_ref()
-            .map(limits::from_wire)
-            .ok_or_else(|| corrupt(&"it has no limits"))?;
+        let limits = description.initial_limits.ok_or_else(|| corrupt(&"it has no limits"))?.into();
         let identity = ReplayIdentity {
             group: GroupInfo { id: history.id.group, name: history.id.name.clone() },
             initial_plugin: PluginDigest::try_from(&description.initial_plugin[..])

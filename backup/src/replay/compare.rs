@@ -10,7 +10,7 @@ use quorate_types::CodeId;
 /// The totals of a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// The recorded commands and timers, without those that only manage sessions.
+    /// The recorded commands and timers, without those that only manage sessions or consumers.
     pub commands: u64,
     /// The commands and timers whose results differ.
     pub differences: u64,
@@ -39,7 +39,7 @@ impl ReplayContext {
         let mut recorded = self.open(span)?;
         let (mut totals, mut task) = (Comparison::default(), Some(self.task("comparing", span)));
         while let Some(original) = recorded.step()? {
-            let entry = original.for_candidate();
+            let entry = original.for_candidate(&candidate.replayer);
             if let Some(code) = candidate.replayer.missing_code(&entry.body) {
                 provide(code)?;
             }

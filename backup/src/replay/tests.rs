@@ -54,7 +54,7 @@ fn pairs(group: &InMemoryReplica) -> Vec<u8> {
 }
 
 async fn write_base(archive: &Archive, group: &InMemoryReplica, state: &[u8]) {
-    let header = encode_header(group.replica.state_now().unwrap().unwrap().header());
+    let header = encode_header(group.replica.state_now().unwrap().unwrap().header()).concat();
     let mut writer = archive.begin_base(describe(group), group.index(), false).await.unwrap();
     writer.write_header(&header).await.unwrap();
     writer.write_state(state).await.unwrap();

@@ -84,7 +84,10 @@ fn reproduces(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) 
     let mut pieces = base.stored.read_state();
     let archived =
         hash(|| Ok(context.wait(pieces.next())??.inspect(|piece| task.advance(piece.len() as u64))))?;
-    Ok(replayed.as_ref() == archived.as_ref() && replayer.applied().timers == base.header.point.timers)
+    let (point, stored) = (replayer.applied(), &base.header.point);
+    Ok(replayed.as_ref() == archived.as_ref()
+        && point.timers == stored.timers
+        && point.tables == stored.tables)
 }
 
 fn hash(mut next_piece: impl FnMut() -> Result<Option<Bytes>, BackupError>) -> Result<Digest, BackupError> {

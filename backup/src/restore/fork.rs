@@ -16,6 +16,9 @@ impl Restorer {
     /// The state passes through a temporary archive in the scratch directory, because a memory machine's log must be
     /// replayed under its original identity. With `local`, the source needs no quorum, and the copy may be stale.
     ///
+    /// A copy has no consumers, because nobody would acknowledge its events. They are kept only if a deleted group
+    /// returns under its former name, which undoes a restore.
+    ///
     /// # Errors
     /// Fails if the source cannot be exported, and like [`Restorer::restore_group`].
     pub async fn fork(
@@ -52,6 +55,7 @@ impl Restorer {
             archive.resolve(&Selector::new(source.clone(), Target::Latest)).await
         };
         let point = self.cancellable(export).await?;
-        self.import_alone(&archive, point, name).await
+        let with_consumers = source.base() == name;
+        self.import_alone(&archive, point, name, with_consumers).await
     }
 }

@@ -4,7 +4,7 @@ use super::{
     RestoreReport, RestoredGroup, Restorer,
     import::{Import, required},
     plugins::Plugins,
-    refused,
+    refused, retained,
 };
 use crate::{
     BackupError,
@@ -19,6 +19,7 @@ use quorate_proto::{
     v1::{BeginImportRequest, CreateGroupRequest, GroupSource},
 };
 use quorate_types::GroupName;
+use std::mem;
 
 /// How far the target cluster's clock may be behind the archive without a warning.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
@@ -28,6 +29,7 @@ pub(super) struct GroupPlan {
     pub(super) name: GroupName,
     pub(super) point: RestorePoint,
     pub(super) paused: bool,
+    pub(super) with_consumers: bool,
 }
 
 impl Restorer {
@@ -44,7 +46,7 @@ impl Restorer {
     ) -> Result<RestoreReport, BackupError> {
         let point = self.cancellable(archive.resolve(selector)).await?;
         self.cancellable(self.check_target(&name)).await?;
-        let groups = vec![self.import_alone(archive, point, name).await?];
+        let groups = vec![self.import_alone(archive, point, name, true).await?];
         Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
     }
 
@@ -72,8 +74,10 @@ impl Restorer {
         archive: &Archive,
         point: RestorePoint,
         name: GroupName,
+        with_consumers: bool,
     ) -> Result<RestoredGroup, BackupError> {
-        let result = self.import(archive, &GroupPlan { name, point, paused: self.options.paused }).await;
+        let plan = GroupPlan { name, point, paused: self.options.paused, with_consumers };
+        let result = self.import(archive, &plan).await;
         if result.is_err() {
             self.withdraw_plugins().await;
         }
@@ -87,8 +91,11 @@ impl Restorer {
     ) -> Result<RestoredGroup, BackupError> {
         let mut warnings = Vec::new();
         let mut plugins = self.plugins.lock().await;
-        let (state, request) =
+        let (mut state, request) =
             self.cancellable(self.prepare(&mut plugins, archive, plan, &mut warnings)).await?;
+        let tables = mem::take(&mut state.summary.tables);
+        let (tables, retained) =
+            retained::encode(tables, &self.options.settings, plan.with_consumers, &mut warnings);
 
         // Not cancellable: only the response names the group that an abort must delete.
         let mut import = Import::begin(&self.client, &self.progress, request).await?;
@@ -97,7 +104,7 @@ impl Restorer {
         warnings.extend(clock_warning(&plan.point, now_ms));
 
         let transfer = async {
-            let address = import.upload(state).await?;
+            let address = import.upload(tables, state).await?;
             drop(plugins);
             import.finish(&address).await
         };
@@ -108,6 +115,7 @@ impl Restorer {
         Ok(RestoredGroup {
             group: required(finished.group)?,
             state_bytes: import.state_bytes,
+            retained,
             overdue_timers,
             replaced: Some(finished.replaced).filter(|name| !name.is_empty()),
             warnings,
@@ -127,7 +135,9 @@ impl Restorer {
             state_at(archive, history, *index, &self.options.settings, &self.options.replay, &self.progress)
                 .await?;
         let summary = &state.summary;
-        let settings = limits::overridden(&summary.settings, &self.options.settings)?;
+        let settings =
+            retained::admitting(&summary.tables, &summary.settings, &self.options.settings, warnings);
+        let settings = limits::overridden(&settings, &self.options.settings)?;
         if summary.is_frozen {
             warnings
                 .push("the source was frozen after repeated traps; the new group is not frozen".to_owned());
@@ -141,7 +151,7 @@ impl Restorer {
             nodes: self.options.placement.nodes.clone(),
             witnesses: voters.witnesses,
             witness_nodes: self.options.placement.witness_nodes.clone(),
-            limits: Some(limits::to_wire(&settings.limits)),
+            limits: Some((&settings.limits).into()),
             checkpoints: original.checkpoints,
             freeze_after_traps: summary.freeze_after,
         };

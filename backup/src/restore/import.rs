@@ -1,6 +1,7 @@
 //! Drives one import: upload the state, wait for the replicas, and abort after a failure.
 
 use crate::{BackupError, Progress, Unit, nodes, replay::ImportableState};
+use bytes::Bytes;
 use quorate_client::{Client, Group};
 use quorate_proto::{
     errors, reason,
@@ -41,19 +42,30 @@ impl<'a> Import<'a> {
         Ok(Self { client, progress, name, group, node: response.node, uploaded_to: None, state_bytes: 0 })
     }
 
-    /// Streams the state to the receiving node, and returns that node's address.
-    pub(super) async fn upload(&mut self, mut state: ImportableState) -> Result<String, BackupError> {
+    /// Streams the tables and the state to the receiving node, and returns that node's address.
+    pub(super) async fn upload(
+        &mut self,
+        tables: Bytes,
+        mut state: ImportableState,
+    ) -> Result<String, BackupError> {
         let removed =
             || BackupError::new(errors::UNREACHABLE, format!("node {} left the cluster", self.node));
         let address = nodes::addresses(self.client).await?.remove(&self.node).ok_or_else(removed)?;
+        let tables_bytes = tables.len() as u64;
         let header = UploadStateHeader {
             name: self.group.name.clone(),
             state_version: state.summary.state_version,
             timers: state.summary.timers.iter().map(|(id, at_ms)| ImportedTimer { id, at_ms }).collect(),
+            tables_bytes,
         };
-        let task =
-            self.progress.task(format!("importing {}", self.name), Unit::Bytes, Some(state.bytes_estimate));
+        let task = self.progress.task(
+            format!("importing {}", self.name),
+            Unit::Bytes,
+            Some(state.bytes_estimate.saturating_add(tables_bytes)),
+        );
         let mut upload = self.client.upload_state_at(&address, header).await?;
+        upload.send_tables(tables).await?;
+        task.advance(tables_bytes);
         while let Some(piece) = state.next_piece().await? {
             let bytes = piece.len() as u64;
             upload.send(piece).await?;

@@ -11,10 +11,12 @@ mod import;
 mod placement;
 mod plugins;
 mod report;
+mod retained;
 mod scope;
 
 pub use placement::Placement;
 pub use report::{RestoreReport, RestoredGroup};
+pub use retained::Retained;
 pub use scope::ScopeRequest;
 
 use crate::{BackupError, Progress, replay::ReplayOptions};

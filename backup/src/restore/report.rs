@@ -1,5 +1,6 @@
 //! The results of a restore.
 
+use super::Retained;
 use crate::BackupError;
 use quorate_client::Group;
 use quorate_types::GroupName;
@@ -11,6 +12,8 @@ pub struct RestoredGroup {
     pub group: Group,
     /// The size of the uploaded state, in bytes.
     pub state_bytes: u64,
+    /// The events, consumers and idempotency keys that were copied.
+    pub retained: Retained,
     /// The number of timers that were due when the import began. They fire as soon as the group is not paused.
     pub overdue_timers: u64,
     /// The name under which the replaced group is retained, if it is.

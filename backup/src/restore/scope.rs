@@ -156,7 +156,7 @@ impl Restorer {
                 }
                 (Ok(point), _) => {
                     let paused = self.options.paused || catalog.paused_groups.contains(&group.id);
-                    plans.push(GroupPlan { name, point, paused });
+                    plans.push(GroupPlan { name, point, paused, with_consumers: true });
                 }
             }
         }

@@ -118,7 +118,7 @@ impl Numbering {
         let traceparent = trace.map(ToString::to_string).unwrap_or_default();
         let tracestate = trace.map(|trace| trace.state().to_owned()).unwrap_or_default();
         match asked {
-            Asked::Submit(SubmitRequest { group, command, ticket }) => {
+            Asked::Submit(SubmitRequest { group, command, ticket, idempotency_key }) => {
                 let group = self.groups.number(group, &mut message.groups);
                 message.commands.push(BatchedCommand {
                     sequence,
@@ -128,6 +128,7 @@ impl Numbering {
                     timeout_ms,
                     traceparent,
                     tracestate,
+                    idempotency_key,
                 });
             }
             Asked::Query(QueryRequest { group, request, consistency, max_staleness_ms }) => {
@@ -150,10 +151,12 @@ impl Numbering {
 impl Asked {
     fn size(&self) -> usize {
         let (group, bytes) = match self {
-            Self::Submit(SubmitRequest { group, command, .. }) => (group, command),
-            Self::Query(QueryRequest { group, request, .. }) => (group, request),
+            Self::Submit(SubmitRequest { group, command, idempotency_key, .. }) => {
+                (group, command.len() + idempotency_key.len())
+            }
+            Self::Query(QueryRequest { group, request, .. }) => (group, request.len()),
         };
-        REQUEST_FRAME_BYTES + group.len() + bytes.len()
+        REQUEST_FRAME_BYTES + group.len() + bytes
     }
 }
 

@@ -64,8 +64,13 @@ impl Frames {
     fn send(&mut self, sequence: u64, command: Bytes) {
         let (group, timeout_ms) = (mem::take(&mut self.group), self.timeout_ms);
         // A stream that is gone says so by its answers.
-        let _ =
-            self.outgoing.send(SubmitStreamRequest { group, sequence, command, ticket: None, timeout_ms });
+        let _ = self.outgoing.send(SubmitStreamRequest {
+            group,
+            sequence,
+            command,
+            timeout_ms,
+            ..SubmitStreamRequest::default()
+        });
     }
 }
 

@@ -2,7 +2,9 @@
 
 mod addresses;
 mod batches;
+mod event_streams;
 mod first_attempts;
+mod group_commands;
 mod groups;
 mod leaders;
 mod lost_answers;

@@ -26,7 +26,7 @@ fn ticket(request: &SubmitRequest) -> Ticket {
 }
 
 /// Answers as told, and keeps the tickets that come.
-fn answers(
+pub(super) fn answers(
     node: &FakeNode,
     mut answer: impl FnMut(usize) -> Result<SubmitResponse, Status> + Send + 'static,
 ) -> Arc<Mutex<Vec<Ticket>>> {

@@ -8,14 +8,14 @@ fn event(topic: &str) -> Event {
     Event { topic: topic.to_owned(), ..Event::default() }
 }
 
-fn frames(messages: Vec<Result<Message, Status>>) -> Frames<WatchResponse> {
+pub(super) fn frames(messages: Vec<Result<Message, Status>>) -> Frames<WatchResponse> {
     let responses =
         messages.into_iter().map(|message| message.map(|message| WatchResponse { message: Some(message) }));
     Box::pin(futures::stream::iter(responses))
 }
 
 fn started() -> Result<Message, Status> {
-    Ok(Message::Started(WatchStarted {}))
+    Ok(Message::Started(WatchStarted::default()))
 }
 
 #[tokio::test]
@@ -36,7 +36,11 @@ async fn events_and_gaps_come_in_order_and_then_the_end_with_its_reason() {
     assert_eq!(
         asked.try_recv(),
         Ok((
-            WatchRequest { group: GROUP.to_owned(), topics: vec!["one".to_owned(), "two".to_owned()] },
+            WatchRequest {
+                group: GROUP.to_owned(),
+                topics: vec!["one".to_owned(), "two".to_owned()],
+                ..WatchRequest::default()
+            },
             // A timeout would end the watch, and not only its beginning.
             [None, None]
         ))

@@ -334,6 +334,7 @@ fn shown(outcome: &Outcome) -> String {
         Outcome::Rejection(bytes) => format!("the rejection {}", Shown(bytes)),
         Outcome::Trapped(trap) => format!("a trap ({trap})"),
         Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
+        Outcome::Retention(answer) => format!("no reply ({answer:?})"),
         Outcome::Full => "no reply (the group is full)".to_owned(),
         Outcome::Session(_) => "no reply (a session outcome)".to_owned(),
     }

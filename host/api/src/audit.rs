@@ -1,9 +1,9 @@
 //! What was changed and refused, told as it happens.
 
-use super::{ApiError, access::is_of, gate::Gate, tenancy, validate, watch};
+use super::{ApiError, access::is_of, gate::Gate, tenancy, validate};
 use quorate_catalog::{CatalogState, Who};
 use quorate_proto::v1::{self, watch_audit_response::Message};
-use quorate_runtime::{Held, NodeHandle};
+use quorate_runtime::{Held, NodeHandle, watch_ended};
 use quorate_types::GroupId;
 use std::time::Duration;
 use tokio::{
@@ -66,7 +66,7 @@ pub(super) fn start(
                 },
                 item = catalog.recv() => {
                     if item == Err(RecvError::Closed) {
-                        gate.send(&sender, Err(watch::ended(GroupId::CATALOG))).await;
+                        gate.send(&sender, Err(watch_ended(GroupId::CATALOG).into())).await;
                         return;
                     }
                     Vec::new()

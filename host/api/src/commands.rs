@@ -1,6 +1,6 @@
 //! `quorate.v1.Commands`.
 
-use super::{api::Api, asks::asks, batch, convert, submit_stream, validate, watch};
+use super::{api::Api, asks::asks, batch, convert, idempotency, submit_stream, validate, watch};
 use quorate_consensus::Command;
 use quorate_proto::v1;
 use quorate_tls::ConnectionInfo;
@@ -18,17 +18,15 @@ asks! {
     v1::WatchRequest => Watch;
 }
 
-/// The time-out of a session that asks for none.
-const SESSION_TIMEOUT_MS_DEFAULT: u64 = 60_000;
-
 #[tonic::async_trait]
 impl v1::commands_server::Commands for Api {
     async fn submit(
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
+        let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
         self.answer_to(request, |request, deadline, asker| async move {
-            let command = validate::command(request.command, request.ticket)?;
+            let command = validate::command(request.command, request.ticket, &key?)?;
             let group = asker.resolve(&request.group, deadline).await?;
             Ok(convert::submitted(self.node.requests.submit(group, command, deadline).await?))
         })
@@ -41,7 +39,6 @@ impl v1::commands_server::Commands for Api {
     ) -> Result<Response<v1::OpenSessionResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let v1::OpenSessionRequest { group, timeout_ms } = request;
-            let timeout_ms = if timeout_ms == 0 { SESSION_TIMEOUT_MS_DEFAULT } else { timeout_ms };
             let group = asker.resolve(&group, deadline).await?;
             let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
             convert::opened_session(opened.outcome)
@@ -121,22 +118,16 @@ impl v1::commands_server::Commands for Api {
         let seen = watch::last_event(request.metadata())?;
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
         self.answer_to(request, |request, deadline, asker| async move {
-            let topics = watch::topics(request.topics)?;
             let name = asker.may_group("group", &request.group)?;
+            let spec = watch::spec(request, seen)?;
             let (held, tasks, pause) = self.node.quotas.watch(name.get().tenant(), connection.as_ref())?;
             let group = self.node.groups.resolve(&name, deadline).await?;
-            let (first, events) = match seen {
-                Some(seen) => {
-                    let since = self
-                        .node
-                        .requests
-                        .watch_since(group, seen, |event| watch::is_wanted(topics.as_ref(), event))?;
-                    (watch::catch_up(since.recent), since.next)
-                }
-                None => (Vec::new(), self.node.requests.watch(group)?),
-            };
             let gate = self.gate.until(asker.lapse());
-            watch::start(&tasks, group, first, events.gathering(pause), topics, gate, held)
+            let opened = tokio::select! {
+                opened = self.node.watches.open(group, &spec, pause, deadline) => opened?,
+                error = gate.closed() => return Err(error),
+            };
+            watch::start(&tasks, opened, gate, held)
         })
         .await
     }

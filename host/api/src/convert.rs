@@ -6,12 +6,12 @@ use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, Source};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
-    ports::{GroupLimits, OpenedSession, Outcome, SessionAnswer, TrapKind},
+    ports::{OpenedSession, Outcome, SessionAnswer, TrapKind},
     shadow::{ShadowDifference, ShadowReport},
 };
 use quorate_runtime::{
     ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, Queried, ReplicaRole, ReplicaState,
-    ReplicaView, RequestError, Submitted, Upgrade,
+    ReplicaView, RequestError, RetainedEventsView, Submitted, Upgrade, WatchMessage,
 };
 use quorate_types::{
     CheckpointMode, ExecutionVersion, MachineKind, Member, MemberRole, NodeId, Position, SessionId,
@@ -87,7 +87,9 @@ fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     use v1::outcome::Result;
     let result = match outcome {
         // Of a command that is answered now it is told as an error before it comes here.
-        Outcome::Frozen | Outcome::Full | Outcome::Session(_) => return v1::Outcome { result: None, fuel },
+        Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) => {
+            return v1::Outcome { result: None, fuel };
+        }
         Outcome::Reply(bytes) => Result::Reply(bytes),
         Outcome::Rejection(bytes) => Result::Rejection(bytes),
         Outcome::Trapped(trap) => {
@@ -126,8 +128,22 @@ pub(super) fn queried(queried: Queried) -> v1::QueryResponse {
     v1::QueryResponse { applied: queried.applied, outcome: Some(outcome(queried.outcome, queried.fuel)) }
 }
 
-pub(super) fn event(event: GroupEvent) -> v1::Event {
-    v1::Event { position: Some(position(event.position)), topic: event.topic, payload: event.payload }
+pub(super) fn watch_message(message: WatchMessage) -> v1::WatchResponse {
+    use v1::watch_response::Message;
+    let message = match message {
+        WatchMessage::Started { cursor, retained } => Message::Started(v1::WatchStarted { cursor, retained }),
+        WatchMessage::Event { event: GroupEvent { position: at, topic, payload }, cursor } => {
+            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor })
+        }
+        WatchMessage::Missed { count } => Message::Missed(v1::EventsMissed { count }),
+        WatchMessage::Progress { cursor } => Message::Progress(v1::WatchProgress { cursor }),
+    };
+    v1::WatchResponse { message: Some(message) }
+}
+
+fn retained_events(view: RetainedEventsView) -> v1::RetainedEvents {
+    let RetainedEventsView { events, bytes, oldest_ms, consumers, pending_bytes } = view;
+    v1::RetainedEvents { events, bytes, oldest_ms, consumers, pending_bytes }
 }
 
 pub(super) fn plugin(plugin: &PublishedPlugin) -> v1::Plugin {
@@ -160,15 +176,6 @@ fn member_status(view: &MemberView) -> v1::MemberStatus {
         awaits_snapshot: view.awaits_snapshot,
         priority: view.priority,
     }
-}
-
-pub(super) fn limits(limits: &GroupLimits) -> v1::GroupLimits {
-    macro_rules! all {
-        ($($name:ident),*) => {
-            v1::GroupLimits { $($name: Some(limits.$name)),* }
-        };
-    }
-    quorate_types::with_group_limits!(all)
 }
 
 fn settings_change(edit: &SettingsEdit) -> v1::SettingsChange {
@@ -211,7 +218,7 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
             wanted: change.wanted.iter().map(member).collect(),
             began_ms: change.began_ms,
         }),
-        limits: Some(limits(&group.limits)),
+        limits: Some((&group.limits).into()),
         upgrades_asked: group.upgrades_asked,
         alarms: alarms(group),
         node_alarms: group
@@ -366,6 +373,9 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         asleep: replica.asleep,
         sessions: replica.sessions,
         sessions_reply_bytes: replica.sessions_reply_bytes,
+        retained_events: replica.retained_events.map(retained_events),
+        idempotency_keys: replica.idempotency_keys,
+        idempotency_bytes: replica.idempotency_bytes,
         timers_pending: replica.timers_pending,
         timer_next_ms: replica.timer_next_ms,
         trapped_timers: replica.trapped_timers.into_iter().map(trapped_timer).collect(),

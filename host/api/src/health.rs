@@ -7,11 +7,12 @@ use std::sync::{
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 /// What is asked for by name; the empty name stands for the whole server.
-const SERVICES: [&str; 8] = [
+const SERVICES: [&str; 9] = [
     "",
     "quorate.v1.Plugins",
     "quorate.v1.Groups",
     "quorate.v1.Commands",
+    "quorate.v1.Consumers",
     "quorate.v1.Nodes",
     "quorate.v1.Access",
     "quorate.v1.Backups",

@@ -7,6 +7,7 @@ use super::{
     asks::{Asks, asks},
     convert, deadline, tenancy, validate,
 };
+use bytes::Bytes;
 use quorate_catalog::{AccessChange, Act, NewToken, Source, Token};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
@@ -117,7 +118,12 @@ impl Api {
         };
         let name: GroupName = asker.may_group("name", &header.name)?.get().clone();
         let timers: Vec<_> = header.timers.iter().map(|timer| (timer.id, timer.at_ms)).collect();
-        let mut upload = self.node.imports.upload(name, header.state_version, &timers).await?;
+        let tables = receive_tables(&mut parts, header.tables_bytes);
+        let mut upload = self
+            .node
+            .imports
+            .upload(name, header.state_version, &timers, header.tables_bytes, tables)
+            .await?;
         loop {
             match next_part(&mut parts).await? {
                 Part::State(bytes) if (1..=UPLOAD_CHUNK_BYTES_MAX).contains(&bytes.len()) => {
@@ -129,11 +135,33 @@ impl Api {
                         format!("a part must have 1 to {UPLOAD_CHUNK_BYTES_MAX} bytes"),
                     ));
                 }
+                Part::Tables(_) => return Err(invalid_tables()),
                 Part::Header(_) => return Err(validate::invalid("header", "it was sent twice")),
                 Part::End(total_bytes) => return Ok(upload.finish(total_bytes).await?),
             }
         }
     }
+}
+
+async fn receive_tables(
+    parts: &mut Streaming<v1::UploadStateRequest>,
+    total_bytes: u64,
+) -> Result<Bytes, ApiError> {
+    let mut tables = Vec::new();
+    while (tables.len() as u64) < total_bytes {
+        match next_part(parts).await? {
+            Part::Tables(bytes) if (1..=UPLOAD_CHUNK_BYTES_MAX).contains(&bytes.len()) => {
+                tables.extend_from_slice(&bytes);
+            }
+            _ => break,
+        }
+    }
+    if tables.len() as u64 == total_bytes { Ok(tables.into()) } else { Err(invalid_tables()) }
+}
+
+fn invalid_tables() -> ApiError {
+    let why = format!("expected exactly `tables_bytes`, in parts of 1 to {UPLOAD_CHUNK_BYTES_MAX} bytes");
+    validate::invalid("tables", why)
 }
 
 async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part, ApiError> {

@@ -97,6 +97,7 @@ impl ApiServer {
             .add_service(sized!(v1::plugins_server::PluginsServer::new(api.clone())))
             .add_service(sized!(v1::groups_server::GroupsServer::new(api.clone())))
             .add_service(sized!(v1::commands_server::CommandsServer::new(api.clone())))
+            .add_service(sized!(v1::consumers_server::ConsumersServer::new(api.clone())))
             .add_service(sized!(v1::access_server::AccessServer::new(api.clone())))
             .add_service(sized!(v1::backups_server::BackupsServer::new(api.clone())))
             .add_service(sized!(v1::imports_server::ImportsServer::new(api.clone())))

@@ -236,9 +236,10 @@ impl Pipeline {
     }
 
     fn take(&mut self, request: v1::SubmitStreamRequest) {
-        let v1::SubmitStreamRequest { group, sequence, command, ticket, timeout_ms } = request;
+        let v1::SubmitStreamRequest { group, sequence, command, ticket, timeout_ms, idempotency_key } =
+            request;
         let command = if group.is_empty() || group == self.group {
-            validate::command(command, ticket)
+            validate::command(command, ticket, &idempotency_key)
         } else {
             let why = format!(
                 "this stream is bound to group {}; open a separate stream for each group",
@@ -246,10 +247,10 @@ impl Pipeline {
             );
             Err(validate::invalid("group", why))
         };
-        // A frozen group takes only commands of sessions. Whether one is behind a failure is known once those before it
-        // are handed on.
-        let has_session = self.waiting.last().map(|last| last.command.has_session());
-        if command.as_ref().ok().map(Command::has_session) != has_session {
+        // A frozen group or an unfinalized cluster refuses only some kinds of command. Whether one is behind a failure
+        // is known once those before it are handed on.
+        let kind = |command: &Command| (command.has_session(), command.level());
+        if command.as_ref().ok().map(kind) != self.waiting.last().map(|last| kind(&last.command)) {
             self.hand_on();
         }
         let place = self.first + self.untold.len() as u64;

@@ -11,7 +11,7 @@ use quorate_types::{
     CheckpointMode, ExecutionVersion, GroupId, GroupName, MemberRole, NameError, NodeId, SessionId,
     SettingsEdit,
 };
-use std::{collections::BTreeSet, str::FromStr, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, str::FromStr, time::Duration};
 
 /// How many voters a group may have.
 pub(super) const REPLICAS_MAX: usize = 7;
@@ -23,6 +23,11 @@ pub(super) const PRIORITY_MAX: u32 = 1_000_000;
 /// A name of the form that the field asks for.
 pub(super) fn name<T: FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::Name { field, error })
+}
+
+/// Parses a field, or reports it as an invalid argument.
+pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -> Result<T, ApiError> {
+    text.parse().map_err(|error: T::Err| invalid(field, error.to_string()))
 }
 
 /// An `InvalidArgument`.
@@ -187,7 +192,7 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
             return Err(invalid("nodes", why));
         }
     }
-    let limits = limits(request.limits.unwrap_or_default());
+    let limits = GroupLimits::from(request.limits.unwrap_or_default());
     limits.validate().map_err(|error| invalid("limits", error.to_string()))?;
     let checkpoints = checkpoints(request.checkpoints)?;
     let (nodes, witness_nodes) = (nodes.into_iter().collect(), witness_nodes.into_iter().collect());
@@ -270,8 +275,14 @@ pub(super) fn session(id: Option<v1::SessionId>) -> Result<SessionId, ApiError> 
     Ok(SessionId { term, number })
 }
 
-/// A command for a group's machine, with a ticket if it is of a session.
-pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>) -> Result<Command, ApiError> {
+/// A command for a group's machine, with a ticket, an idempotency key or neither. An empty key is none.
+pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>, key: &str) -> Result<Command, ApiError> {
+    if !key.is_empty() {
+        if ticket.is_some() {
+            return Err(invalid("idempotency_key", "cannot be combined with a ticket"));
+        }
+        return Ok(Command::keyed(bytes, parse("idempotency_key", key)?));
+    }
     let Some(v1::Ticket { session: id, sequence, answered_below }) = ticket else {
         return Ok(Command::new(bytes));
     };
@@ -291,7 +302,7 @@ pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<Set
         (request.execution != 0).then(|| ExecutionVersion::try_from(request.execution)).transpose();
     let execution = execution.map_err(|error| invalid("execution", error.to_string()))?;
     let wanted = request.limits.unwrap_or_default();
-    limits(wanted).validate().map_err(|error| invalid("limits", error.to_string()))?;
+    GroupLimits::from(wanted).validate().map_err(|error| invalid("limits", error.to_string()))?;
     macro_rules! by_name {
         ($($name:ident),*) => { [$(wanted.$name.map(|value| (stringify!($name), value))),*] };
     }
@@ -301,14 +312,4 @@ pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<Set
         return Err(invalid("execution", "the request has neither an execution version nor a limit"));
     }
     Ok(edit)
-}
-
-fn limits(limits: v1::GroupLimits) -> GroupLimits {
-    let default = GroupLimits::default();
-    macro_rules! or_default {
-        ($($name:ident),*) => {
-            GroupLimits { $($name: limits.$name.unwrap_or(default.$name)),* }
-        };
-    }
-    quorate_types::with_group_limits!(or_default)
 }

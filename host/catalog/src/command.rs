@@ -152,8 +152,11 @@ impl Change {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::NAMED,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
+            Self::Lifecycle(LifecycleChange::BeginImport(import)) => {
+                import.group.limits.level().max(Level::BACKUPS)
+            }
             Self::Lifecycle(_) => Level::BACKUPS,
-            Self::CreateGroup(new) if new.limits.timer_retry_ms_max > 0 => Level::SAFEGUARDS,
+            Self::CreateGroup(new) if new.limits.level() > Level::EXECUTION => new.limits.level(),
             Self::CreateGroup(NewGroup { execution: ExecutionVersion::V2, .. })
             | Self::NoteActivation { settings: Some(_), .. }
             | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
@@ -285,7 +288,7 @@ impl CatalogReply {
             Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::damaged)?.try_into(),
             Outcome::Rejection(bytes) => Err(CatalogError::decode(bytes)),
             Outcome::Trapped(trap) => Err(CatalogError::Malformed { cause: trap.to_string() }),
-            Outcome::Frozen | Outcome::Full => {
+            Outcome::Frozen | Outcome::Full | Outcome::Retention(_) => {
                 Err(CatalogError::Malformed { cause: "the catalog is not accepting changes".into() })
             }
             Outcome::Session(_) => {

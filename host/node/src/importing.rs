@@ -1,11 +1,16 @@
 //! The snapshot with which an imported group begins.
 
 use crate::opening::NotOpened;
+use bytes::Bytes;
 use quorate_catalog::{Group, Phase};
 use quorate_replica::{
     Configuration, ReplicaFault,
-    ports::{AppliedPoint, HostFault, PendingTimers, Poison, SnapshotHeader},
+    portable::{exceeded_limits, tables_bytes_max},
+    ports::{AppliedPoint, GroupLimits, HostFault, PendingTimers, Poison, SnapshotHeader, Tables},
 };
+
+/// The most encoded events and keys that a node buffers for one import, whatever the group's limits are.
+const TABLES_BYTES_MAX: u64 = 1 << 30;
 
 /// The reason why a state cannot begin a group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,9 +29,43 @@ pub enum InvalidImport {
     /// Two timers have the same ID.
     #[error("the state has two timers with the same ID")]
     DuplicateTimer,
+    /// The events or the idempotency keys exceed a limit of the group.
+    #[error("the state's events or idempotency keys need {limit} to be at least {needed}")]
+    LimitExceeded {
+        /// The name of the limit.
+        limit: &'static str,
+        /// The lowest value that admits them.
+        needed: u64,
+    },
+    /// The encoded events and keys, of this many bytes, cannot fit the group's limits.
+    #[error(
+        "{0} bytes of events and idempotency keys exceed event_retention_bytes_max and idempotency_bytes_max"
+    )]
+    TablesTooLarge(u64),
+    /// The events, consumers or idempotency keys cannot be loaded.
+    #[error("{0}")]
+    Tables(String),
 }
 
-/// The header of an imported group's first snapshot. `timers` are pairs of an ID and a due time.
+/// Checks the announced size of the encoded events and keys, before the node buffers them.
+pub fn check_tables_size(bytes: u64, limits: &GroupLimits) -> Result<(), InvalidImport> {
+    let max = tables_bytes_max(limits).min(TABLES_BYTES_MAX);
+    if bytes > max { Err(InvalidImport::TablesTooLarge(bytes)) } else { Ok(()) }
+}
+
+/// Decodes and validates the events, consumers and keys for a first snapshot at `index`. Takes time in proportion to
+/// their size.
+pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Result<Tables, InvalidImport> {
+    let tables =
+        Tables::import(encoded, index, limits).map_err(|fault| InvalidImport::Tables(fault.to_string()))?;
+    match exceeded_limits(&tables, limits).first() {
+        Some(&(limit, needed)) => Err(InvalidImport::LimitExceeded { limit, needed }),
+        None => Ok(tables),
+    }
+}
+
+/// The header of an imported group's first snapshot, still without its [`imported_tables`]. `timers` are pairs of an ID
+/// and a due time.
 ///
 /// The client is not trusted, so the position, the members and the settings come from the catalog. There are no
 /// sessions, which tells their clients that the history has changed. There is no tail, whose commands would run again

@@ -69,6 +69,10 @@ mod bugs {
         UnscopedSession,
         /// Watchers are not notified when a snapshot replaces entries.
         GapUnreported,
+        /// A lagging replica refuses the starting point of a watch instead of catching up.
+        RefuseWhileBehind,
+        /// A watch from a log index repeats the events of that entry.
+        WatchRepeatsEntry,
         /// At a planned stop a group is handed to a member that may never lead.
         AnySuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.

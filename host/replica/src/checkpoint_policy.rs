@@ -1,6 +1,9 @@
 use crate::CommittedEntry;
 use quorate_proto::entry::EntryBody;
 
+/// The retained events and keys that a snapshot may rewrite for each `entries_max` or `commands_max` of log.
+const RETAINED_BYTES_PER_STRETCH: u64 = 2 << 20;
+
 /// When a leader should propose a checkpoint (memory machine) or a node take a snapshot (store machine): as
 /// soon as anything has grown past its bound since the last one. A question of cost only, so it is not
 /// replicated.
@@ -67,16 +70,24 @@ impl Growth {
 impl CheckpointPolicy {
     /// Whether one is due, of a state whose last snapshot has so many bytes. It is asked for only where it
     /// can matter.
-    pub(crate) fn is_due(&self, growth: &Growth, state_bytes: impl FnOnce() -> u64) -> bool {
+    pub(crate) fn is_due(
+        &self,
+        growth: &Growth,
+        retained_bytes: u64,
+        state_bytes: impl FnOnce() -> u64,
+    ) -> bool {
         // An entry at least, so that a bound of zero does not ask for checkpoints of nothing.
         growth.entries > 0
             && (growth.repeated_commands >= self.repeated_commands_max
-                || (self.is_past(growth, 1) && self.is_past(growth, self.stretch(state_bytes()))))
+                || (self.is_past(growth, 1, retained_bytes)
+                    && self.is_past(growth, self.stretch(state_bytes()), retained_bytes)))
     }
 
-    fn is_past(&self, growth: &Growth, stretch: u64) -> bool {
-        growth.entries >= self.entries_max.saturating_mul(stretch)
-            || growth.commands >= self.commands_max.saturating_mul(stretch)
+    fn is_past(&self, growth: &Growth, stretch: u64, retained_bytes: u64) -> bool {
+        // Small commands would otherwise pay more for rewriting their retained events than for running.
+        let counts_stretch = (retained_bytes / RETAINED_BYTES_PER_STRETCH).min(self.stretch_max).max(stretch);
+        growth.entries >= self.entries_max.saturating_mul(counts_stretch)
+            || growth.commands >= self.commands_max.saturating_mul(counts_stretch)
             || growth.bytes >= self.bytes_max.saturating_mul(stretch)
     }
 
@@ -107,7 +118,21 @@ mod tests {
     };
 
     fn is_due(growth: Growth, state_bytes: u64) -> bool {
-        POLICY.is_due(&Growth { entries: growth.entries.max(1), ..growth }, || state_bytes)
+        POLICY.is_due(&Growth { entries: growth.entries.max(1), ..growth }, 0, || state_bytes)
+    }
+
+    #[test]
+    fn retained_events_stretch_the_counts_but_not_the_bytes() {
+        let is_due = |entries, bytes, steps: u64| {
+            POLICY.is_due(
+                &Growth { entries, bytes, ..Growth::default() },
+                steps * RETAINED_BYTES_PER_STRETCH,
+                || 0,
+            )
+        };
+        assert!(!is_due(299, 0, 3) && is_due(300, 0, 3));
+        assert!(is_due(400, 0, 100), "at most `stretch_max` times");
+        assert!(is_due(1, 10_000, 3));
     }
 
     /// What the bytes, the entries and the commands must come to, each alone, for a state of this size.
@@ -148,7 +173,7 @@ mod tests {
     #[test]
     fn nothing_is_never_due() {
         let none = CheckpointPolicy { entries_max: 0, commands_max: 0, bytes_max: 0, ..POLICY };
-        assert!(!none.is_due(&Growth::default(), || 0));
-        assert!(none.is_due(&Growth { entries: 1, ..Growth::default() }, || 0));
+        assert!(!none.is_due(&Growth::default(), 0, || 0));
+        assert!(none.is_due(&Growth { entries: 1, ..Growth::default() }, 0, || 0));
     }
 }

@@ -1,6 +1,6 @@
 use crate::hasher::Hasher;
 use crate::ports::{
-    Call, OpenedSession, Outcome, SessionAnswer, SessionRows, StateDigest, StoreChanges, TrapKind,
+    Call, OpenedSession, Outcome, SessionAnswer, StateDigest, StoreChanges, TableRows, TrapKind,
 };
 use quorate_types::{ExecutionVersion, Position};
 
@@ -36,6 +36,7 @@ mod tag {
     pub(super) const FULL: u8 = 21;
     pub(super) const ANY_TRAP: u8 = 22;
     pub(super) const SESSION_REPLY_KEPT: u8 = 23;
+    pub(super) const RETENTION: u8 = 24;
 }
 
 impl EntryDigest {
@@ -74,11 +75,11 @@ impl EntryDigest {
         }
     }
 
-    pub(crate) fn add_sessions(&mut self, rows: &SessionRows, execution: ExecutionVersion) {
+    pub(crate) fn add_rows(&mut self, rows: &TableRows, execution: ExecutionVersion) {
         for (key, value) in rows.iter() {
             match value {
                 // The row may hold the kind of a trap. The rest of it follows from the log and the call's outcome.
-                Some(_) if !execution.depends_on_engine() && SessionRows::is_reply(key) => {
+                Some(_) if !execution.depends_on_engine() && TableRows::is_output(key) => {
                     add_bytes(&mut self.0, tag::SESSION_REPLY_KEPT, key);
                 }
                 Some(value) => {
@@ -135,6 +136,7 @@ fn add_call(hash: &mut Hasher, ordinal: u32, call: &Call) {
         Outcome::Trapped(trap) => hash.update(&[tag::TRAP, trap.kind.code()]),
         Outcome::Frozen => hash.update(&[tag::FROZEN]),
         Outcome::Full => hash.update(&[tag::FULL]),
+        Outcome::Retention(answer) => hash.update(&[tag::RETENTION, answer.code()]),
         Outcome::Session(answer) => add_session_answer(hash, answer),
     }
     for event in &call.events {

@@ -45,7 +45,8 @@ pub use group_schedule::GroupSchedule;
 pub use observer::{Observer, ReadPoint};
 pub use overlay::{Overlay, StoreError};
 pub use quorate_proto::entry::{
-    Activation, Command, CommittedEntry, Configuration, EntryBody, Order, Ticket,
+    Activation, Command, CommittedEntry, Configuration, ConsumerChange, ConsumerCommand, EntryBody,
+    KeyedCommand, Order, Ticket,
 };
 pub use replica::{
     BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart,

@@ -2,18 +2,28 @@
 //!
 //! Archives store these bytes, so every later release must read them.
 
-use crate::ports::{AppliedPoint, HostFault, SnapshotHeader, SnapshotTail};
+use crate::ports::{AppliedPoint, EventStream, GroupLimits, HostFault, SnapshotHeader, SnapshotTail, Tables};
 pub use crate::store_snapshot::pairs::{PairFramer, PairReader};
 use bytes::Bytes;
-use prost::Message;
+use prost::{
+    Message,
+    encoding::{WireType, encode_key, encode_varint},
+};
 use quorate_types::{MachineKind, PluginDigest};
+
+/// The field number of `PortableHeader::tables`.
+const TABLES_TAG: u32 = 2;
+/// An upper bound for the bytes that one event or key occupies besides its content.
+const ITEM_OVERHEAD_BYTES_MAX: u64 = 1 << 10;
+/// An upper bound for the encoded consumers and the start of the stream, which no limit counts.
+const CONSUMERS_BYTES_MAX: u64 = 8 << 10;
 
 #[derive(Clone, PartialEq, Message)]
 struct PortableHeader {
     #[prost(bytes = "vec", tag = "1")]
     point: Vec<u8>,
     #[prost(bytes = "bytes", tag = "2")]
-    sessions: Bytes,
+    tables: Bytes,
     #[prost(bool, tag = "3")]
     is_store: bool,
     #[prost(bytes = "vec", tag = "4")]
@@ -26,22 +36,25 @@ struct PortableHeader {
     saved_bytes: u64,
 }
 
-/// Encodes a snapshot header, including its sessions.
+/// Encodes a snapshot header, as two parts to concatenate. The second has the tables, which are too large to copy again.
 #[must_use]
-pub fn encode_header(header: &SnapshotHeader) -> Bytes {
+pub fn encode_header(header: &SnapshotHeader) -> [Bytes; 2] {
     let message = PortableHeader {
         point: header.point.encode(),
-        sessions: header.point.sessions.encode(),
+        tables: Bytes::new(),
         is_store: header.kind == MachineKind::Store,
         plugin: header.plugin.as_bytes().to_vec(),
         state_version: header.state_version,
         saved_point: header.tail.as_ref().map(|tail| tail.saved.encode()),
         saved_bytes: header.tail.as_ref().map_or(0, |tail| tail.saved_bytes),
     };
-    message.encode_to_vec().into()
+    let (mut fields, tables) = (message.encode_to_vec(), header.point.tables.encode());
+    encode_key(TABLES_TAG, WireType::LengthDelimited, &mut fields);
+    encode_varint(tables.len() as u64, &mut fields);
+    [fields.into(), tables]
 }
 
-/// Decodes the result of [`encode_header`].
+/// Decodes the concatenated result of [`encode_header`].
 ///
 /// # Errors
 /// If the bytes are not a valid header.
@@ -49,7 +62,7 @@ pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
     const DECODING: &str = "decoding a snapshot header";
     let message = PortableHeader::decode(bytes).map_err(|error| HostFault::damage(DECODING, error))?;
     let mut point = AppliedPoint::decode(&message.point)?;
-    point.sessions.decode(message.sessions)?;
+    point.tables.decode(message.tables)?;
     let saved = message.saved_point.as_deref().map(AppliedPoint::decode).transpose()?;
     if saved.as_ref().is_some_and(|saved| message.is_store || saved.index >= point.index) {
         return Err(HostFault::because("a snapshot header describes an impossible tail"));
@@ -62,4 +75,37 @@ pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
         state_version: message.state_version,
         tail: saved.map(|saved| Box::new(SnapshotTail { saved, saved_bytes: message.saved_bytes })),
     })
+}
+
+/// The limits that imported events and keys exceed, each with the lowest value that admits them. Reads every event.
+#[must_use]
+pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static str, u64)> {
+    let events = tables.events.iter().flat_map(|events| events.after(events.oldest())).flatten();
+    let largest_event = events.map(|event| (event.topic.len() + event.payload.len()) as u64).max();
+    let events_bytes = tables.events.as_ref().map_or(0, EventStream::bytes);
+    let mut needed = vec![
+        ("event_bytes_max", largest_event.unwrap_or(0)),
+        ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits))),
+        ("idempotency_keys_max", tables.keys.count()),
+        ("idempotency_bytes_max", tables.keys.bytes().saturating_sub(last_key_bytes_max(limits))),
+    ];
+    needed.retain(|(name, value)| limits.get(name) < Some(*value));
+    needed
+}
+
+/// An upper bound for the size of [`Tables::export`], if the tables exceed no limit.
+#[must_use]
+pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
+    let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
+    events + limits.idempotency_bytes_max + last_key_bytes_max(limits)
+}
+
+/// In a running group, the events of the last command may exceed the size limit.
+fn last_events_bytes_max(limits: &GroupLimits) -> u64 {
+    limits.events_per_command_max * (limits.event_bytes_max + ITEM_OVERHEAD_BYTES_MAX)
+}
+
+/// In a running group, the last key and its outcome may exceed the size limit.
+fn last_key_bytes_max(limits: &GroupLimits) -> u64 {
+    limits.reply_bytes_max + ITEM_OVERHEAD_BYTES_MAX
 }

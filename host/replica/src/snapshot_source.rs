@@ -4,12 +4,23 @@ use crate::{
 };
 use std::io::Read;
 
+type Opened = (SnapshotHeader, Box<dyn Read + Send>);
+
 /// Opens a snapshot, after checking that it is of this group's machine.
-pub(crate) fn open_snapshot(
+pub(crate) fn open_snapshot(start: &ReplicaStart, index: u64) -> Result<Opened, ReplicaFault> {
+    checked(start, index, start.snapshots.open(index))
+}
+
+/// Like [`open_snapshot`], for a caller that needs only the plugin's state.
+pub(crate) fn open_state(start: &ReplicaStart, index: u64) -> Result<Opened, ReplicaFault> {
+    checked(start, index, start.snapshots.open_state(index))
+}
+
+fn checked(
     start: &ReplicaStart,
     index: u64,
-) -> Result<(SnapshotHeader, Box<dyn Read + Send>), ReplicaFault> {
-    let opened = start.snapshots.open(index);
+    opened: Result<Opened, HostFault>,
+) -> Result<Opened, ReplicaFault> {
     let (header, source) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
     if header.point.index != index {
         let found = header.point.index;

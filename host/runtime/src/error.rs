@@ -5,7 +5,7 @@ use quorate_catalog::Denied;
 use quorate_machine::PluginRefusal;
 use quorate_node::quotas::RateExceeded;
 use quorate_proto::errors::{self, ErrorKind};
-use quorate_replica::ports::SessionRefusal;
+use quorate_replica::ports::{RetentionRefusal, SessionRefusal};
 use quorate_types::{GroupId, GroupName, NodeId, PluginReference, TenantName, TokenId};
 use std::time::Duration;
 
@@ -151,6 +151,14 @@ pub enum RequestError {
         group: GroupId,
         /// Why.
         refusal: SessionRefusal,
+    },
+    /// A request that involves retained events, a consumer or an idempotency key had no effect.
+    #[error("group {name}: {refusal}")]
+    RetentionRefused {
+        /// The group's name, or its ID if it no longer exists.
+        name: String,
+        /// The reason.
+        refusal: RetentionRefusal,
     },
     /// There is no older version to roll a group back to.
     #[error("group {name} has no previous version to roll back to")]
@@ -498,6 +506,16 @@ impl RequestError {
                 }
                 SessionRefusal::Answered { .. } => errors::SESSION_ANSWERED,
                 SessionRefusal::OtherCommand => errors::SEQUENCE_REUSED,
+            },
+            Self::RetentionRefused { refusal, .. } => match refusal {
+                RetentionRefusal::NotRetained => errors::EVENTS_NOT_RETAINED,
+                RetentionRefusal::EventsGone => errors::EVENTS_GONE,
+                RetentionRefusal::CursorUnknown => errors::CURSOR_UNKNOWN,
+                RetentionRefusal::ConsumerNotFound => errors::CONSUMER_NOT_FOUND,
+                RetentionRefusal::ConsumersFull => errors::CONSUMERS_FULL,
+                RetentionRefusal::StreamFull { .. } => errors::STREAM_FULL,
+                RetentionRefusal::KeyReused => errors::IDEMPOTENCY_KEY_REUSED,
+                RetentionRefusal::KeysFull { .. } => errors::IDEMPOTENCY_KEYS_FULL,
             },
             Self::NothingToRollBack { .. } => errors::NOTHING_TO_ROLL_BACK,
             Self::ChangeInProgress { .. } => errors::CHANGE_IN_PROGRESS,

@@ -57,6 +57,7 @@ mod traces;
 mod versions;
 mod view;
 mod waiters;
+mod watches;
 
 pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
@@ -73,11 +74,13 @@ pub use plugins::{Examined, PluginLoader, PublishedPlugins, examine, examine_and
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
-pub use quorate_node::watching::{EventId, GroupEvent};
+pub use quorate_node::watching::{
+    EventId, GroupEvent, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
+};
 pub use quorate_storage::FOLDER_FORMAT;
 pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
-pub use replicas::{EventReceiver, EventsSince, WatchItem};
+pub use replicas::{EventReceiver, WatchItem};
 pub use requester::on_behalf_of;
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake};
@@ -87,6 +90,7 @@ pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::Versions;
 pub use view::{
     Consistency, CreateGroup, GroupRecovered, GroupView, LeadershipMoved, MemberView, MembersChangeView,
-    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, SnapshotFailureView,
-    SnapshotTaken, Submitted, TermOfLeader,
+    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView,
+    SnapshotFailureView, SnapshotTaken, Submitted, TermOfLeader,
 };
+pub use watches::{Watch, Watches, watch_ended};

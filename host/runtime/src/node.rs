@@ -15,6 +15,7 @@ use crate::{
     rights::{Rights, Tenants},
     traces::Traces,
     versions::Versions,
+    watches::Watches,
 };
 use quorate_tls::Certificates;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub struct Node {
     pub reloader: Reloader,
     /// Commands, queries, events and snapshots of groups.
     pub requests: Arc<Requests>,
+    /// Watches of groups' events.
+    pub watches: Watches,
     /// Groups: created, found, shown and deleted.
     pub groups: Arc<Groups>,
     /// Restores and forks.
@@ -61,6 +64,7 @@ crate::thread_safety::threads_share!(Node {
     config,
     reloader,
     requests,
+    watches,
     groups,
     backups,
     imports,

@@ -193,6 +193,12 @@ pub struct ReplicaView {
     pub sessions: u64,
     /// Bytes of the answers that are kept for them.
     pub sessions_reply_bytes: u64,
+    /// The retained events; none if the group does not retain events.
+    pub retained_events: Option<RetainedEventsView>,
+    /// The number of retained idempotency keys.
+    pub idempotency_keys: u64,
+    /// The size of those keys and their outcomes, in bytes.
+    pub idempotency_bytes: u64,
     /// How many timers of its group are set and have not fired.
     pub timers_pending: u64,
     /// When the first of them is due, in milliseconds since the Unix epoch.
@@ -294,4 +300,16 @@ pub struct NodeStatus {
     pub catalog_leader: Option<NodeId>,
     /// Every replica it holds, by group, the catalog's first.
     pub replicas: Vec<ReplicaView>,
+}
+
+/// A summary of the events that a replica retains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RetainedEventsView {
+    pub events: u64,
+    pub bytes: u64,
+    /// The time of the oldest event, in milliseconds since the Unix epoch.
+    pub oldest_ms: Option<u64>,
+    pub consumers: u64,
+    /// The size of the events that the slowest consumer has not acknowledged.
+    pub pending_bytes: u64,
 }

@@ -50,6 +50,16 @@ pub struct Config {
     pub listen: String,
 }
 
+/// Checks the origin of a web page.
+pub(crate) fn parse_origin(text: &str) -> Result<String, &'static str> {
+    match text.split_once("://") {
+        Some(("http" | "https", authority)) if !authority.is_empty() && !authority.contains('/') => {
+            Ok(text.to_owned())
+        }
+        _ => Err("expected an origin such as https://console.example"),
+    }
+}
+
 impl Config {
     /// Reads a file and the `QUORATE_CONFIG_` variables of this process. A relative path in the file starts at
     /// the file's directory.
@@ -167,17 +177,9 @@ impl Source<'_> {
             node.http_hosts.push(host.get_ref().clone());
         }
         for origin in &section.origins {
-            let fits = origin.get_ref().split_once("://").is_some_and(|(scheme, authority)| {
-                ["http", "https"].contains(&scheme) && !authority.is_empty() && !authority.contains('/')
-            });
-            if !fits {
-                let why = format!(
-                    "invalid origins entry {:?}: expected an origin such as https://console.example",
-                    origin.get_ref()
-                );
-                return Err(self.refuse(origin, why));
-            }
-            node.http_origins.push(origin.get_ref().clone());
+            let refuse =
+                |why| self.refuse(origin, format!("invalid origins entry {:?}: {why}", origin.get_ref()));
+            node.http_origins.push(parse_origin(origin.get_ref()).map_err(refuse)?);
         }
         for proxy in &section.trusted_proxies {
             let text = proxy.get_ref();

@@ -33,8 +33,10 @@ impl Level {
     pub const SAFEGUARDS: Self = Self(10);
     /// Groups can be imported, deleted groups can be retained, and tokens can have the backup role.
     pub const BACKUPS: Self = Self(11);
+    /// Groups can retain events, consumers and idempotency keys.
+    pub const RETENTION: Self = Self(12);
     /// What this version reads.
-    pub const READ: Self = Self::BACKUPS;
+    pub const READ: Self = Self::RETENTION;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

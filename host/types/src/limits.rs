@@ -161,6 +161,16 @@ limits! {
     sessions_reply_bytes_max: 1, 64 * MIB, GIB;
     /// Maximum session timeout; the minimum timeout is one second.
     session_timeout_ms_max: 1_000, 86_400_000, 2_592_000_000;
+    /// Time for which events are retained; 0 disables retention.
+    event_retention_ms: 0, 0, 315_360_000_000;
+    /// Size of the retained events; beyond it, the oldest acknowledged events are removed early.
+    event_retention_bytes_max: KIB, 64 * MIB, 256 * MIB;
+    /// Time for which an idempotency key and its outcome are retained.
+    idempotency_retention_ms: 1_000, 86_400_000, 2_592_000_000;
+    /// Retained idempotency keys.
+    idempotency_keys_max: 0, 100_000, 1_000_000;
+    /// Size of the retained idempotency keys and their outcomes; the last one may exceed the limit.
+    idempotency_bytes_max: 1, 64 * MIB, 256 * MIB;
 }
 
 impl GroupLimits {
@@ -170,7 +180,23 @@ impl GroupLimits {
     /// The level that a node needs to understand the limit with this name.
     #[must_use]
     pub fn level_of(name: &str) -> Level {
-        if name == "timer_retry_ms_max" { Level::SAFEGUARDS } else { Level::FIRST }
+        match name {
+            "timer_retry_ms_max" => Level::SAFEGUARDS,
+            "event_retention_ms"
+            | "event_retention_bytes_max"
+            | "idempotency_retention_ms"
+            | "idempotency_keys_max"
+            | "idempotency_bytes_max" => Level::RETENTION,
+            _ => Level::FIRST,
+        }
+    }
+
+    /// The level that a node needs to understand every limit that differs from its default.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        let defaults = Self::default();
+        let changed = Self::BOUNDS.iter().filter(|(name, _)| self.get(name) != defaults.get(name));
+        changed.map(|(name, _)| Self::level_of(name)).fold(Level::FIRST, Level::max)
     }
 }
 

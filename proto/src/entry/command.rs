@@ -1,9 +1,9 @@
 //! Commands as entries of the log hold them.
 
-use super::EntryError;
+use super::{ConsumerCommand, EntryError, KeyedCommand};
 use crate::log::v1 as wire;
 use bytes::Bytes;
-use quorate_types::SessionId;
+use quorate_types::{IdempotencyKey, Level, SessionId};
 
 /// What a client has a group do, by way of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,10 @@ pub enum Command {
         /// A command with a ticket is applied once, however often it is in the log.
         ticket: Option<Ticket>,
     },
+    /// Bytes for the group's machine, with an idempotency key. Boxed to keep all other commands small.
+    ApplyKeyed(Box<KeyedCommand>),
+    /// A change of a consumer.
+    Consumer(ConsumerCommand),
     /// A session begins.
     OpenSession {
         /// The session ends when so much of the log's time has passed since it was last used, in
@@ -60,12 +64,38 @@ impl Command {
         Self::Apply { bytes: bytes.into(), ticket: None }
     }
 
-    /// The bytes for the machine; none when the command is about a session.
+    /// A command for the machine that is applied once while the group retains `key`.
+    #[must_use]
+    pub fn keyed(bytes: impl Into<Bytes>, key: IdempotencyKey) -> Self {
+        Self::ApplyKeyed(Box::new(KeyedCommand { bytes: bytes.into(), key, routing_key: Bytes::new() }))
+    }
+
+    /// The level that the cluster must have reached before this kind of command is proposed.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        if matches!(self, Self::ApplyKeyed(_) | Self::Consumer(_)) { Level::RETENTION } else { Level::FIRST }
+    }
+
+    /// The size of all variable-length fields, in bytes: the payload, keys and names.
+    #[must_use]
+    pub fn stored_size(&self) -> usize {
+        match self {
+            Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len() + keyed.routing_key.len(),
+            Self::Consumer(consumer) => consumer.name.as_str().len(),
+            _ => self.size(),
+        }
+    }
+
+    /// The bytes for the machine; none if the command manages a session or a consumer.
     #[must_use]
     pub fn bytes(&self) -> Option<&Bytes> {
         match self {
             Self::Apply { bytes, .. } => Some(bytes),
-            Self::OpenSession { .. } | Self::KeepSession { .. } | Self::CloseSession { .. } => None,
+            Self::ApplyKeyed(keyed) => Some(&keyed.bytes),
+            Self::Consumer(_)
+            | Self::OpenSession { .. }
+            | Self::KeepSession { .. }
+            | Self::CloseSession { .. } => None,
         }
     }
 
@@ -81,8 +111,8 @@ impl Command {
         matches!(self, Self::KeepSession { .. } | Self::CloseSession { .. })
     }
 
-    /// Whether the command is of a session, or about one: then its entry is encoded in a form that costs
-    /// more.
+    /// Whether the command involves a session, an idempotency key or a consumer. Its entry then needs the larger
+    /// encoding, and even a frozen group may be able to answer it.
     #[must_use]
     pub fn has_session(&self) -> bool {
         !matches!(self, Self::Apply { ticket: None, .. })
@@ -107,7 +137,7 @@ fn session(id: Option<wire::SessionId>) -> Result<SessionId, EntryError> {
     Ok(SessionId { term, number })
 }
 
-fn damaged(cause: &str) -> EntryError {
+pub(super) fn damaged(cause: &str) -> EntryError {
     EntryError::Damaged { cause: cause.into() }
 }
 
@@ -124,6 +154,8 @@ impl From<&Command> for wire::SessionCommand {
                     command: bytes.clone(),
                 })
             }
+            Command::ApplyKeyed(keyed) => What::Keyed(keyed.as_ref().into()),
+            Command::Consumer(consumer) => What::Consumer(consumer.into()),
             Command::OpenSession { timeout_ms, scope } => {
                 What::Open(wire::OpenSession { timeout_ms: *timeout_ms, scope: *scope })
             }
@@ -147,6 +179,8 @@ impl TryFrom<wire::SessionCommand> for Command {
         let unknown = || damaged("unknown command kind");
         Ok(match message.what.ok_or_else(unknown)? {
             What::Plain(bytes) => Self::new(bytes),
+            What::Keyed(keyed) => Self::ApplyKeyed(Box::new(keyed.try_into()?)),
+            What::Consumer(consumer) => Self::Consumer(consumer.try_into()?),
             What::Once(wire::CommandOnce { session: id, sequence, answered_below, command: bytes }) => {
                 let ticket = Ticket { session: session(id)?, sequence, answered_below };
                 Self::Apply { bytes, ticket: Some(ticket) }

@@ -1,5 +1,5 @@
 use super::{encoding::KIND_COMMANDS, *};
-use quorate_types::{Member, MemberRole, NodeId, PluginDigest, ReplicaId, SessionId};
+use quorate_types::{Cursor, Member, MemberRole, NodeId, PluginDigest, ReplicaId, SessionId};
 
 fn member(replica: u64, role: MemberRole) -> Member {
     Member { replica: ReplicaId(replica), node: NodeId(replica + 100), role }
@@ -7,6 +7,10 @@ fn member(replica: u64, role: MemberRole) -> Member {
 
 fn once(ticket: Ticket, bytes: impl Into<Bytes>) -> Command {
     Command::Apply { bytes: bytes.into(), ticket: Some(ticket) }
+}
+
+fn consumer(change: ConsumerChange) -> Command {
+    Command::Consumer(ConsumerCommand { name: "c".repeat(63).parse().unwrap(), change })
 }
 
 fn session_commands() -> Vec<Command> {
@@ -19,6 +23,10 @@ fn session_commands() -> Vec<Command> {
         Command::OpenSession { timeout_ms: 60_000, scope: u32::MAX },
         Command::KeepSession { session, answered_below: 9 },
         Command::CloseSession { session },
+        Command::keyed("one", "k".repeat(255).parse().unwrap()),
+        consumer(ConsumerChange::Create { from_oldest: true }),
+        consumer(ConsumerChange::Acknowledge(Cursor { stream: 1, number: u64::MAX, stamp: 2 })),
+        consumer(ConsumerChange::Delete),
     ]
 }
 
@@ -208,6 +216,10 @@ fn an_entry_of_commands_is_never_larger_than_foretold() {
             bytes <= EntryBody::session_commands_bytes_max(count, count * size),
             "{count} of {size} in sessions: {bytes}"
         );
+    }
+    for command in session_commands() {
+        let bytes_max = EntryBody::session_commands_bytes_max(10, 10 * command.stored_size());
+        assert!(EntryBody::commands(u64::MAX, vec![command; 10]).encode().len() <= bytes_max);
     }
 }
 

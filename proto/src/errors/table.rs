@@ -118,11 +118,42 @@ errors! {
         cause: "the configuration has a TOML syntax error, an unknown or missing key, or an invalid value",
         remedy: "correct the reported setting; `quorate serve --help` lists all keys",
     }
+    /// The group has reached its limit of consumers.
+    CONSUMERS_FULL {
+        code: RESOURCE_EXHAUSTED,
+        cause: "every replica stores the position of each consumer",
+        remedy: "delete an unused consumer with `quorate consumer delete`",
+    }
+    /// The group has no consumer with this name.
+    CONSUMER_NOT_FOUND {
+        code: NOT_FOUND,
+        cause: "the consumer was deleted or never created",
+        remedy: "create it with `quorate consumer create`, or check the name with `quorate consumer list`",
+    }
+    /// The cursor or index is not in the group's history.
+    CURSOR_UNKNOWN {
+        code: FAILED_PRECONDITION,
+        cause: "it belongs to another group, or to events that were lost in a restore or recovery",
+        remedy: "query the group's state, and watch from the index of the answer",
+    }
     /// The client's or the node's timeout expired. The request had no effect.
     DEADLINE_EXCEEDED {
         code: DEADLINE_EXCEEDED,
         cause: "the node or the group is slow or busy, or the timeout is too short",
         remedy: "try again, or increase the timeout (`--timeout`)",
+    }
+    /// The requested events are no longer retained.
+    EVENTS_GONE {
+        code: FAILED_PRECONDITION,
+        cause: "they exceeded the group's retention time or size, or retention was not enabled throughout",
+        remedy: "query the group's state, and watch from the index of the answer; to prevent this, create a \
+            consumer or extend the retention with `quorate group keep-events`",
+    }
+    /// The group does not retain events.
+    EVENTS_NOT_RETAINED {
+        code: FAILED_PRECONDITION,
+        cause: "consumers and reading past events require retention, which is disabled by default",
+        remedy: "enable it with `quorate group keep-events`",
     }
     /// A file or standard input cannot be read, or a file cannot be written.
     FILE_FAILED {
@@ -190,6 +221,20 @@ errors! {
         code: UNAVAILABLE,
         cause: "the replica is being created, started or closed, or is waiting for its plugin",
         remedy: "try again in a moment, or try another node",
+    }
+    /// The group cannot store another idempotency key.
+    IDEMPOTENCY_KEYS_FULL {
+        code: RESOURCE_EXHAUSTED,
+        cause: "keys are never evicted before their retention time ends, because a retry would then be \
+            applied again",
+        remedy: "wait for keys to expire, or raise `idempotency_keys_max` and `idempotency_bytes_max` with \
+            `quorate group set`",
+    }
+    /// The idempotency key was already used for a different command.
+    IDEMPOTENCY_KEY_REUSED {
+        code: INVALID_ARGUMENT,
+        cause: "a retry must contain exactly the bytes of the first attempt",
+        remedy: "use a new key for each new command",
     }
     /// A node refused the state of a restore or fork. No existing group was changed.
     IMPORT_INVALID {
@@ -591,6 +636,13 @@ errors! {
             throttled or suspended volume",
         remedy: "try another node, and check this node's disk; the node resumes automatically when the disk \
             responds",
+    }
+    /// The command emits events, and the group has no space to retain them.
+    STREAM_FULL {
+        code: RESOURCE_EXHAUSTED,
+        cause: "unacknowledged events are never removed, and they have reached `event_retention_bytes_max`",
+        remedy: "find the slow consumer with `quorate consumer list`, and let it catch up, skip its events or \
+            delete it",
     }
     /// The tenant cannot be deleted, because a group belongs to it or runs one of its plugins.
     TENANT_IN_USE {

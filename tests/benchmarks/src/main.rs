@@ -1,11 +1,12 @@
-//! What is measured: `cargo xtask bench load | failover | density | growth | snapshot | backup | threads | metrics |
-//! protection | floor | nacos | neighbour | shares` and `cargo xtask endurance` on real processes, `machine` within
-//! this one. `cargo xtask dashboard` draws instead.
+//! What is measured: `cargo xtask bench load | clients | failover | density | growth | snapshot | backup | threads |
+//! metrics | protection | floor | nacos | neighbour | shares` and `cargo xtask endurance` on real processes, `machine`
+//! within this one. `cargo xtask dashboard` draws instead.
 //!
 //! Every figure is a ratio to another of the same run, or stands beside one: absolute times are those of a
 //! machine.
 
 mod backup;
+mod clients;
 mod dashboard;
 mod density;
 mod endurance;
@@ -42,6 +43,8 @@ struct Arguments {
 enum Command {
     /// Measure the cost of batched and unbatched commands from many callers
     Load(load::Arguments),
+    /// Compare the client libraries, and measure the cost of retained events and lagging watchers
+    Clients(clients::Arguments),
     /// Kill random nodes under load, check that nothing is lost, and measure failover time
     Failover(failover::Arguments),
     /// Measure the resource usage of many idle groups
@@ -87,6 +90,7 @@ async fn main() -> ExitCode {
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
         Command::Load(arguments) => load::run(&arguments).await,
+        Command::Clients(arguments) => clients::run(&arguments).await,
         Command::Failover(arguments) => failover::run(&arguments).await,
         Command::Density(arguments) => density::run(&arguments).await,
         Command::Nacos(arguments) => nacos::run(&arguments).await,

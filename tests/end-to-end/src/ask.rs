@@ -49,7 +49,7 @@ pub fn reply(outcome: Option<&Outcome>) -> String {
 
 fn submission(group: &str, command: &str) -> SubmitRequest {
     let command = command.as_bytes().to_vec().into();
-    SubmitRequest { group: format!("test/{group}"), command, ticket: None }
+    SubmitRequest { group: format!("test/{group}"), command, ..Default::default() }
 }
 
 /// Whether a submit that failed so may be sent once more: it had no effect, and will have none.

@@ -221,7 +221,11 @@ pub fn pages() -> Vec<String> {
         for entry in fs::read_dir(&folder).expect("the repository can be read") {
             let path = entry.expect("the repository can be read").path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if path.is_dir() && !path.is_symlink() && !name.starts_with('.') && name != "target" {
+            if path.is_dir()
+                && !path.is_symlink()
+                && !name.starts_with('.')
+                && !["target", "node_modules"].contains(&name.as_str())
+            {
                 folders.push(path);
             } else if name.ends_with(".md") {
                 pages.push(path.strip_prefix(&root).expect("it is in there").display().to_string());

@@ -17,6 +17,8 @@ pub(crate) const MEMORY_BYTES: u64 = 64 << 10;
 
 /// The share of runs with backups, among those that start finalized and whose members the catalog controls.
 const BACKUPS_PER_MILLE: u64 = 500;
+/// The share of runs with retained events, consumers and idempotency keys.
+const RETENTION_PER_MILLE: u64 = 350;
 
 /// The settings of a run with backups.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +73,8 @@ pub(crate) struct Plan {
     /// Snapshots that are kept of a group.
     pub(crate) snapshots_kept: usize,
     pub(crate) backups: Option<BackupPlan>,
+    /// Whether groups retain events, and clients use consumers and idempotency keys.
+    pub(crate) uses_retention: bool,
     shard: ShardConfig,
 }
 
@@ -145,6 +149,8 @@ impl Plan {
             },
             snapshots_kept: bytes(random.between(2, 3)),
             backups: BackupPlan::draw(seed).filter(|_| members_by_catalog && !begins_old),
+            uses_retention: Random::new(mix(&[seed, 84]), crate::random::Stream::Plan)
+                .chance(RETENTION_PER_MILLE),
             shard,
         }
     }

@@ -37,6 +37,7 @@ pub(crate) enum Stream {
     Transfers,
     Recreation,
     Backups,
+    Retention,
 }
 
 /// A stream of numbers.
@@ -97,6 +98,7 @@ pub(crate) struct Randoms {
     pub(crate) transfers: Random,
     pub(crate) recreation: Random,
     pub(crate) backups: Random,
+    pub(crate) retention: Random,
 }
 
 impl Randoms {
@@ -123,6 +125,7 @@ impl Randoms {
             transfers: Random::new(seed, Stream::Transfers),
             recreation: Random::new(seed, Stream::Recreation),
             backups: Random::new(seed, Stream::Backups),
+            retention: Random::new(seed, Stream::Retention),
         }
     }
 }

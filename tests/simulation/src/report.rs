@@ -164,6 +164,26 @@ coverage! {
     watches_stalled = "watches ended by a stall";
     /// Gaps that open watches were notified of.
     gaps_reported = "gaps reported to watchers";
+    /// Retained events that watchers received.
+    retained_events_read = "retained events read";
+    /// Watches of retained events that resumed from a cursor.
+    cursors_resumed = "watches resumed from a cursor";
+    /// Watches that had to wait for a lagging replica.
+    watches_delayed = "watches delayed by a lagging replica";
+    /// Watches that failed with `EVENTS_GONE`.
+    events_gone = "watches of removed events";
+    /// Watches that failed with `CURSOR_UNKNOWN`.
+    cursors_unknown = "watches from unknown positions";
+    /// Consumers that were created, advanced or deleted.
+    consumers_changed = "consumers changed";
+    /// Commands that failed with `STREAM_FULL`.
+    streams_full = "commands refused by a full stream";
+    /// Keyed commands that received their first outcome again.
+    keys_repeated = "keyed commands repeated";
+    /// Commands that failed with `IDEMPOTENCY_KEY_REUSED`.
+    keys_reused = "idempotency keys reused";
+    /// Commands that failed with `IDEMPOTENCY_KEYS_FULL`.
+    keys_full = "idempotency keys over the limit";
     /// Tickets of deleted groups that their successors refused.
     old_tickets_refused = "tickets of deleted groups refused";
     /// Reads of the audit log by a tenant whose name was used before.

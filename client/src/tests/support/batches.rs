@@ -20,8 +20,11 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
         while let Ok(Some(BatchRequest { groups: named, commands, queries })) = asked.message().await {
             groups.extend(named.into_iter().map(|NumberedGroup { number, name }| (number, name)));
             fake.batches.lock().expect("no panic").push(commands.len() + queries.len());
-            for BatchedCommand { sequence, group, command, ticket, timeout_ms, .. } in commands {
-                let request = SubmitRequest { group: groups[&group].clone(), command, ticket };
+            for BatchedCommand { sequence, group, command, ticket, timeout_ms, idempotency_key, .. } in
+                commands
+            {
+                let request =
+                    SubmitRequest { group: groups[&group].clone(), command, ticket, idempotency_key };
                 let timeout = Some(format!("{}u", u64::from(timeout_ms) * 1000));
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {

@@ -77,7 +77,7 @@ fn description(export: ExportDescription) -> v1::ExportDescription {
         group: Some(v1::Group { epoch: export.state.cursor.epoch, ..convert::group(&export.group) }),
         initial_plugin: Bytes::copy_from_slice(export.initial_plugin.as_bytes()),
         initial_execution: export.initial_settings.execution.number(),
-        initial_limits: Some(convert::limits(&export.initial_settings.limits)),
+        initial_limits: Some((&export.initial_settings.limits).into()),
         state: Some(position(export.state)),
         has_state: export.has_state,
         state_bytes_estimate: export.state_bytes_estimate,

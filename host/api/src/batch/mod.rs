@@ -139,9 +139,10 @@ impl BatchStream {
         let mut batches = BTreeMap::<u32, Vec<BatchedCommand>>::new();
         for command in commands {
             let span = self.begin(Act::Submit, &command.traceparent, &command.tracestate);
-            let v1::BatchedCommand { sequence, group, command, ticket, timeout_ms, .. } = command;
+            let v1::BatchedCommand { sequence, group, command, ticket, timeout_ms, idempotency_key, .. } =
+                command;
             let bytes = command.len();
-            match room.take(bytes).and_then(|()| validate::command(command, ticket)) {
+            match room.take(bytes).and_then(|()| validate::command(command, ticket, &idempotency_key)) {
                 Ok(command) => {
                     let deadline = now + self.allowed(timeout_ms);
                     let command = BatchedCommand { sequence, command, deadline, span };
@@ -185,7 +186,7 @@ impl BatchStream {
         self.asker.may_do(act, self.groups.get(&number).ok_or_else(unknown)?.clone()?)
     }
 
-    fn submit(&mut self, group: u32, commands: Vec<BatchedCommand>) {
+    fn submit(&mut self, group: u32, mut commands: Vec<BatchedCommand>) {
         let name = match self.group(group, Act::Submit) {
             Ok(name) => name,
             Err(error) => {
@@ -194,18 +195,19 @@ impl BatchStream {
             }
         };
         // By its name every time: the group may have been deleted, and another created.
-        let Some(known) = self.node.groups.known(&name) else {
-            let alone = commands.into_iter().map(|command| self.submit_alone(name.clone(), command));
-            let alone: Vec<_> = alone.collect();
-            self.others_unanswered += alone.len();
-            return self.others.extend(alone);
-        };
+        let known = self.node.groups.known(&name);
+        let alone = commands
+            .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
+        let alone: Vec<_> = alone.map(|command| self.submit_alone(name.clone(), command)).collect();
+        self.others_unanswered += alone.len();
+        self.others.extend(alone);
+        let Some(known) = known else { return };
         let refused = self.batches.submit(known, commands).into_iter();
         self.answers
             .extend(refused.map(|(sequence, refused)| submitted(sequence, refused.map_err(ApiError::from))));
     }
 
-    /// Submits a command to a group that this node does not know, and may hear of.
+    /// Submits a command after refreshing the catalog, which may have its group or a higher level by now.
     fn submit_alone(
         &self,
         name: Allowed<GroupName>,

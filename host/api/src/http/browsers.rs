@@ -16,8 +16,8 @@ use tonic::codegen::http::{
 
 /// What a page may do that is let in, and read of an answer, for how many seconds it need not ask again.
 const METHODS: &str = "GET, POST, PUT, DELETE";
-const READABLE: &str =
-    "quorate-outcome, quorate-trap, quorate-index, quorate-repeated, quorate-reason, retry-after";
+const READABLE: &str = "quorate-outcome, quorate-trap, quorate-index, quorate-ordinal, quorate-time-ms, \
+    quorate-repeated, quorate-reason, retry-after";
 const ASKED_AGAIN: &str = "600";
 
 /// The name by which a client calls this node, with the port.

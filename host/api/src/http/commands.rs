@@ -9,7 +9,7 @@ use super::{
     query_string,
     refused::Refused,
 };
-use crate::ApiError;
+use crate::{ApiError, idempotency};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::v1::{self, Consistency, TrapKind, outcome::Result as Outcome};
@@ -36,7 +36,11 @@ const OUTCOME: &str = "quorate-outcome";
 const TRAP: &str = "quorate-trap";
 /// The entry of the log in which the command stands, or up to which the state was applied that a query saw.
 const INDEX: &str = "quorate-index";
-/// Set where a session gives the answer of the first time.
+/// The command's position within that entry.
+const ORDINAL: &str = "quorate-ordinal";
+/// The time of that entry, in milliseconds since the Unix epoch.
+const TIME_MS: &str = "quorate-time-ms";
+/// Set if this is the outcome of an earlier request with the same ticket or idempotency key.
 const REPEATED: &str = "quorate-repeated";
 
 /// Enough for the placeholders that JSON clients send instead of an empty body.
@@ -121,20 +125,27 @@ impl Http {
 
     pub(super) async fn submit(&self, group: String, parts: &Parts, body: Body) -> Result<Answer, Refused> {
         let (caller, ticket) = (self.caller(parts)?, ticket(&parts.headers)?);
-        let repeat = if ticket.is_some() { Repeat::InSession } else { Repeat::Never };
+        let idempotency_key = idempotency::key(&parts.headers, "")?;
+        let repeat = if ticket.is_some() || !idempotency_key.is_empty() {
+            Repeat::Deduplicated
+        } else {
+            Repeat::Never
+        };
         let command = body::read_message(body, false, caller.deadline).await?;
-        let message = v1::SubmitRequest { group, command, ticket }.encode_to_vec();
+        let message = v1::SubmitRequest { group, command, ticket, idempotency_key }.encode_to_vec();
         let path = method("/quorate.v1.Commands/Submit");
         let answered = match self.ask(&caller, repeat, &path, message.into()).await {
-            // With a ticket it may be sent again, so that `curl --retry` does.
-            Err(refused) if repeat == Repeat::InSession && refused.is_unknown() => {
+            // With a ticket or a key it may be sent again, so that `curl --retry` does.
+            Err(refused) if repeat == Repeat::Deduplicated && refused.is_unknown() => {
                 return Err(refused.with(StatusCode::SERVICE_UNAVAILABLE));
             }
             answered => answered?,
         };
         let submitted: v1::SubmitResponse = decode(answered)?;
-        let index = submitted.position.unwrap_or_default().index;
+        let v1::Position { index, ordinal, time_ms } = submitted.position.unwrap_or_default();
         let mut answer = of_outcome(submitted.outcome, index);
+        answer.headers_mut().insert(ORDINAL, ordinal.into());
+        answer.headers_mut().insert(TIME_MS, time_ms.into());
         if submitted.repeated {
             answer.headers_mut().insert(REPEATED, HeaderValue::from_static("true"));
         }

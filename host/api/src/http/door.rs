@@ -61,7 +61,10 @@ impl Service<Request<Body>> for Door {
             // Only browsers say where they come from.
             let is_of_page = request.headers().contains_key(ORIGIN);
             let refused = is_of_page.then(|| self.http.check_origin(request.uri(), request.headers()));
-            return match refused.unwrap_or(Ok(())).and_then(|()| parameters::check_grpc(request.headers())) {
+            return match refused
+                .unwrap_or(Ok(()))
+                .and_then(|()| parameters::check_grpc(request.uri().path(), request.headers()))
+            {
                 Err(refused) => future::ready(Ok(refused.into_grpc())).boxed(),
                 Ok(()) => self.grpc.call(request),
             };

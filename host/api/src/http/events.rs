@@ -1,28 +1,19 @@
-//! Streams of events, as a browser's `EventSource` and `curl --no-buffer` read them, and those of groups.
+//! Streams of events, as a browser's `EventSource` and `curl --no-buffer` read them.
 
-use super::{
-    Http, answer::Answer, caller::Caller, leaders::Repeat, methods::METHODS, query_string, raw::Callee,
-    refused::Refused,
-};
+use super::{answer::Answer, refused::Refused};
 use crate::watch::LAST_EVENT_ID;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use prost::{DecodeError, Message};
-use quorate_proto::v1::{WatchRequest, WatchResponse, watch_response};
-use quorate_runtime::EventId;
-use quorate_types::{Level, Position};
+use prost::DecodeError;
 use serde_json::Value;
 use std::{convert::Infallible, time::Duration};
 use tokio::time::timeout;
 use tonic::{
-    Request, Status, Streaming,
+    Status, Streaming,
     body::Body,
-    codegen::http::{
-        HeaderMap, HeaderValue, Method, Response, StatusCode, header::ACCEPT, request::Parts,
-        uri::PathAndQuery,
-    },
+    codegen::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header::ACCEPT, request::Parts},
 };
 
 /// How often something is said when nothing happens: proxies close what is silent for a minute.
@@ -30,7 +21,6 @@ pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
 /// A comment, which clients skip.
 const COMMENT: &str = ": keep-alive\n\n";
-const BEGUN: &str = ": the watch has begun\n\n";
 /// What no proxy may keep, hold back or pack.
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", EVENT_STREAM),
@@ -101,60 +91,4 @@ pub(super) fn last_seen<T>(
     let Some(id) = headers.get(LAST_EVENT_ID) else { return Ok(None) };
     let wrong = || Refused::request(StatusCode::BAD_REQUEST, LAST_EVENT_ID, "expected an event ID");
     id.to_str().ok().and_then(read).map(Some).ok_or_else(wrong)
-}
-
-/// Renders the messages of a watch. `has_times` says whether all nodes accept event IDs with a time.
-fn of_group(
-    mut seen: Option<EventId>,
-    reconnects: bool,
-    has_times: bool,
-) -> impl FnMut(Bytes) -> Result<String, DecodeError> + Send {
-    move |message| {
-        Ok(match WatchResponse::decode(message)?.message {
-            Some(watch_response::Message::Event(emitted)) => {
-                let place = emitted.position.unwrap_or_default();
-                let position =
-                    Position { index: place.index, ordinal: place.ordinal, time_ms: place.time_ms };
-                let id = EventId::next(seen, position);
-                seen = Some(id);
-                let id = EventId { time_ms: id.time_ms.filter(|_| has_times), ..id };
-                event("message", Some(id.to_string()), &METHODS.json("quorate.v1.Event", &emitted))
-            }
-            Some(watch_response::Message::Missed(missed)) => {
-                // The count starts over if a lagging replica repeats the last command.
-                seen = None;
-                event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
-            }
-            // Without an ID, a browser that reconnects before its first event would not be notified of the gap.
-            Some(watch_response::Message::Started(_)) if reconnects && seen.is_none() => {
-                format!("id: {}\n{BEGUN}", EventId::default())
-            }
-            Some(watch_response::Message::Started(_)) | None => BEGUN.to_owned(),
-        })
-    }
-}
-
-impl Http {
-    pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
-        let caller = Caller::of(parts, &self.node.config, None)?;
-        let seen = last_seen(&parts.headers, |id| id.parse::<EventId>().ok())?;
-        let mut topics = Vec::new();
-        for (name, value) in query_string(parts) {
-            if name != "topic" {
-                let why = "the only supported parameter is `topic`, which can be repeated";
-                return Err(Refused::request(StatusCode::BAD_REQUEST, "the query string", why));
-            }
-            topics.push(value);
-        }
-        let message = WatchRequest { group, topics }.encode_to_vec();
-        let watch = |callee: Callee, mut request: Request<Bytes>| {
-            if let Some(id) = seen.and_then(|seen| seen.to_string().parse().ok()) {
-                request.metadata_mut().insert(LAST_EVENT_ID, id);
-            }
-            callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
-        };
-        let messages = self.follow(&caller, Repeat::Harmless, message.into(), watch).await?;
-        let has_times = self.node.nodes.level() >= Level::SAFEGUARDS;
-        Ok(streamed(messages, of_group(seen, comes_back(parts), has_times)))
-    }
 }

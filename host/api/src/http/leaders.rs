@@ -39,8 +39,8 @@ const NODES_MAX: usize = 64;
 pub(super) enum Repeat {
     /// It has no second effect, and nobody asks for the first.
     Harmless,
-    /// It is a command of a session: it has no second effect, but may have had its first.
-    InSession,
+    /// It is a command with a ticket or an idempotency key: it has no second effect, but may have had its first.
+    Deduplicated,
     /// It may have been done.
     Never,
 }
@@ -102,7 +102,7 @@ impl Next {
             return match repeat {
                 _ if was_here => Self::Answer,
                 _ if never_processed(status) => Self::Again,
-                Repeat::Harmless | Repeat::InSession => Self::Again,
+                Repeat::Harmless | Repeat::Deduplicated => Self::Again,
                 Repeat::Never => Self::Lost,
             };
         };
@@ -178,7 +178,7 @@ impl Http {
                 Err(status) => status,
             };
             let next = Next::after(&status, other.is_none(), repeat);
-            if repeat == Repeat::InSession && next == Next::Again {
+            if repeat == Repeat::Deduplicated && next == Next::Again {
                 unknown = lost(&status).or(unknown);
             }
             let leader = match next {
@@ -283,11 +283,11 @@ mod tests {
         let unknown = status(RequestError::OutcomeUnknown { group, why: "it was lost" });
         assert_eq!(Next::after(&unknown, true, Repeat::Never), Next::Answer);
         assert_eq!(Next::after(&unknown, true, Repeat::Harmless), Next::Again);
-        assert_eq!(Next::after(&unknown, true, Repeat::InSession), Next::Again);
+        assert_eq!(Next::after(&unknown, true, Repeat::Deduplicated), Next::Again);
         let broken = Status::unavailable("the connection broke");
         assert_eq!(Next::after(&broken, false, Repeat::Never), Next::Lost);
         assert_eq!(Next::after(&broken, false, Repeat::Harmless), Next::Again);
-        assert_eq!(Next::after(&broken, false, Repeat::InSession), Next::Again);
+        assert_eq!(Next::after(&broken, false, Repeat::Deduplicated), Next::Again);
         for (status, is_lost) in [(&unknown, true), (&broken, true), (&nobody, false), (&not_leader, false)] {
             assert_eq!(lost(status).is_some_and(|refused| refused.is_unknown()), is_lost, "{status:?}");
         }

@@ -23,6 +23,7 @@ mod refused;
 mod remainder;
 mod resource;
 mod uploads;
+mod watch;
 
 pub(super) use door::Door;
 

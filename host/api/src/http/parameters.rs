@@ -7,16 +7,19 @@ use super::{
     refused::Refused,
     resource::Resource,
 };
-use crate::deadline;
+use crate::{deadline, idempotency::IDEMPOTENCY_KEY};
 use percent_encoding::percent_decode_str;
+use quorate_catalog::Act;
 use std::collections::BTreeSet;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
 
 /// Headers of which only one value can take effect.
 const SINGLE_VALUED: [&str; 5] = [TICKET, ANSWERED_BELOW, TIMEOUT, REDIRECT, "last-event-id"];
-/// An ignored ticket would make the client believe that a retry is safe.
+/// An ignored ticket or key would make the client believe that a retry is safe.
 const TICKET_UNSUPPORTED: &str =
     "only /v1/groups/TENANT/GROUP/commands accepts this header; `Submit` has a `ticket` field instead";
+const KEY_UNSUPPORTED: &str = "only /v1/groups/TENANT/GROUP/commands and gRPC's `Submit` accept this header; \
+    commands in JSON and in streams have an `idempotency_key` field instead";
 
 fn refuse(what: &'static str, why: impl Into<String>) -> Result<(), Refused> {
     Err(Refused::request(StatusCode::BAD_REQUEST, what, why))
@@ -57,6 +60,9 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused
             return refuse(name, "given more than once, with different values");
         }
     }
+    if headers.contains_key(IDEMPOTENCY_KEY) && !matches!(resource, Resource::Commands { .. }) {
+        return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);
+    }
     let is_idempotent = resource.method() != Method::POST || matches!(resource, Resource::Queries { .. });
     match (headers.contains_key(TICKET), headers.contains_key(ANSWERED_BELOW)) {
         (true, _) if !is_idempotent && !matches!(resource, Resource::Commands { .. }) => {
@@ -68,9 +74,12 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), Refused
 }
 
 /// Checks the metadata of a gRPC call.
-pub(super) fn check_grpc(headers: &HeaderMap) -> Result<(), Refused> {
+pub(super) fn check_grpc(path: &str, headers: &HeaderMap) -> Result<(), Refused> {
     if headers.contains_key(TICKET) {
         return refuse(TICKET, TICKET_UNSUPPORTED);
+    }
+    if headers.contains_key(IDEMPOTENCY_KEY) && Act::of_path(path) != Some(Act::Submit) {
+        return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);
     }
     match headers.get("grpc-timeout").map(|value| value.to_str().ok().and_then(deadline::parse)) {
         Some(None) => refuse("grpc-timeout", "must be at most eight digits and a unit, such as 500m"),

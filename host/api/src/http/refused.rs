@@ -75,7 +75,7 @@ impl From<Status> for Refused {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
             // What another command has done already decides, not what this one says.
-            Some(reason::SEQUENCE_REUSED) => StatusCode::CONFLICT,
+            Some(reason::SEQUENCE_REUSED | reason::IDEMPOTENCY_KEY_REUSED) => StatusCode::CONFLICT,
             _ => http_status(status.code()),
         };
         Self { status, http, is_own: false, location: None }

@@ -182,7 +182,7 @@ async fn a_client_that_writes_faster_than_the_group_applies_is_slowed_down_and_n
     let requests = futures::stream::iter(0..COMMANDS).then(|sequence| async move {
         tokio::task::yield_now().await;
         let group = if sequence == 0 { "acme/one".to_owned() } else { String::new() };
-        v1::SubmitStreamRequest { group, sequence, command: "a".into(), ticket: None, timeout_ms: 0 }
+        v1::SubmitStreamRequest { group, sequence, command: "a".into(), ..Default::default() }
     });
     let mut client = CommandsClient::new(served.channel.clone());
     let mut answers = client.submit_stream(requests).await.expect("a stream").into_inner();

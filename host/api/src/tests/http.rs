@@ -47,7 +47,7 @@ async fn trickle(address: &str, first: &str) -> String {
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-async fn call(served: &Served, method: &str, json: &str) -> (u16, Value) {
+pub(super) async fn call(served: &Served, method: &str, json: &str) -> (u16, Value) {
     let told = ask(&served.address, &format!("POST /quorate.v1.{method}"), JSON, json.as_bytes()).await;
     (told.status, serde_json::from_str(&told.body).unwrap_or_else(|error| panic!("{error}: {told:?}")))
 }
@@ -184,4 +184,15 @@ async fn the_description_is_served() {
     let told = ask(&served.address, "GET /openapi.json", "", b"").await;
     let document: Value = serde_json::from_str(&told.body).expect("JSON");
     assert_eq!(document["openapi"], "3.1.0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_session_timeout_respects_the_limit_of_the_group() {
+    let served = serve(&["acme/there"]).await;
+    let limits = quorate_proto::v1::GroupLimits { session_timeout_ms_max: Some(2_000), ..Default::default() };
+    served.group_with("acme/short", limits).await;
+    for (group, expected) in [("acme/there", "60000"), ("acme/short", "2000")] {
+        let (_, opened) = call(&served, "Commands/OpenSession", &format!(r#"{{"group": "{group}"}}"#)).await;
+        assert_eq!(opened["timeoutMs"], expected, "{opened}");
+    }
 }

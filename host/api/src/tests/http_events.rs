@@ -133,3 +133,49 @@ async fn something_is_said_when_nothing_happens() {
         assert!(said.starts_with(':') && said.ends_with("\n\n"), "{said:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retained_events_start_where_the_url_says_unless_the_client_reconnects() {
+    let served = serve(&[]).await;
+    served.retaining_group("acme/there", 1 << 20).await;
+    let mut browser = Watcher::with_headers(&served, GROUP, "accept: text/event-stream\r\n").await;
+    let start = browser.line("id: ").await;
+    let index = served.submit("acme/there", "one").await.unwrap().position.unwrap().index;
+    served.submit("acme/there", "two").await.unwrap();
+    assert_eq!(browser.line("event: ").await, "message");
+    let one = browser.line("id: ").await;
+    assert!(browser.line("data: ").await.contains(&format!(r#""cursor":"{one}""#)));
+    let two = browser.line("id: ").await;
+
+    for (query, last, expected) in [
+        ("from_oldest=true", None, &one),
+        ("", Some(&*start), &one),
+        (&format!("after={one}"), None, &two),
+        (&format!("after_index={index}"), None, &two),
+        ("from_oldest=true", Some(&one), &two),
+    ] {
+        let mut watcher = Watcher::of(&served, &format!("{GROUP}?{query}"), last).await;
+        assert_eq!(&watcher.line("id: ").await, expected, "{query}");
+    }
+    let filtered = format!("{GROUP}?from_oldest=true&topic=one&progress=true");
+    let mut watcher = Watcher::of(&served, &filtered, None).await;
+    for (kind, id) in [("started", start), ("message", one), ("progress", two)] {
+        assert_eq!((watcher.line("event: ").await, watcher.line("id: ").await), (kind.to_owned(), id));
+    }
+    for (query, status) in [
+        ("after=", 400),
+        ("after=x", 400),
+        ("after_index=-1", 400),
+        ("progress=1", 400),
+        ("consumer=A", 400),
+        ("after_index=1&from_oldest=true", 400),
+        ("consumer=nobody", 404),
+        ("after_index=999999", 409),
+    ] {
+        assert_eq!(
+            ask(&served.address, &format!("GET {GROUP}?{query}"), "", b"").await.status,
+            status,
+            "{query}"
+        );
+    }
+}

@@ -19,7 +19,7 @@ use std::{collections::BTreeSet, env, fs, path::Path};
 const PASSING: u32 = 1_000;
 const PASSING_AT_A_TIME: usize = 16;
 
-async fn scrape(served: &Served) -> String {
+pub(super) async fn scrape(served: &Served) -> String {
     let told = ask(&served.address, "GET /metrics", "", b"").await;
     assert_eq!(told.status, 200, "{told:?}");
     assert_eq!(told.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
@@ -27,7 +27,7 @@ async fn scrape(served: &Served) -> String {
 }
 
 /// The value of a series, written as it stands on the page.
-fn value(page: &str, series: &str) -> Option<f64> {
+pub(super) fn value(page: &str, series: &str) -> Option<f64> {
     let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     line.map(|value| value.parse().expect("a number"))
 }
@@ -57,7 +57,7 @@ async fn the_first_scrape_has_every_metric_and_each_known_cause() {
     assert!(value(&page, "process_open_fds").is_some_and(|files| files > 3.0));
 }
 
-async fn delete(served: &Served, name: &str) {
+pub(super) async fn delete(served: &Served, name: &str) {
     let request = DeleteGroupRequest { name: name.to_owned(), purge: false };
     GroupsClient::new(served.channel.clone()).delete(request).await.expect("deleted");
 }
@@ -69,7 +69,7 @@ async fn pass(served: &Served, group: String) {
     let mut client = CommandsClient::new(served.channel.clone());
     let query = QueryRequest { group: group.clone(), request: "get".into(), ..QueryRequest::default() };
     client.query(query).await.expect("an answer");
-    let watch = WatchRequest { group: group.clone(), topics: Vec::new() };
+    let watch = WatchRequest { group: group.clone(), ..Default::default() };
     let mut watch = client.watch(watch).await.expect("a stream").into_inner();
     watch.message().await.expect("no error").expect("it has begun");
     delete(served, &group).await;

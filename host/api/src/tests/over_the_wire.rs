@@ -45,7 +45,8 @@ async fn a_command_and_a_query_are_answered() {
 async fn an_error_comes_with_its_reason_cause_and_remedy() {
     let served = serve(&[]).await;
     let mut client = CommandsClient::new(served.channel.clone());
-    let request = v1::SubmitRequest { group: "acme/nowhere".to_owned(), command: Bytes::new(), ticket: None };
+    let request =
+        v1::SubmitRequest { group: "acme/nowhere".to_owned(), command: Bytes::new(), ..Default::default() };
     let status = client.submit(request).await.expect_err("no such group");
     assert_eq!(status.code(), Code::NotFound);
     assert!(status.message().contains("acme/nowhere"));
@@ -53,7 +54,8 @@ async fn an_error_comes_with_its_reason_cause_and_remedy() {
     assert_eq!(info.reason, reason::GROUP_NOT_FOUND);
     assert!(info.metadata.contains_key("cause") && info.metadata.contains_key("cure"));
 
-    let request = v1::SubmitRequest { group: "no name".to_owned(), command: Bytes::new(), ticket: None };
+    let request =
+        v1::SubmitRequest { group: "no name".to_owned(), command: Bytes::new(), ..Default::default() };
     let status = client.submit(request).await.expect_err("no name");
     assert_eq!(status.get_details_error_info().expect("an ErrorInfo").reason, reason::INVALID_NAME);
 }
@@ -66,7 +68,7 @@ async fn a_message_too_large_for_any_call_is_refused_with_a_reason() {
     let group = || "acme/there".to_owned();
     let told = |status: &Status| status.get_details_error_info().expect("an ErrorInfo").reason;
 
-    let request = v1::SubmitRequest { group: group(), command: large.clone(), ticket: None };
+    let request = v1::SubmitRequest { group: group(), command: large.clone(), ..Default::default() };
     let status = client.submit(request).await.expect_err("too large");
     assert_eq!((status.code(), told(&status)), (Code::InvalidArgument, reason::COMMAND_TOO_LARGE.to_owned()));
 
@@ -78,8 +80,7 @@ async fn a_message_too_large_for_any_call_is_refused_with_a_reason() {
         group: "acme/there".to_owned(),
         sequence,
         command,
-        ticket: None,
-        timeout_ms: 0,
+        ..Default::default()
     };
     let requests = [request(1, Bytes::from_static(b"small")), request(2, large)];
     let mut answers =
@@ -184,8 +185,14 @@ async fn replicas_come_page_by_page_or_all_at_once() {
 async fn health_is_told_for_the_whole_and_each_service() {
     let served = serve(&[]).await;
     let mut client = HealthClient::new(served.channel.clone());
-    for service in ["", "quorate.v1.Plugins", "quorate.v1.Groups", "quorate.v1.Commands", "quorate.v1.Nodes"]
-    {
+    for service in [
+        "",
+        "quorate.v1.Plugins",
+        "quorate.v1.Groups",
+        "quorate.v1.Commands",
+        "quorate.v1.Consumers",
+        "quorate.v1.Nodes",
+    ] {
         let request = HealthCheckRequest { service: service.to_owned() };
         let status = client.check(request).await.expect(service).into_inner().status();
         assert_eq!(status, ServingStatus::Serving, "{service}");
@@ -229,7 +236,11 @@ async fn reflection_shows_clients_every_public_service_and_nothing_of_the_peers(
 async fn a_stopping_server_ends_watches_with_the_reason_and_returns() {
     let served = serve(&["acme/there"]).await;
     let mut client = CommandsClient::new(served.channel.clone());
-    let request = v1::WatchRequest { group: "acme/there".to_owned(), topics: vec!["wanted".to_owned()] };
+    let request = v1::WatchRequest {
+        group: "acme/there".to_owned(),
+        topics: vec!["wanted".to_owned()],
+        ..Default::default()
+    };
     let mut messages = client.watch(request).await.expect("a stream").into_inner();
     messages.message().await.expect("no error").expect("started");
     for command in ["unwanted", "wanted"] {

@@ -37,7 +37,7 @@ async fn a_node_says_that_it_is_alive_and_ready_and_nothing_else() {
 async fn a_node_that_refuses_requests_for_its_limit_or_a_quota_is_alive_and_ready() {
     let served = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
     let watch = async || {
-        let request = WatchRequest { group: "acme/there".to_owned(), topics: Vec::new() };
+        let request = WatchRequest { group: "acme/there".to_owned(), ..Default::default() };
         CommandsClient::new(served.channel.clone()).watch(request).await
     };
     let answers_while = async |why: &str| {

@@ -306,7 +306,8 @@ async fn an_operator_is_not_told_what_a_plugin_says_when_it_is_to_save() {
     let (name, plugin) = ("acme/a".to_owned(), "acme/keeper@1".to_owned());
     let create = v1::CreateGroupRequest { name: name.clone(), plugin, ..v1::CreateGroupRequest::default() };
     groups.create(create).await.expect("the group is created");
-    let submit = v1::SubmitRequest { group: name.clone(), command: vec![0_u8; 777].into(), ticket: None };
+    let submit =
+        v1::SubmitRequest { group: name.clone(), command: vec![0_u8; 777].into(), ..Default::default() };
     CommandsClient::new(secured.served.channel.clone()).submit(submit).await.expect("it is applied");
 
     let operator = secured.token("", TokenRole::Operator).await;
@@ -335,7 +336,8 @@ async fn a_tenant_sees_what_it_has_and_may_have_and_a_lower_quota_of_connections
         ..v1::Quotas::default()
     };
     let submit = async |channel: &Channel| {
-        let request = v1::SubmitRequest { group: "acme/a".to_owned(), command: "x".into(), ticket: None };
+        let request =
+            v1::SubmitRequest { group: "acme/a".to_owned(), command: "x".into(), ..Default::default() };
         CommandsClient::new(channel.clone()).submit(with_token(request, &token)).await
     };
     secured.change_quotas(quotas(OPEN)).await;
@@ -374,7 +376,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
     let token = secured.token("acme", TokenRole::Write).await;
     let mut commands = CommandsClient::new(secured.served.channel.clone());
     let group = || "acme/a".to_owned();
-    let request = v1::WatchRequest { group: group(), topics: Vec::new() };
+    let request = v1::WatchRequest { group: group(), ..Default::default() };
     let mut watch = commands.watch(with_token(request, &token)).await.expect("a stream").into_inner();
     watch.message().await.expect("no error").expect("started");
     // Somebody else has a token that expires meanwhile.
@@ -387,7 +389,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
     };
     let made = secured.access().create_token(with_token(request, &secured.admin)).await;
     let expiring = made.expect("a token is made").into_inner().text;
-    let request = v1::WatchRequest { group: group(), topics: Vec::new() };
+    let request = v1::WatchRequest { group: group(), ..Default::default() };
     let expired = commands.watch(with_token(request, &expiring)).await;
     let mut expired = expired.expect("a stream").into_inner();
     let (send, requests) = tokio::sync::mpsc::unbounded_channel();
@@ -396,8 +398,7 @@ async fn streams_end_once_their_token_may_not_do_them_and_a_pause_refuses_comman
         group: group(),
         sequence,
         command: "x".into(),
-        ticket: None,
-        timeout_ms: 0,
+        ..Default::default()
     };
     send.send(command(1)).expect("it is read");
     let mut answers =

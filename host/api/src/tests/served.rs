@@ -78,6 +78,17 @@ impl Served {
         GroupsClient::new(self.channel.clone()).create(request).await.expect("the group is created");
     }
 
+    /// Creates a group that runs the echo, and retains this many bytes of events.
+    pub(super) async fn retaining_group(&self, name: &str, bytes_max: u64) {
+        self.upload_echo().await;
+        let (event_retention_ms, event_retention_bytes_max) = (Some(3_600_000), Some(bytes_max));
+        self.group_with(
+            name,
+            GroupLimits { event_retention_ms, event_retention_bytes_max, ..Default::default() },
+        )
+        .await;
+    }
+
     async fn upload_echo(&self) {
         let emit = "(call $emit (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))";
         let echo = Guest::store().apply(&format!("{emit} (call $ok (local.get $ptr) (local.get $len))"));
@@ -97,7 +108,8 @@ impl Served {
     }
 
     pub(super) async fn submit(&self, group: &str, command: &'static str) -> Result<SubmitResponse, Status> {
-        let request = SubmitRequest { group: group.to_owned(), command: command.into(), ticket: None };
+        let request =
+            SubmitRequest { group: group.to_owned(), command: command.into(), ..Default::default() };
         CommandsClient::new(self.channel.clone()).submit(request).await.map(tonic::Response::into_inner)
     }
 }

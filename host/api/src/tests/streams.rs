@@ -140,8 +140,7 @@ impl Client {
             group: group.to_owned(),
             sequence: self.sequence,
             command: Bytes::copy_from_slice(command.as_bytes()),
-            ticket: None,
-            timeout_ms: 0,
+            ..Default::default()
         };
         self.requests.as_ref().expect("open").send(Ok(request)).expect("the stream is read");
     }

@@ -91,7 +91,7 @@ fn a_quota_leaves_groups_the_least_that_they_can_have() {
 
 #[test]
 fn a_watcher_names_a_bounded_number_of_topics() {
-    assert_eq!(watch::topics(Vec::new()).expect("all"), None);
+    assert!(watch::topics(Vec::new()).expect("all").matches("any"));
     assert!(watch::topics(vec!["t".to_owned(); 64]).is_ok());
     assert!(watch::topics(vec!["t".to_owned(); 65]).is_err());
 }

@@ -4,9 +4,11 @@ use crate::{gate::Gate, watch};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_proto::v1::{EventsMissed, WatchStarted, watch_response::Message};
-use quorate_runtime::{ConnectionTasks, EventReceiver, GroupEvent, RequestError, WatchItem};
+use quorate_runtime::{
+    ConnectionTasks, EventReceiver, GroupEvent, RequestError, Topics, Watch, WatchItem, WatchSpec,
+};
 use quorate_types::{GroupId, Position};
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle,
     sync::{Semaphore, broadcast, oneshot},
@@ -18,15 +20,16 @@ fn channel(events_max: usize) -> (broadcast::Sender<WatchItem>, EventReceiver) {
     (events, EventReceiver::new(receiver, Arc::default()))
 }
 
+fn started() -> Message {
+    Message::Started(WatchStarted { cursor: "0.0.0".to_owned(), retained: false })
+}
+
 /// A watch of somebody who has missed nothing.
-fn start(
-    events: EventReceiver,
-    topics: Option<HashSet<String>>,
-    gate: Gate,
-    held: impl Send + 'static,
-) -> watch::Responses {
+fn start(events: EventReceiver, topics: Topics, gate: Gate, held: impl Send + 'static) -> watch::Responses {
     let tasks = ConnectionTasks::on(Handle::current());
-    watch::start(&tasks, GroupId(7), Vec::new(), events, topics, gate, held).expect("open")
+    let spec = WatchSpec { topics, ..WatchSpec::default() };
+    watch::start(&tasks, Watch::live(GroupId(7), &spec, None, Some(Vec::new()), events), gate, held)
+        .expect("open")
 }
 
 #[tokio::test]
@@ -36,7 +39,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("room");
     let mut messages = start(receiver, topics, Gate::default(), permit);
     let mut next = async || messages.next().await.expect("no end").expect("no error").message;
-    assert_eq!(next().await, Some(Message::Started(WatchStarted {})));
+    assert_eq!(next().await, Some(started()));
     let emit = |topic: &str, index: u64| {
         let position = Position { index, ordinal: 0, time_ms: 0 };
         let event = GroupEvent { position, topic: topic.to_owned(), payload: Bytes::from_static(b"x") };
@@ -58,7 +61,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
 async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     const EVENTS: u64 = 200;
     let (events, receiver) = channel(256);
-    let messages = start(receiver, None, Gate::default(), ());
+    let messages = start(receiver, Topics::default(), Gate::default(), ());
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
         let event = GroupEvent { position, topic: "x".to_owned(), payload: Bytes::new() };
@@ -72,7 +75,7 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
         for message in messages {
             match message.map(|message| message.message) {
                 Ok(Some(Message::Event(event))) => indexes.push(event.position.expect("a position").index),
-                Ok(other) => assert_eq!(other, Some(Message::Started(WatchStarted {}))),
+                Ok(other) => assert_eq!(other, Some(started())),
                 Err(ended) => assert!(ended.message().contains("closed"), "{ended}"),
             }
         }
@@ -92,7 +95,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
         let _ = revoked.await;
         RequestError::ShuttingDown.into()
     });
-    let _unread = start(receiver, None, gate, held);
+    let _unread = start(receiver, Topics::default(), gate, held);
     for _ in 0..EVENTS {
         let event =
             GroupEvent { position: Position::default(), topic: "x".to_owned(), payload: Bytes::new() };

@@ -91,6 +91,11 @@ acts! {
     Query = "quorate.v1.Commands/Query", Needs::Role(Read);
     Watch = "quorate.v1.Commands/Watch", Needs::Role(Read);
 
+    CreateConsumer = "quorate.v1.Consumers/Create", Needs::Role(Publish);
+    ListConsumers = "quorate.v1.Consumers/List", Needs::Role(Read);
+    Acknowledge = "quorate.v1.Consumers/Acknowledge", Needs::Role(Write);
+    DeleteConsumer = "quorate.v1.Consumers/Delete", Needs::Role(Publish);
+
     CreateGroup = "quorate.v1.Groups/Create", Needs::Role(Publish);
     ListGroups = "quorate.v1.Groups/List", Needs::RoleOrOperator(Read);
     DescribeGroup = "quorate.v1.Groups/Describe", Needs::RoleOrOperator(Read);
@@ -173,6 +178,8 @@ impl Act {
             | Self::CloseSession
             | Self::Query
             | Self::Watch
+            | Self::ListConsumers
+            | Self::Acknowledge
             | Self::FollowLogs
             | Self::UploadState
             | Self::UploadPlugin => None,

@@ -67,8 +67,9 @@ impl AccessChange {
             Self::ChangeToken { .. } | Self::NoteSecurityKept { .. } => return Level::NOTED,
             _ => return Level::TENANTS,
         };
-        if quotas.limits_max.keys().any(|name| GroupLimits::level_of(name) == Level::SAFEGUARDS) {
-            Level::SAFEGUARDS
+        let of_limits = quotas.limits_max.keys().map(|name| GroupLimits::level_of(name)).max();
+        if let Some(level) = of_limits.filter(|level| *level > Level::MEMORY) {
+            level
         } else if quotas.per_node_max.memory_bytes.is_some() {
             Level::MEMORY
         } else if quotas.per_node_max != PerNode::default() {

@@ -21,6 +21,9 @@ const OWN_TENANT: &str = "quorate";
 
 const TOKEN_NAME: &str = "the name of a token";
 
+/// The name of the limit that has no effect while retention is disabled.
+pub(super) const RETENTION_BYTES: &str = "event_retention_bytes_max";
+
 impl NewToken {
     /// Validates a name before it is proposed. A command that the catalog rejects still stays in the Raft log.
     pub fn check_name(name: &str) -> Result<(), CatalogError> {
@@ -291,7 +294,9 @@ impl CatalogState {
                 max,
             )?;
         }
-        for (name, max) in &tenant.quotas.limits_max {
+        // The size of retained events is checked when retention is enabled.
+        let applies = |name: &str| name != RETENTION_BYTES || limits.event_retention_ms > 0;
+        for (name, max) in tenant.quotas.limits_max.iter().filter(|(name, _)| applies(name)) {
             check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! A reconfiguration is recorded as an [`Upgrade`] that keeps the plugin, and is carried out in the same way.
 
-use super::{CatalogState, apply::Changed, members::unfit, upgrades::request};
+use super::{CatalogState, access::RETENTION_BYTES, apply::Changed, members::unfit, upgrades::request};
 use crate::{CatalogError, CatalogReply, Group, Upgrade};
 use quorate_types::{ExecutionVersion, GroupName, GroupSettings, SettingsEdit};
 
@@ -26,7 +26,11 @@ impl CatalogState {
             _ if edit.is_empty() => return unchanged(group),
             _ => {}
         }
-        edit.applied_to(&current).limits.validate()?;
+        let limits = edit.applied_to(&current).limits;
+        limits.validate()?;
+        if current.limits.event_retention_ms == 0 && limits.event_retention_ms > 0 {
+            self.check_limit_quotas(name, [(RETENTION_BYTES, limits.event_retention_bytes_max)].into_iter())?;
+        }
         // A group that is above a quota, because the quota was lowered later, can still be moved towards it.
         let raised = edit.limits().iter().filter(|(limit, value)| current.limits.get(limit) < Some(**value));
         self.check_limit_quotas(name, raised.map(|(limit, value)| (*limit, *value)))?;

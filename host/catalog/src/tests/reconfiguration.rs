@@ -175,3 +175,25 @@ fn timer_retries_need_a_finalized_cluster() {
     };
     assert_eq!((create(0).level(), create(1).level()), (Level::FIRST, Level::SAFEGUARDS));
 }
+
+#[test]
+fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
+    const TIME: &str = "event_retention_ms";
+    const SIZE: &str = "event_retention_bytes_max";
+    let name = || "acme".parse().unwrap();
+    let quotas = Some(Quotas { limits_max: [(SIZE.to_owned(), 4_096)].into(), ..Quotas::default() });
+    let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
+    assert_eq!(limit.level(), Level::RETENTION);
+    let mut state = furnished();
+    must(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
+    // Without retention, the default size may exceed the quota.
+    must(&mut state, [create("acme/a", "acme/kv@1", &[1, 2, 3])]);
+
+    let Change::CreateGroup(mut retaining) = create("acme/b", "acme/kv@1", &[1]) else { unreachable!() };
+    retaining.limits.event_retention_ms = 1;
+    for change in [Change::CreateGroup(retaining), reconfigure(None, &[(TIME, 1)])] {
+        assert_eq!(change.level(), Level::RETENTION);
+        assert!(matches!(refused(&mut state, change), CatalogError::QuotaExceeded { .. }));
+    }
+    carry_out(&mut state, reconfigure(None, &[(TIME, 1), (SIZE, 4_096)]));
+}

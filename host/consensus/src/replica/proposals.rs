@@ -26,7 +26,7 @@ struct Waiting {
 
 impl Waiting {
     fn cost(&self) -> usize {
-        COMMAND_FRAME_BYTES + self.command.size()
+        COMMAND_FRAME_BYTES + self.command.stored_size()
     }
 }
 
@@ -198,7 +198,7 @@ impl Proposals {
     fn pack_commands(&mut self, config: &ShardConfig, time_ms: u64) -> Option<Packed> {
         let (mut count, mut command_bytes, mut has_sessions) = (0, 0, false);
         for Waiting { command, .. } in self.waiting.iter().take(config.entry_commands_max) {
-            let bytes = command_bytes + command.size();
+            let bytes = command_bytes + command.stored_size();
             has_sessions |= command.has_session();
             let entry_bytes = if has_sessions {
                 EntryBody::session_commands_bytes_max(count + 1, bytes)

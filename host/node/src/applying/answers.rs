@@ -4,7 +4,9 @@ use crate::planted::planted;
 use quorate_consensus::RequestId;
 use quorate_replica::{
     CommittedEntry, Configuration, EntryResult,
-    ports::{Call, Event, LogLine, Outcome, SessionAnswer, SessionRefusal},
+    ports::{
+        Call, Event, LogLine, Outcome, RetentionAnswer, RetentionRefusal, SessionAnswer, SessionRefusal,
+    },
 };
 use quorate_types::Position;
 
@@ -17,7 +19,7 @@ pub struct Submitted {
     pub outcome: Outcome,
     /// The fuel that the command cost; a trap is charged the whole budget.
     pub fuel: u64,
-    /// Whether the command was applied before, by another request with the same ticket.
+    /// Whether the command was applied before, by another request with the same ticket or idempotency key.
     pub repeated: bool,
 }
 
@@ -32,6 +34,8 @@ pub enum Answer {
     Full,
     /// The command was not applied: its session does not allow it.
     SessionRefused(SessionRefusal),
+    /// The command had no effect, because of retained events, a consumer or its idempotency key.
+    RetentionRefused(RetentionRefusal),
     /// The order was carried out.
     Ordered,
     /// These are the members now.
@@ -88,6 +92,7 @@ impl AppliedEntry {
                 Outcome::Frozen => Answer::Frozen,
                 Outcome::Full => Answer::Full,
                 Outcome::Session(SessionAnswer::Refused(refusal)) => Answer::SessionRefused(refusal),
+                Outcome::Retention(RetentionAnswer::Refused(refusal)) => Answer::RetentionRefused(refusal),
                 outcome => Answer::Submitted(Submitted {
                     position: repeats.unwrap_or(position),
                     outcome,

@@ -53,8 +53,7 @@ impl Timers {
     /// Decides anew: whenever what is applied, or who leads, has changed.
     pub(super) fn watch<W>(&mut self, now: Now, replica: &Replica, leads: bool, effects: &mut Effects<W>) {
         let applied = replica.applied();
-        let is_held = applied.poison.is_frozen() || applied.full.is_some_and(|full| full.is_exhausted());
-        if !leads || self.is_paused || is_held {
+        if !leads || self.is_paused || applied.holds_timers(replica.limits()) {
             if !planted!(WakeUpNotReset) {
                 self.reset();
             }

@@ -90,6 +90,7 @@ fn outcome(call: &Call) -> String {
         Outcome::Rejection(rejection) => format!("the rejection {}", shown(rejection)),
         Outcome::Trapped(trap) => format!("a trap ({})", trap.kind),
         Outcome::Frozen => "none (the group is frozen)".to_owned(),
+        Outcome::Retention(answer) => format!("none ({answer:?})"),
         Outcome::Full => "none (the group is full)".to_owned(),
         Outcome::Session(_) => "none (a session operation)".to_owned(),
     }

@@ -1,21 +1,22 @@
 //! The first execution of an entry, which decides what comes of each command.
 
-use super::{Admission, EntrySessions, EntryTasks, Execution, Task, execute, output::EntryOutput};
+use super::{Admission, EntryTables, EntryTasks, Execution, Task, execute, output::EntryOutput};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison, Sessions},
+    ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison, Tables},
 };
 use quorate_types::Position;
 
 /// What differs between the kinds of machine when an entry is executed.
 pub(crate) trait EntryMachine {
     /// Asks the machine, and keeps what it changed if it replied. With the call, how many bytes of the store
-    /// that were.
+    /// that were. Unless `may_emit`, a call that emits events is undone.
     fn call(
         &mut self,
         task: &Task,
         position: Position,
         timers: &PendingTimers,
+        may_emit: bool,
     ) -> Result<(Call, u64), ReplicaFault>;
 
     /// The machine was not asked for the command at this position, which has been answered.
@@ -35,9 +36,9 @@ pub(crate) trait EntryMachine {
 pub(crate) struct EntryExecutor<'a, M> {
     start: &'a ReplicaStart,
     machine: &'a mut M,
-    sessions: &'a mut Sessions,
+    tables: &'a mut Tables,
     poison: &'a mut Poison,
-    of_entry: &'a mut EntrySessions,
+    of_entry: &'a mut EntryTables,
     output: EntryOutput,
     calls: Vec<Call>,
 }
@@ -48,12 +49,12 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
         start: &'a ReplicaStart,
         tasks: &EntryTasks,
         point: &'a mut AppliedPoint,
-        of_entry: &'a mut EntrySessions,
+        of_entry: &'a mut EntryTables,
         machine: &'a mut M,
     ) -> Result<Vec<Call>, ReplicaFault> {
-        let AppliedPoint { timers, poison, sessions, .. } = point;
+        let AppliedPoint { timers, poison, tables, .. } = point;
         let (output, calls) = (EntryOutput::new(&start.limits), Vec::with_capacity(tasks.len()));
-        let mut executor = Self { start, machine, sessions, poison, of_entry, output, calls };
+        let mut executor = Self { start, machine, tables, poison, of_entry, output, calls };
         execute(tasks, timers, &mut executor)?;
         Ok(executor.calls)
     }
@@ -71,15 +72,16 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
         // Checked first, so that a cached result is returned even if the group is now frozen.
-        if let Some(answered) = self.of_entry.answer(self.sessions, &self.start.limits, task) {
-            // A machine never hears of tasks that are about a session alone.
-            if matches!(task, Task::Once(..)) {
+        if let Some(answered) = self.of_entry.answer(self.tables, &self.start.limits, task) {
+            // A rebuild skips host tasks by itself.
+            if !matches!(task, Task::Host(_)) {
                 self.machine.skip(position);
             }
             self.calls.push(answered);
             return Admission::Answered;
         }
-        let holds = matches!(task, Task::Timer(_)) && self.machine.holds_timers();
+        let holds =
+            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || !self.of_entry.may_emit());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if holds => Call::of(Outcome::Full),
@@ -89,7 +91,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         match task {
             // Timers stay pending, and the leader asks for another entry.
             Task::Timer(_) => Admission::End,
-            Task::Command(_) | Task::Once(..) | Task::Session(_) => {
+            Task::Command(_) | Task::Once(..) | Task::Keyed(_) | Task::Host(_) => {
                 self.calls.push(refusal);
                 Admission::Refused
             }
@@ -107,7 +109,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
                 self.machine.skip(position);
                 (trapped, 0)
             }
-            None => self.machine.call(task, position, timers)?,
+            None => self.machine.call(task, position, timers, self.of_entry.may_emit())?,
         };
         // The place that the client is told is the one that its session keeps.
         assert_eq!(
@@ -119,7 +121,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         timers.change(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
         self.poison.note(position.index, &call.outcome);
-        self.of_entry.keep(self.sessions, task, position, &call.outcome);
+        self.of_entry.record(self.tables, &self.start.limits, task, position, &call);
         self.calls.push(call);
         Ok(())
     }

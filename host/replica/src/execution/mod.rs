@@ -8,8 +8,8 @@ mod apply_instance;
 mod executor;
 mod output;
 mod replay;
-mod sessions;
 mod skipped;
+mod tables;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -17,8 +17,8 @@ mod tests;
 pub(crate) use apply_instance::ApplyInstance;
 pub(crate) use executor::{EntryExecutor, EntryMachine};
 pub(crate) use replay::{Base, PAGE_BYTES_MAX, Replay, load_base, missing, rebuild};
-pub(crate) use sessions::EntrySessions;
 pub(crate) use skipped::Skipped;
+pub(crate) use tables::{EntryTables, refuse_events};
 pub(crate) use task::{EntryTasks, Task};
 
 use crate::{ReplicaFault, ports::PendingTimers};

@@ -7,7 +7,7 @@ use crate::{
     CommittedEntry, Overlay, ReplicaFault, ReplicaStart,
     digest::ReplayDigest,
     ports::{AppliedPoint, Call, CallFailure, HostFault, Outcome, PendingTimers},
-    snapshot_source::open_snapshot,
+    snapshot_source::open_state,
     tail,
 };
 use quorate_types::Position;
@@ -42,7 +42,7 @@ pub(crate) fn load_base(
     if !base.has_snapshot {
         return Ok(Ok(instance));
     }
-    let (header, source) = open_snapshot(start, base.index)?;
+    let (header, source) = open_state(start, base.index)?;
     if let Some(tail) = &header.tail {
         return tail::load(start, instance, &header, tail, source);
     }
@@ -134,7 +134,7 @@ impl Execution for RepeatedEntry<'_> {
         position: Position,
         timers: &mut PendingTimers,
     ) -> Result<(), ReplicaFault> {
-        if matches!(task, Task::Session(_)) || self.skipped.has(position) {
+        if matches!(task, Task::Host(_)) || self.skipped.has(position) {
             // A timer is skipped only because it trapped, and later entries must find its retry.
             task.finish(self.start, timers, position.time_ms, true);
             return Ok(());

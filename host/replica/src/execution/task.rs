@@ -6,7 +6,7 @@ use crate::{
     ports::{Call, HostFault, Outcome, PendingTimers, Trap, TrapKind},
 };
 use bytes::Bytes;
-use quorate_proto::entry::{Command, EntryBody, Ticket};
+use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Ticket};
 use quorate_types::Position;
 
 /// Something an entry asks.
@@ -16,8 +16,10 @@ pub(crate) enum Task<'a> {
     Command(&'a Bytes),
     /// A client's command that is of a session.
     Once(&'a Ticket, &'a Bytes),
-    /// About a session: nothing for the machine.
-    Session(&'a Command),
+    /// A client's command with an idempotency key.
+    Keyed(&'a KeyedCommand),
+    /// An operation on a session or a consumer, which never reaches the plugin.
+    Host(&'a Command),
     /// The timer of this number is due, unless a call of the same entry before this one has cancelled it or
     /// set it anew.
     Timer(u64),
@@ -66,14 +68,15 @@ impl<'a> Task<'a> {
         match command {
             Command::Apply { bytes, ticket: None } => Self::Command(bytes),
             Command::Apply { bytes, ticket: Some(ticket) } => Self::Once(ticket, bytes),
-            about => Self::Session(about),
+            Command::ApplyKeyed(keyed) => Self::Keyed(keyed),
+            other => Self::Host(other),
         }
     }
 
     /// Whether the call is to be made. A timer that fires is no longer pending.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
-            Self::Command(_) | Self::Once(..) | Self::Session(_) => true,
+            Self::Command(_) | Self::Once(..) | Self::Keyed(_) | Self::Host(_) => true,
             Self::Timer(id) => timers.fire(*id, time_ms),
         }
     }
@@ -96,11 +99,13 @@ impl<'a> Task<'a> {
 
     /// What is answered to a command that is too large to be handed over.
     pub(super) fn oversized(&self, start: &ReplicaStart) -> Option<Call> {
-        match self {
-            Self::Command(command) | Self::Once(_, command) => {
+        match *self {
+            Self::Command(command)
+            | Self::Once(_, command)
+            | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
                 bounds::oversized(command, &start.limits, start.limits.fuel_per_command)
             }
-            Self::Session(_) | Self::Timer(_) => None,
+            Self::Host(_) | Self::Timer(_) => None,
         }
     }
 
@@ -113,12 +118,16 @@ impl<'a> Task<'a> {
         store: Overlay,
         timers: &PendingTimers,
     ) -> Result<(Call, Overlay), HostFault> {
-        let (mut call, store) = match self {
-            Self::Command(command) | Self::Once(_, command) => instance.apply(position, command, store)?,
-            Self::Session(_) => {
-                return Err(HostFault::because("a session operation cannot be passed to a plugin"));
+        let (mut call, store) = match *self {
+            Self::Command(command)
+            | Self::Once(_, command)
+            | Self::Keyed(KeyedCommand { bytes: command, .. }) => instance.apply(position, command, store)?,
+            Self::Host(_) => {
+                return Err(HostFault::because(
+                    "a session or consumer operation cannot be passed to a plugin",
+                ));
             }
-            Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, *id, store)?,
+            Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
             // Set by the plugin that the group ran before.
             Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers())), store),
         };

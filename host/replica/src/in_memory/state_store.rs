@@ -27,7 +27,7 @@ struct State {
 
 /// What stands in the record of a point.
 fn without_sessions(point: &AppliedPoint) -> AppliedPoint {
-    AppliedPoint { sessions: point.sessions.without_rows(), ..point.clone() }
+    AppliedPoint { tables: point.tables.without_rows(), ..point.clone() }
 }
 
 impl MemoryStore {
@@ -66,7 +66,7 @@ impl StateStore for MemoryStore {
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault> {
         let State { applied, sessions, .. } = self.now().clone();
         let Some(mut applied) = applied else { return Ok(None) };
-        applied.sessions.load(sessions.iter())?;
+        applied.tables.load(sessions.iter())?;
         Ok(Some(applied))
     }
 
@@ -84,7 +84,7 @@ impl StateStore for MemoryStore {
             }
         }
         let sessions = Arc::make_mut(&mut now.sessions);
-        for (key, value) in changes.sessions.iter() {
+        for (key, value) in changes.rows.iter() {
             match value {
                 Some(value) => drop(sessions.insert(key.clone(), value.clone())),
                 None => drop(sessions.remove(key)),
@@ -119,7 +119,7 @@ impl StateLoader for Loader {
 
     fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault> {
         let applied = Some(without_sessions(point));
-        let sessions = Arc::new(point.sessions.rows().into_iter().collect());
+        let sessions = Arc::new(point.tables.rows().into_iter().collect());
         *self.store.now() = State { pairs: Arc::new(self.pairs), applied, sessions };
         self.store.flush();
         Ok(())

@@ -1,4 +1,4 @@
-use super::{SessionAnswer, TimerChanges};
+use super::{RetentionAnswer, SessionAnswer, TimerChanges};
 use bytes::Bytes;
 use quorate_types::{Member, Position, ReplicaId};
 use std::{fmt, sync::Arc};
@@ -44,6 +44,8 @@ pub enum Outcome {
     Full,
     /// The plugin was not asked: it was about a session, or of one that does not allow it.
     Session(SessionAnswer),
+    /// The host changed a consumer, or refused the command because of its events or its idempotency key.
+    Retention(RetentionAnswer),
 }
 
 /// How a plugin broke.

@@ -1,4 +1,6 @@
-use super::{ActivationRecord, ActivePlugin, Full, HostFault, PendingTimers, Poison, Sessions};
+use super::{
+    ActivationRecord, ActivePlugin, Full, GroupLimits, HostFault, PendingTimers, Poison, Sessions, Tables,
+};
 use prost::Message;
 use quorate_proto::{
     catalog::v1 as settings_wire, entry::Configuration, log::v1 as wire, settings::SettingsError,
@@ -50,8 +52,8 @@ pub struct AppliedPoint {
     pub full: Option<Full>,
     /// What was noted at the last entry that asked for it.
     pub attested: Option<Attested>,
-    /// The sessions as of there.
-    pub sessions: Sessions,
+    /// The sessions, retained events and idempotency keys at this point.
+    pub tables: Tables,
 }
 
 /// The digest that a replica had when an entry of the log asked for it. Replicas of a group have noted the
@@ -87,7 +89,7 @@ impl AppliedPoint {
             poison: Poison::default(),
             full: None,
             attested: None,
-            sessions: Sessions::default(),
+            tables: Tables::default(),
         }
     }
 
@@ -110,7 +112,15 @@ impl AppliedPoint {
         Position { index: self.index, ordinal: u32::MAX, time_ms: self.time_ms }
     }
 
-    /// The bytes that stand for it on disk, but for the sessions, which stand beside it in rows of their own.
+    /// Whether due timers stay pending, because the group is frozen or has no space for their changes or events.
+    #[must_use]
+    pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
+        self.poison.is_frozen()
+            || self.full.is_some_and(|full| full.is_exhausted())
+            || self.tables.events.as_ref().is_some_and(|events| events.free_bytes(limits) == 0)
+    }
+
+    /// The stored form, without the rows of the tables.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         StoredPoint {
@@ -137,13 +147,13 @@ impl AppliedPoint {
             attested: self
                 .attested
                 .map(|attested| StoredAttested { index: attested.index, digest: attested.digest.0.to_vec() }),
-            sessions_opened: self.sessions.opened(),
+            sessions_opened: self.tables.sessions.opened(),
             settings: self.settings.as_deref().map(Into::into),
         }
         .encode_to_vec()
     }
 
-    /// Reads what [`AppliedPoint::encode`] wrote: without a session.
+    /// Reads what [`AppliedPoint::encode`] wrote. The tables are empty.
     pub fn decode(bytes: &[u8]) -> Result<Self, HostFault> {
         let stored = StoredPoint::decode(bytes)
             .map_err(|error| HostFault::damage("decoding an applied point, which is damaged", error))?;
@@ -176,7 +186,7 @@ impl AppliedPoint {
             digest,
             configuration,
             attested: attested.transpose()?,
-            sessions: Sessions::none_of(stored.sessions_opened),
+            tables: Sessions::none_of(stored.sessions_opened).into(),
             timers: timers.with_traps(stored.timers.iter().map(|timer| (timer.id, timer.traps))),
             active,
             settings: stored
@@ -362,7 +372,7 @@ mod tests {
             poison: Poison { freeze_after: 3, traps_in_a_row: 4, frozen_at: Some(5) },
             full: Some(Full { bytes: 9, grown: -1 }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
-            sessions: Sessions::none_of(8),
+            tables: Sessions::none_of(8).into(),
         }
     }
 

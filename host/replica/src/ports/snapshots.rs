@@ -43,7 +43,7 @@ pub trait Snapshots: Send + Sync {
     /// Begins one. It replaces a finished one at the same index when it is finished itself.
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault>;
 
-    /// The one with the highest index; the sessions in its header may be left out.
+    /// The one with the highest index; the tables in its header may be left out.
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault>;
 
     /// The size of that one. Asked for often.
@@ -51,9 +51,14 @@ pub trait Snapshots: Send + Sync {
         Ok(self.newest()?.map(|newest| newest.bytes))
     }
 
-    /// Opens the one at this index, with its sessions; its absence is a fault. Damaged content must come out
+    /// Opens the one at this index, with its tables; its absence is a fault. Damaged content must come out
     /// as an error of the reader, at the latest where it would end.
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault>;
+
+    /// Like [`open`](Self::open), but may omit the tables, which can be far larger than the plugin's state.
+    fn open_state(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
+        self.open(index)
+    }
 
     /// Removes the one at this index, if there is one.
     fn discard(&self, index: u64) -> Result<(), HostFault>;

@@ -1,4 +1,4 @@
-use super::{AppliedPoint, HostFault, SessionRows};
+use super::{AppliedPoint, HostFault, TableRows};
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -93,15 +93,15 @@ pub struct StoreChanges {
     /// Keys to set (or, with none, to remove), whether in a removed range or not. They may share their memory with much
     /// else of their entry: whoever keeps them copies them.
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
-    /// Rows of sessions, which are not the machine's and no view shows.
-    pub sessions: SessionRows,
+    /// The changed rows of the host's tables, which the plugin cannot see.
+    pub rows: TableRows,
 }
 
 impl StoreChanges {
     /// Whether nothing changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.removed.is_empty() && self.keys.is_empty() && self.sessions.is_empty()
+        self.removed.is_empty() && self.keys.is_empty() && self.rows.is_empty()
     }
 }
 

@@ -1,7 +1,10 @@
 //! Runs another plugin on a recorded history, and compares its results with the original's.
 
 use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
-use crate::{CommittedEntry, EntryBody, Order, ports::Call};
+use crate::{
+    Command, CommittedEntry, ConsumerChange, ConsumerCommand, EntryBody, Order,
+    ports::{Call, EventStream, Outcome, RetentionAnswer},
+};
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
 
@@ -38,10 +41,10 @@ impl ReplayedEntry {
     /// The entry as a candidate applies it. The candidate stays in place of every recorded upgrade, but follows
     /// reconfigurations and checkpoints.
     #[must_use]
-    pub fn for_candidate(&self) -> CommittedEntry {
+    pub fn for_candidate(&self, candidate: &Replayer) -> CommittedEntry {
         let time_ms = self.time_ms;
         let no_op = EntryBody::Commands { time_ms, commands: Vec::new() };
-        let body = match &self.entry.body {
+        let mut body = match &self.entry.body {
             EntryBody::VerifyDigest { .. } => no_op,
             EntryBody::Order { .. } if self.failure().is_some() => no_op,
             // An upgrade also unfreezes the group.
@@ -50,7 +53,26 @@ impl ReplayedEntry {
             }
             body => body.clone(),
         };
+        if let (EntryBody::Commands { commands, .. }, Some(events)) =
+            (&mut body, &candidate.applied().tables.events)
+        {
+            self.adapt_acknowledgements(commands, events);
+        }
         CommittedEntry { body, ..self.entry }
+    }
+
+    /// A candidate that emits other events has other cursors. Its consumers must still advance, or its stream would
+    /// fill up and every later command would differ.
+    fn adapt_acknowledgements(&self, commands: &mut [Command], events: &EventStream) {
+        for (command, recorded) in commands.iter_mut().zip(&self.calls) {
+            if let Command::Consumer(ConsumerCommand { change: ConsumerChange::Acknowledge(cursor), .. }) =
+                command
+                && recorded.call.outcome == Outcome::Retention(RetentionAnswer::Changed)
+                && events.check(*cursor).is_err()
+            {
+                *cursor = events.newest();
+            }
+        }
     }
 
     /// The calls of this entry that ended differently for the candidate. Fuel and log lines are not compared.
@@ -67,9 +89,9 @@ impl ReplayedEntry {
             recorded: recorded.cloned(),
             candidate: candidate.cloned(),
         };
-        let mut unmatched: BTreeMap<_, _> = candidate.calls.iter().map(|call| (key(call), call)).collect();
+        let mut unmatched: BTreeMap<_, _> = candidate.plugin_calls().map(|call| (key(call), call)).collect();
         let mut differences = Vec::new();
-        for recorded in &self.calls {
+        for recorded in self.plugin_calls() {
             let other = unmatched.remove(&key(recorded)).map(|other| &other.call);
             if !other.is_some_and(|other| has_same_effects(&recorded.call, other)) {
                 differences.push(difference(recorded, Some(&recorded.call), other));

@@ -37,18 +37,31 @@ pub struct ReplayedCall {
 /// The cause of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallInput {
-    /// A client's command, for the plugin or about a session.
+    /// A client's command, for the plugin or about a session or a consumer.
     Command(Command),
     /// The timer with this ID fired.
     Timer(u64),
 }
 
+impl CallInput {
+    fn is_for_plugin(&self) -> bool {
+        match self {
+            Self::Command(command) => command.bytes().is_some(),
+            Self::Timer(_) => true,
+        }
+    }
+}
+
 impl ReplayedEntry {
-    /// The commands and timers, without the commands that only manage sessions.
+    /// The commands and timers, without the commands that only manage sessions or consumers.
     pub fn plugin_calls(&self) -> impl Iterator<Item = &ReplayedCall> {
-        self.calls.iter().filter(|call| match &call.input {
-            CallInput::Command(command) => command.bytes().is_some(),
-            CallInput::Timer(_) => true,
+        self.calls.iter().filter(|call| call.input.is_for_plugin())
+    }
+
+    /// Like [`Self::plugin_calls`], but with the commands that manage consumers.
+    pub fn listed_calls(&self) -> impl Iterator<Item = &ReplayedCall> {
+        self.calls.iter().filter(|call| {
+            call.input.is_for_plugin() || matches!(call.input, CallInput::Command(Command::Consumer(_)))
         })
     }
 

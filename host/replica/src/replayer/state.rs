@@ -4,7 +4,7 @@ use super::ReplayIdentity;
 use crate::{
     StoreStream,
     portable::PairReader,
-    ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest},
+    ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest, Tables},
 };
 use bytes::Bytes;
 use quorate_types::{GroupSettings, MachineKind, PluginDigest};
@@ -13,7 +13,7 @@ use std::io::Read;
 /// The size of the pieces in which a snapshot is read.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// Everything that an import needs besides the state's bytes. Sessions are not imported.
+/// Everything that an import needs besides the state's bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateSummary {
     /// The kind of machine, which determines the format of the bytes.
@@ -26,6 +26,8 @@ pub struct StateSummary {
     pub settings: GroupSettings,
     /// The pending timers.
     pub timers: PendingTimers,
+    /// The retained events, consumers and idempotency keys. Its sessions are not imported.
+    pub tables: Tables,
     /// The number of consecutive traps that freezes the group; 0 means never.
     pub freeze_after: u32,
     /// Whether the group was frozen.
@@ -59,6 +61,7 @@ impl StateSummary {
             state_version,
             settings: identity.settings_at(point).clone(),
             timers: point.timers.clone(),
+            tables: point.tables.clone(),
             freeze_after: point.poison.freeze_after,
             is_frozen: point.poison.is_frozen(),
             index: point.index,

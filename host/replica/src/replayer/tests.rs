@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    Activation, Order,
+    Activation, Command, ConsumerChange, ConsumerCommand, Order,
     in_memory::{self, InMemoryReplica, MemoryDisk},
     ports::{GroupLimits, Outcome, Snapshots},
     testing::NativePlugin,
@@ -185,12 +185,35 @@ fn a_candidate_keeps_the_indexes_and_replaces_recorded_upgrades() {
         let mut found = Vec::new();
         for index in 3..=5 {
             let entry = recorded.apply(source.entry(index)).unwrap();
-            let differences = entry.differences(&candidate.apply(entry.for_candidate()).unwrap());
+            let differences = entry.differences(&candidate.apply(entry.for_candidate(&candidate)).unwrap());
             found
                 .extend(differences.into_iter().map(|it| (index, it.ordinal, it.candidate.unwrap().outcome)));
         }
         assert_eq!(found, [(3, 1, reply("10 at 3"))], "{kind}");
     }
+}
+
+#[test]
+fn the_consumers_of_a_candidate_with_other_events_still_advance() {
+    let consumer = |change| {
+        let command = Command::Consumer(ConsumerCommand { name: "billing".parse().unwrap(), change });
+        EntryBody::Commands { time_ms: TIME_MS, commands: vec![command] }
+    };
+    let edit = SettingsEdit::new(None, [("event_retention_ms", 60_000)]).unwrap();
+    let log = [
+        order(Order::Reconfigure { number: 1, edit }),
+        consumer(ConsumerChange::Create { from_oldest: true }),
+        commands(&["emit news 1", "emit news 1"]),
+    ];
+    let mut source = Source::new(MachineKind::Store, log);
+    let cursor = source.0.replica.applied().tables.events.as_ref().unwrap().newest();
+    source.0.append(consumer(ConsumerChange::Acknowledge(cursor))).unwrap();
+
+    let mut candidate = source.replay_to(3);
+    candidate.apply(CommittedEntry { body: commands(&["emit news 1"]), ..source.entry(4) }).unwrap();
+    let entry = source.replay_to(4).apply(source.entry(5)).unwrap();
+    assert_eq!(entry.differences(&candidate.apply(entry.for_candidate(&candidate)).unwrap()), []);
+    assert_eq!(candidate.applied().tables.events.as_ref().unwrap().pending_bytes(), 0);
 }
 
 #[test]
@@ -212,7 +235,7 @@ fn a_changed_answer_is_attributed_to_single_calls() {
             let changes = answer_changes(&point, &entry, &query, (&before, &after), usize::MAX).unwrap();
             changes.into_iter().map(|change| (change.cause.map(|call| call.input), change.after)).collect()
         };
-        let command = |line: &'static str| Some(CallInput::Command(crate::Command::new(line)));
+        let command = |line: &'static str| Some(CallInput::Command(Command::new(line)));
         assert_eq!(changes(3, "get x"), [(command("add x 2"), reply("3")), (command("add x 4"), reply("7"))]);
         assert_eq!(changes(3, "trap"), []);
         assert_eq!(changes(4, "get fired-6"), [(Some(CallInput::Timer(6)), reply("1"))]);

@@ -5,8 +5,11 @@ use crate::{
     CommittedEntry, ReplicaFault,
     checkpoint_policy::Growth,
     digest::EntryDigest,
+    execution::EntryTables,
     overlay::EmptyRangeCache,
-    ports::{ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges},
+    ports::{
+        ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges, TableRows,
+    },
 };
 use quorate_proto::entry::{Activation, EntryBody, Order};
 use quorate_types::{CodeId, PluginDigest, SettingsEdit};
@@ -163,6 +166,7 @@ impl Replica {
         let (mut after, record) = with(None);
         // The new plugin or limits may fix the trap.
         after.timers.expedite_retries(time_ms);
+        let mut rows = TableRows::default();
         let migration = match requested {
             Requested::Plugin { whole, .. } => {
                 let next = self.start.compiled(CodeId { plugin, ..self.code() })?;
@@ -175,8 +179,19 @@ impl Replica {
                 migration(self.start.plugin.as_ref(), next.as_ref(), whole)
             }
             Requested::Settings { edit, .. } => {
-                after.settings = Some(Arc::new(edit.applied_to(self.start.settings_at(&point))));
-                Ok(StateMigration::Reconfigure)
+                let settings = Arc::new(edit.applied_to(self.start.settings_at(&point)));
+                let limits = &settings.limits;
+                let has_consumers =
+                    point.tables.events.as_ref().is_some_and(|events| events.consumer_count() > 0);
+                if has_consumers && limits.event_retention_ms == 0 {
+                    Err("event retention cannot be disabled while the group has consumers: delete them first"
+                        .to_owned())
+                } else {
+                    let tables = EntryTables::begin_reconfiguration(self.start.group.id, limits, &mut after);
+                    rows = tables.finish(&mut after.tables, limits);
+                    after.settings = Some(settings);
+                    Ok(StateMigration::Reconfigure)
+                }
             }
         };
         let mut result = EntryResult { index, activation: Some(record), ..EntryResult::default() };
@@ -186,7 +201,7 @@ impl Replica {
         };
         match migrated {
             Ok(Migrated { next, changes, snapshot }) => {
-                self.commit(changes, &after)?;
+                self.commit(StoreChanges { rows, ..changes }, &after)?;
                 self.start = Arc::new(next);
                 self.growth = if snapshot.is_some() { Growth::default() } else { self.growth };
                 result.checkpoint = snapshot.map(CheckpointResult::Taken);

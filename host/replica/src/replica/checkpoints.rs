@@ -63,7 +63,8 @@ impl Replica {
         // What a store machine has on disk it does not apply again: its log is bounded by entries and bytes.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = Growth { commands, ..self.growth };
-        self.checkpoint_under_way().is_none() && self.checkpoint_policy.is_due(&growth, state_bytes)
+        self.checkpoint_under_way().is_none()
+            && self.checkpoint_policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
     }
 
     /// Whether enough was applied since the last checkpoint or snapshot for another one when its time has

@@ -4,7 +4,7 @@ use super::{EntryResult, Machine, Replica, store};
 use crate::{
     CommittedEntry, ReplicaFault,
     digest::EntryDigest,
-    execution::EntrySessions,
+    execution::EntryTables,
     ports::{AppliedPoint, Attested, StateDigest, StoreChanges},
 };
 use quorate_proto::entry::EntryBody;
@@ -95,15 +95,15 @@ impl Replica {
         mut point: AppliedPoint,
         mut digest: EntryDigest,
     ) -> Result<EntryResult, ReplicaFault> {
-        let mut sessions = EntrySessions::begin(&mut point);
         let start = &self.start;
+        let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
-                store::execute(start, entry, &mut point, &mut sessions, empty_ranges, &mut self.spare)?
+                store::execute(start, entry, &mut point, &mut tables, empty_ranges, &mut self.spare)?
             }
             Machine::Memory(machine) => {
                 let growth = &mut self.growth;
-                let commands = machine.execute(start, entry, &mut point, &mut sessions, growth)?;
+                let commands = machine.execute(start, entry, &mut point, &mut tables, growth)?;
                 (commands, StoreChanges::default())
             }
         };
@@ -112,8 +112,8 @@ impl Replica {
             digest.add_call(place, command, execution);
         }
         digest.add_changes(&changes);
-        changes.sessions = sessions.finish();
-        digest.add_sessions(&changes.sessions, execution);
+        changes.rows = tables.finish(&mut point.tables, &start.limits);
+        digest.add_rows(&changes.rows, execution);
         let checkpoint = match &mut self.machine {
             Machine::Store(_) => {
                 point.digest = digest.finish();

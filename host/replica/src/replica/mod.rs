@@ -164,7 +164,7 @@ impl Replica {
 
     /// The plugin that must be compiled here before the snapshot at `index` can be installed.
     pub fn lacks_for_snapshot(&self, index: u64) -> Result<Option<CodeId>, ReplicaFault> {
-        let opened = self.start.snapshots.open(index);
+        let opened = self.start.snapshots.open_state(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
         Ok(self.lacks(self.start.code_at(&header.point)))
     }

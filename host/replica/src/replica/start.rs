@@ -89,7 +89,7 @@ impl ReplicaStart {
 
     /// Changes the plugin to that of the snapshot at `index`.
     pub(crate) fn for_snapshot(&self, index: u64) -> Result<Self, ReplicaFault> {
-        let opened = self.snapshots.open(index);
+        let opened = self.snapshots.open_state(index);
         let (header, _) = opened.map_err(ReplicaFault::while_doing("opening a snapshot"))?;
         // A snapshot of another plugin than it should be is refused by whoever opens it.
         self.at(&header.point)

@@ -3,7 +3,7 @@
 use super::{ReplicaStart, activation::StateMigration, spare::Spare};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
-    execution::{ApplyInstance, EntryExecutor, EntryMachine, EntrySessions, EntryTasks, Task},
+    execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers, StoreChanges},
     snapshot_source::open_snapshot,
@@ -58,7 +58,7 @@ pub(super) fn execute(
     start: &Arc<ReplicaStart>,
     entry: &CommittedEntry,
     point: &mut AppliedPoint,
-    sessions: &mut EntrySessions,
+    tables: &mut EntryTables,
     empty_ranges: &mut EmptyRangeCache,
     spare: &mut Spare,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
@@ -67,7 +67,7 @@ pub(super) fn execute(
     let had_spare = instance.is_some();
     let mut machine =
         StoreEntry { start, instance, is_used: false, overlay: None, empty_ranges, full: point.full };
-    let calls = EntryExecutor::run(start, &tasks, point, sessions, &mut machine)?;
+    let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
     point.full = machine.full;
     if let Some(instance) = machine.instance.filter(|_| had_spare) {
         *spare = Spare::Used { _instance: instance };
@@ -135,10 +135,12 @@ impl EntryMachine for StoreEntry<'_> {
         task: &Task,
         position: Position,
         timers: &PendingTimers,
+        may_emit: bool,
     ) -> Result<(Call, u64), ReplicaFault> {
         loop {
             let was_fresh = !mem::replace(&mut self.is_used, true);
             let (call, mut overlay) = self.perform(task, position, timers)?;
+            let call = refuse_events(call, may_emit, &self.start.limits);
             let call = self.hold_back(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {
                 overlay.keep_command()

@@ -11,6 +11,17 @@ pub(super) struct ShadowSnapshots {
     pub(super) own: MemorySnapshots,
 }
 
+impl ShadowSnapshots {
+    fn holder(&self, index: u64) -> &dyn Snapshots {
+        // A migration saves the state again at the index of the base.
+        let is_own = self.own.content(index).is_some();
+        match &self.base {
+            Some(base) if base.header.point.index == index && !is_own => self.group.as_ref(),
+            _ => &self.own,
+        }
+    }
+}
+
 impl Snapshots for ShadowSnapshots {
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault> {
         self.own.begin(header)
@@ -21,12 +32,11 @@ impl Snapshots for ShadowSnapshots {
     }
 
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
-        // A migration saves the state again at the index of the base.
-        let is_own = self.own.content(index).is_some();
-        match &self.base {
-            Some(base) if base.header.point.index == index && !is_own => self.group.open(index),
-            _ => self.own.open(index),
-        }
+        self.holder(index).open(index)
+    }
+
+    fn open_state(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
+        self.holder(index).open_state(index)
     }
 
     fn discard(&self, index: u64) -> Result<(), HostFault> {

@@ -1,7 +1,7 @@
 //! Fuzz target for the contents of a snapshot: store blocks, sessions and log entries. See `tests/fuzz/README.md`.
 
 use super::format::{Block, BlockReader, Encoder, StreamDecoder};
-use crate::{Command, CommittedEntry, EntryBody, execution::Skipped, ports::Sessions, tail};
+use crate::{Command, CommittedEntry, EntryBody, execution::Skipped, ports::Tables, tail};
 use bytes::Bytes;
 use quorate_types::SessionId;
 
@@ -30,11 +30,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         [&[STORE, 3][..], &store].concat(),
         [&[STORE_WITH_REPAIRED_CHECKSUMS, 40][..], &store].concat(),
         sessions.concat(),
+        retained_events(),
     ];
     let close = Command::CloseSession { session: SessionId { term: 2, number: 1 } };
     for body in [
         EntryBody::commands(5, [Command::new("put a 1")]),
         EntryBody::commands(5, [Command::new("put a 1"), close]),
+        EntryBody::commands(5, [Command::keyed("put a 1", "key".parse().expect("a valid key"))]),
         EntryBody::VerifyDigest { time_ms: 5, index: 3, digest: [7; 32], agreed: 2 },
     ] {
         seeds.push([&[ENTRY][..], &body.encode()[..]].concat());
@@ -44,6 +46,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
         seeds.push(seed);
     }
     seeds
+}
+
+/// The rows of a stream with one event and one consumer.
+fn retained_events() -> Vec<u8> {
+    let rows: [(&[u8], &[u8]); 3] = [
+        (b"\x01", b""),
+        (b"\x02\0\0\0\0\0\0\0\x01", b"\x28\x01\x32\x0e\0\0\0\0\x01\0\0\0t\x01\0\0\0p"),
+        (b"\x03billing", &[0; 8]),
+    ];
+    let mut tables = Tables::default();
+    tables.load(rows.map(|(key, value)| ([&[0; 8][..], key].concat(), value.to_vec()))).expect("valid rows");
+    [&[SESSIONS][..], &tables.encode()].concat()
 }
 
 /// Returns whether the input was accepted. Panics if a property is violated.
@@ -130,12 +144,16 @@ fn check_store(stream: &[u8], piece_bytes: usize) -> bool {
 }
 
 fn check_sessions(rows: &[u8]) -> bool {
-    let (mut sessions, mut again) = (Sessions::default(), Sessions::default());
+    let (mut sessions, mut again) = (Tables::default(), Tables::default());
     if sessions.decode(Bytes::copy_from_slice(rows)).is_err() {
         return false;
     }
     again.decode(sessions.encode()).expect("they were just encoded");
     assert_eq!(again, sessions);
+    if let Some(events) = &again.events {
+        assert_eq!(events.after(events.oldest()).map(|read| read.count() as u64), Ok(events.count()));
+        assert_eq!(events.consumers().count() as u64, events.consumer_count());
+    }
     true
 }
 

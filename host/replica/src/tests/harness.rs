@@ -1,14 +1,14 @@
 //! A replica of a native plugin with a disk in memory, and short words for tests.
 
 use crate::{
-    CheckpointResult, CommittedEntry, Configuration, EntryBody, EntryResult, Replica, ReplicaFault,
-    ReplicaStart,
+    CheckpointResult, Command, CommittedEntry, Configuration, EntryBody, EntryResult, Order, Replica,
+    ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk, MemoryHistory},
-    ports::{AppliedPoint, Call, GroupLimits, Outcome, TrapKind},
+    ports::{AppliedPoint, Call, EventStream, GroupLimits, Outcome, TrapKind},
     testing::NativePlugin,
 };
 use bytes::Bytes;
-use quorate_types::{MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId, SettingsEdit};
 use std::{
     ops::{Deref, DerefMut},
     sync::Arc,
@@ -99,6 +99,29 @@ impl Host {
     /// Applies these commands as one entry.
     pub(super) fn apply(&mut self, commands: &[&str]) -> Vec<Call> {
         self.append(entry_of(commands)).commands
+    }
+
+    /// Applies one command at a given time.
+    pub(super) fn apply_at(&mut self, time_ms: u64, command: Command) -> Call {
+        self.append(EntryBody::commands(time_ms, [command])).commands.remove(0)
+    }
+
+    /// A replica whose first entry sets these limits.
+    pub(super) fn with_limits(kind: MachineKind, limits: &[(&str, u64)]) -> Self {
+        let mut host = Self::new(kind);
+        assert_eq!(host.set_limits(limits), None);
+        host
+    }
+
+    /// Reconfigures the group, and returns the reason if that fails.
+    pub(super) fn set_limits(&mut self, limits: &[(&str, u64)]) -> Option<String> {
+        let edit = SettingsEdit::new(None, limits.iter().copied()).expect("known limits");
+        let order = Order::Reconfigure { number: self.replica.applied().index, edit };
+        self.append(EntryBody::Order { time_ms: 5, order }).activation.expect("an outcome").failure.clone()
+    }
+
+    pub(super) fn events(&self) -> EventStream {
+        self.replica.applied().tables.events.clone().expect("the group retains events")
     }
 
     pub(super) fn apply_one(&mut self, command: &str) -> Call {

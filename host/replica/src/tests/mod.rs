@@ -1,9 +1,12 @@
 mod activation;
 mod background;
+mod consumers;
 mod divergence;
+mod events;
 mod full;
 mod fuzz;
 mod harness;
+mod idempotency;
 mod memory;
 mod observer;
 mod output;

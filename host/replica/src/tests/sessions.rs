@@ -141,7 +141,7 @@ fn how_entries_are_packed_does_not_matter() {
         assert_eq!(outcomes(&all), outcomes(&each));
         assert_eq!(together.get("a"), "23");
         assert_eq!(apart.get("a"), "23");
-        let sessions = [&together, &apart].map(|host| host.replica.applied().sessions.clone());
+        let sessions = [&together, &apart].map(|host| host.replica.applied().tables.sessions.clone());
         assert_eq!(sessions[0], sessions[1]);
     }
 }
@@ -165,7 +165,7 @@ fn a_replica_that_begins_again_at_any_place_has_the_same_sessions() {
             let before = host.replica.applied().clone();
             host.restart();
             assert_eq!(*host.replica.applied(), before, "after {place}");
-            assert_eq!(host.replica.applied().sessions, applied.sessions);
+            assert_eq!(host.replica.applied().tables.sessions, applied.tables.sessions);
         }
         assert_eq!(host.get("a"), "23");
     }
@@ -231,10 +231,10 @@ fn another_plugin_has_the_same_sessions() {
         apply(&mut host, &[once(session, 1, "add a 1")]);
         for (number, plugin) in [(1, same), (2, next)] {
             let order = Order::Activate(Activation { number, plugin });
-            let before = host.replica.applied().sessions.clone();
+            let before = host.replica.applied().tables.sessions.clone();
             let result = host.append(EntryBody::Order { time_ms: 100, order });
             assert_eq!(result.activation.expect("it was ordered").failure, None);
-            assert_eq!(host.replica.applied().sessions, before);
+            assert_eq!(host.replica.applied().tables.sessions, before);
             host.restart();
             let again = apply(&mut host, &[once(session, 1, "add a 1")]);
             assert_eq!((text(&again.commands[0]), repeats(&again)), ("1".into(), 1));
@@ -251,7 +251,7 @@ fn a_session_ends_by_the_time_of_the_log() {
         assert_eq!(host.get("a"), "1", "just in time");
         // Whatever entry carries the time.
         host.append(EntryBody::commands(101 + 2 * TIMEOUT_MS, [plain("add a 2")]));
-        assert!(host.replica.applied().sessions.is_empty());
+        assert!(host.replica.applied().tables.sessions.is_empty());
         host.restart();
         let late = host.append(entry(101 + 2 * TIMEOUT_MS, &[once(session, 2, "add a 4")]));
         assert_eq!(refusal(&late.commands[0]), Some(SessionRefusal::Unknown { session }));

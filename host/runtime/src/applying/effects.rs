@@ -6,7 +6,7 @@ use crate::{
     counters::{Called, Tally},
     health::StorageFailure,
     pool::panic_message,
-    replicas::{ApplyWork, Caller, ReplicaShared},
+    replicas::{ApplyWork, Caller, EVENT_DELIVERY, ReplicaShared},
     thread_priority::has_usual_priority,
     traces::Span,
     view::ReplicaState,
@@ -26,14 +26,12 @@ use quorate_replica::{
 };
 use quorate_transport::{INLINE_BYTES_MAX, run_woken, spawn_blocking_on};
 use std::{
+    mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::{runtime::Handle, task::AbortHandle};
-
-/// About the processor time in which an event is passed on to one watcher, by threads that work for all tenants.
-const EVENT_DELIVERY: Duration = Duration::from_micros(4);
 
 impl ApplyWorker {
     pub(super) fn carry_out(&mut self, effect: ApplyEffect<Caller>) {
@@ -73,6 +71,8 @@ impl ApplyWorker {
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
                 handles.metrics.note_snapshot(info.bytes);
                 let mut progress = shared.progress();
+                // A change while the snapshot was written must still cause another measurement.
+                progress.retained_change = u64::from(progress.retained_changed_at > index);
                 (progress.snapshot, progress.snapshot_failure) = (Some(info), None);
             }
             ApplyEffect::SnapshotTaken { who, taken } => who.snapshot_taken(taken),
@@ -127,13 +127,20 @@ impl ApplyWorker {
         progress.plugin = replica.code();
         self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
         progress.state_version = replica.plugin().state_version();
-        progress.applied = replica.applied_point();
+        // Dropped after the lock is released, because it may hold the last reference to large tables.
+        let previous = mem::replace(&mut progress.applied, replica.applied_point());
+        let change = progress.applied.tables.retained_bytes().abs_diff(previous.tables.retained_bytes());
+        if change > 0 {
+            progress.retained_change = progress.retained_change.saturating_add(change);
+            progress.retained_changed_at = progress.applied.index;
+        }
         progress.timer_traps = replica.timer_traps().clone();
         progress.bytes_since = replica.bytes_since_snapshot();
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
         drop(progress);
         self.shared.frozen.store(is_frozen, Ordering::Relaxed);
         self.shared.applied.note(index);
+        self.shared.events.note_stream(replica.applied().tables.events.as_ref());
     }
 
     fn applied(&mut self, applied: AppliedEntry) {

@@ -47,7 +47,11 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
     let (group, index) = (&shared.info.name, result.index);
     for call in &result.commands {
         match &call.outcome {
-            Outcome::Reply(_) | Outcome::Frozen | Outcome::Full | Outcome::Session(_) => {}
+            Outcome::Reply(_)
+            | Outcome::Frozen
+            | Outcome::Full
+            | Outcome::Session(_)
+            | Outcome::Retention(_) => {}
             Outcome::Rejection(why) => {
                 let why = String::from_utf8_lossy(why);
                 tracing::info!(%group, index, %why, "plugin rejected its own timer");

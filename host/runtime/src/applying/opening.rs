@@ -132,6 +132,8 @@ impl ReplicaOpener {
             applied: replica.applied_point(),
             snapshot: stores.snapshots.latest(),
             bytes_since: 0,
+            retained_change: replica.applied().tables.retained_bytes(),
+            retained_changed_at: 0,
             snapshot_failure: None,
             timer_traps: replica.timer_traps().clone(),
             leaders_seen: Vec::new(),

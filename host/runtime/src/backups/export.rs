@@ -210,7 +210,7 @@ impl Base {
     fn into_parts(self, log: LogReader) -> impl Iterator<Item = Result<ExportPart, RequestError>> + Send {
         let Self { header, mut state, end, .. } = self;
         let mut indexes = header.point.index + 1..=end.cursor.index;
-        let header = iter::once_with(move || encode_header(&header)).flat_map(chunks);
+        let header = iter::once_with(move || encode_header(&header)).flatten().flat_map(chunks);
         let (group, mut piece) = (log.group, chunks(Bytes::new()));
         let mut next = move || loop {
             if let Some(chunk) = piece.next() {

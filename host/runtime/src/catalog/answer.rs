@@ -15,7 +15,11 @@ pub(crate) fn encode(index: u64, outcome: &Outcome) -> Option<Bytes> {
     let (tag, body) = match outcome {
         Outcome::Reply(body) => (REPLY, body),
         Outcome::Rejection(body) => (REJECTION, body),
-        Outcome::Trapped(_) | Outcome::Frozen | Outcome::Full | Outcome::Session(_) => return None,
+        Outcome::Trapped(_)
+        | Outcome::Frozen
+        | Outcome::Full
+        | Outcome::Session(_)
+        | Outcome::Retention(_) => return None,
     };
     let mut bytes = BytesMut::with_capacity(HEAD_BYTES + body.len());
     bytes.put_u64_le(index);

@@ -2,7 +2,7 @@
 
 use super::Catalog;
 use crate::{Deadline, RequestError};
-use quorate_types::{GroupId, Level, NodeId};
+use quorate_types::{Level, NodeId};
 use std::time::Duration;
 
 /// The longest wait for the catalog to say that all nodes read it.
@@ -16,13 +16,7 @@ impl Catalog {
         feature: &'static str,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        if self.cluster.catalog_state().level() < level {
-            self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        }
-        if self.cluster.catalog_state().level() < level {
-            return Err(RequestError::NotFinalized { feature });
-        }
-        Ok(())
+        self.requests.require_finalized(level, feature, deadline).await
     }
 
     /// Waits until the catalog says that all nodes read this. `what` is there only from then on.

@@ -61,7 +61,7 @@ impl Tally {
                 Outcome::Rejection(_) => tally.rejections += 1,
                 Outcome::Trapped(trap) => tally.traps[place(trap.kind)] += 1,
                 // It has run, and burnt what it did.
-                Outcome::Full => {}
+                Outcome::Full | Outcome::Retention(_) => {}
                 Outcome::Frozen | Outcome::Session(_) => continue,
             }
             tally.fuel += call.fuel;

@@ -160,6 +160,9 @@ impl Groups {
         if limits.timer_retry_ms_max > 0 {
             self.catalog.require_finalized(Level::SAFEGUARDS, "retrying timers", deadline).await?;
         }
+        self.catalog
+            .require_finalized(limits.level(), "retaining events or idempotency keys", deadline)
+            .await?;
         Ok(NewGroup { name, plugin, nodes, witnesses, execution, limits, checkpoints, freeze_after_traps })
     }
 

@@ -3,22 +3,24 @@
 use super::{Imports, invalid};
 use crate::{Deadline, RequestError};
 use bytes::Bytes;
-use quorate_catalog::{Change, Group, LifecycleChange};
-use quorate_node::importing::first_snapshot;
-use quorate_replica::ports::HostFault;
+use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MAX};
+use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables};
+use quorate_replica::ports::{HostFault, Tables};
 use quorate_storage::{ImportFailure, SnapshotImport};
-use quorate_types::{GroupId, GroupName, ReplicaId};
+use quorate_types::{GroupId, GroupName, Level, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 
 /// The pieces of a state that may wait for the disk.
 const QUEUED_PIECES_MAX: usize = 4;
 /// The time allowed for each catalog operation of an upload, which as a whole has no deadline.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time allowed for receiving the events and keys, during which the import is not renewed.
+const TABLES_TIMEOUT: Duration = Duration::from_millis(IMPORT_STALL_MS_MAX / 2);
 
 /// The groups with an upload in progress. A second upload could replace the snapshot under a running replica.
 #[derive(Default)]
@@ -43,6 +45,8 @@ pub struct StateUpload<'a> {
     pieces: mpsc::Sender<Option<Bytes>>,
     writer: JoinHandle<Result<(), ImportFailure>>,
     bytes: u64,
+    /// The storage that the events and keys occupy.
+    retained_bytes: u64,
     quota: Option<StorageQuota>,
 }
 
@@ -53,32 +57,68 @@ struct StorageQuota {
     available: u64,
 }
 
+impl StorageQuota {
+    fn check(self, name: &GroupName, bytes: u64) -> Result<(), RequestError> {
+        let (Self { max, available }, tenant) = (self, name.tenant());
+        if bytes <= available {
+            return Ok(());
+        }
+        let why = format!(
+            "the state exceeds the {available} bytes that tenant {tenant} may still store; \
+            deleted and replaced groups count until they are purged"
+        );
+        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), why })
+    }
+}
+
 impl Imports {
-    /// Starts to receive the state of an import. `timers` are pairs of an ID and a due time.
+    /// Starts to receive the state of an import. `timers` are pairs of an ID and a due time. `tables` receives the
+    /// `tables_bytes` of encoded events and keys, and is polled only if that size is acceptable.
     ///
     /// # Errors
-    /// If the import is unknown, is not on this node or has a state, or the tenant has too many uploads.
-    pub async fn upload(
+    /// If the import is unknown, is not on this node or has a state, or the tenant has too many uploads. Also if
+    /// the events or keys are invalid, or exceed the limits or the quota.
+    pub async fn upload<E: From<RequestError>>(
         &self,
         name: GroupName,
         state_version: u32,
         timers: &[(u64, u64)],
-    ) -> Result<StateUpload<'_>, RequestError> {
+        tables_bytes: u64,
+        tables: impl Future<Output = Result<Bytes, E>>,
+    ) -> Result<StateUpload<'_>, E> {
         let (held, deadline) = (self.quotas.upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
         let group = self.find(&name, deadline).await?;
-        let header = first_snapshot(&group, state_version, timers).map_err(|error| invalid(&name, &error))?;
+        let mut header =
+            first_snapshot(&group, state_version, timers).map_err(|error| invalid(&name, &error))?;
         let expected = self.groups.execution.state_version(group.code(), deadline).await?;
         if state_version != expected {
             return Err(invalid(
                 &name,
                 &format!("the state has version {state_version}, but the plugin expects {expected}"),
-            ));
+            )
+            .into());
         }
         // Compiling the plugin may have taken long.
         let deadline = Deadline::after(STEP_TIMEOUT);
         let claim =
             self.uploading.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
         let quota = self.storage_quota(&group, deadline).await;
+        if tables_bytes > 0 {
+            self.catalog
+                .require_finalized(Level::RETENTION, "restoring events or idempotency keys", deadline)
+                .await?;
+            check_tables_size(tables_bytes, &group.limits).map_err(|error| invalid(&name, &error))?;
+            quota.map_or(Ok(()), |quota| quota.check(&name, tables_bytes))?;
+            let encoded =
+                timeout(TABLES_TIMEOUT, tables).await.map_err(|_| RequestError::DeadlineExceeded {
+                    what: "the events and idempotency keys".to_owned(),
+                    waited: TABLES_TIMEOUT,
+                })??;
+            header.point.tables = self.decode_tables(&group, header.point.index, encoded).await?;
+        }
+        let retained_bytes = header.point.tables.retained_bytes();
+        quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
+        let deadline = Deadline::after(STEP_TIMEOUT);
         let (replica, folder) = (self.created_replica(group.id, deadline).await?, self.folder.clone());
         let (pieces, mut queue) = mpsc::channel(QUEUED_PIECES_MAX);
         let writer = self.background.handle().spawn_blocking(move || {
@@ -94,7 +134,15 @@ impl Imports {
             }
             Ok(())
         });
-        Ok(StateUpload { imports: self, name, pieces, writer, bytes: 0, quota })
+        Ok(StateUpload { imports: self, name, pieces, writer, bytes: 0, retained_bytes, quota })
+    }
+
+    async fn decode_tables(&self, group: &Group, index: u64, encoded: Bytes) -> Result<Tables, RequestError> {
+        let limits = group.limits.clone();
+        let decoded =
+            self.background.handle().spawn_blocking(move || imported_tables(encoded, index, &limits));
+        let decoded = decoded.await.map_err(|error| RequestError::Internal { why: error.to_string() })?;
+        decoded.map_err(|error| invalid(&group.name, &error))
     }
 
     /// Waits until the controller has created the replica. It then also removes the files of an aborted import.
@@ -127,18 +175,8 @@ impl StateUpload<'_> {
     /// If the state is invalid, exceeds the tenant's quota or cannot be written, or the import was aborted.
     pub async fn write(mut self, bytes: Bytes) -> Result<Self, RequestError> {
         self.bytes = self.bytes.saturating_add(bytes.len() as u64);
-        if let Some(StorageQuota { max, available }) = self.quota.filter(|quota| self.bytes > quota.available)
-        {
-            let tenant = self.name.tenant();
-            let why = format!(
-                "the state exceeds the {available} bytes that tenant {tenant} may still store; \
-                deleted and replaced groups count until they are purged"
-            );
-            return Err(RequestError::QuotaExceeded {
-                quota: "stored_bytes".to_owned(),
-                max: Some(max),
-                why,
-            });
+        if let Some(quota) = self.quota {
+            quota.check(&self.name, self.bytes.saturating_add(self.retained_bytes))?;
         }
         self.imports.renew(&self.name, Deadline::after(STEP_TIMEOUT)).await?;
         if self.pieces.send(Some(bytes)).await.is_err() {

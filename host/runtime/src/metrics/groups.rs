@@ -1,6 +1,6 @@
 //! The metrics of replicas: of all together, and of a bounded number of groups one by one.
 
-use super::{Family, Labels, NodeMetrics};
+use super::{Family, Labels, NodeMetrics, retention};
 use crate::{
     cluster::is_majority_gone, counters::label, inbox::Survey, replicas::LocalReplica, view::ReplicaState,
 };
@@ -85,6 +85,7 @@ impl NodeMetrics {
         ];
         families.extend(survey.map(|survey| shard(survey, counts.without_majority)).unwrap_or_default());
         families.extend(self.one_by_one(&replicas, survey));
+        families.extend(retention::families(&replicas, &catalog, self.config.current().metrics_groups_max));
         families
     }
 
@@ -95,9 +96,6 @@ impl NodeMetrics {
         let groups =
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
         let shown: Vec<_> = groups.clone().take(self.config.current().metrics_groups_max).collect();
-        let labels = |name: &GroupName| -> Labels {
-            vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
-        };
         let each = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
             shown
                 .iter()
@@ -145,6 +143,11 @@ impl NodeMetrics {
             ),
         ]
     }
+}
+
+/// The labels of a group's own series.
+pub(super) fn labels(name: &GroupName) -> Labels {
+    vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
 }
 
 /// What only the shard knows.

@@ -3,9 +3,11 @@
 use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
 use crate::{
     Deadline, clock,
+    inbox::ShardInbox,
     replicas::{Caller, LocalReplica},
 };
 use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
+use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
     applying::ApplyInput,
     quotas::{Eviction, Fullness, Measuring, Meter, Parts, can_be_full},
@@ -65,7 +67,7 @@ impl TenantQuotas {
         self.uploads.set_weights(weights.clone());
         self.inbox.set_weights(weights);
         limit(&state, &known.parts, now, &meters);
-        for group in fill(&state, known, now, &leading) {
+        for group in fill(&state, known, now, &leading, &self.inbox) {
             // A failure is retried at the next look.
             let evict = Change::Lifecycle(LifecycleChange::Evict(group));
             let _ = self.catalog.change(evict, Deadline::after(TELL_TIMEOUT)).await;
@@ -159,10 +161,20 @@ fn uses(
 
 fn stored(replica: &LocalReplica) -> StoredBytes {
     let progress = replica.shared.progress();
+    // Snapshots include retained events and keys, but those can change by far more than the size of the commands.
+    let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
-        measured: progress.snapshot.as_ref().map_or(0, |snapshot| snapshot.bytes),
-        since: progress.bytes_since,
+        measured: progress.snapshot.as_ref().map_or(0, |snapshot| snapshot.bytes).max(retained),
+        since: progress.bytes_since.saturating_add(progress.retained_change),
     }
+}
+
+/// Whether a timer entry would free storage. Only log entries expire events and keys, and an idle group has none.
+fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
+    state.group(replica.shared.group).is_some_and(|group| {
+        let may_fire_timers = !state.is_paused(&group.name) && !state.is_detached(group.id);
+        may_fire_timers && replica.shared.point().tables.has_expired(clock::now().wall_ms, &group.limits)
+    })
 }
 
 fn limit(state: &CatalogState, parts: &Parts, now: Duration, meters: &[(String, Arc<Meter>)]) {
@@ -178,7 +190,13 @@ fn limit(state: &CatalogState, parts: &Parts, now: Duration, meters: &[(String, 
 
 /// Marks groups as full while their tenant exceeds its quota on stored bytes or, for memory machines, on plugin memory.
 /// Returns the deleted groups that must be purged to free storage.
-fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leading) -> Vec<GroupName> {
+fn fill(
+    state: &CatalogState,
+    known: &mut Known,
+    now: Duration,
+    leading: &Leading,
+    inbox: &ShardInbox,
+) -> Vec<GroupName> {
     let mut evicting = Vec::new();
     known.fullness.retain(|tenant, _| leading.contains_key(tenant));
     let Some(shares) = known.parts.shares(now) else { return evicting };
@@ -206,6 +224,9 @@ fn fill(state: &CatalogState, known: &mut Known, now: Duration, leading: &Leadin
             let is_full = group.shared.progress().applied.full.is_some();
             if let Some(wanted) = step.is_full.filter(|wanted| *wanted != is_full) {
                 group.apply(ApplyInput::Full(wanted));
+            }
+            if storage.measures && needs_expiry(state, group) {
+                inbox.feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
             let StoredBytes { measured, since } = stored(group);
             if step.measures && since > 0 && known.measuring.is_due(now, group.shared.group, measured) {

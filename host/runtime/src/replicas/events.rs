@@ -1,8 +1,8 @@
 //! The events of one group, for those who watch it on this node.
 
 use quorate_node::watching::{EventId, GroupEvent, RecentEvents};
-use quorate_replica::ports::Event;
-use quorate_types::Position;
+use quorate_replica::ports::{Event, EventStream};
+use quorate_types::{Cursor, Position};
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -17,6 +17,7 @@ use tokio::{
             self,
             error::{RecvError, TryRecvError},
         },
+        watch,
     },
     time::timeout,
 };
@@ -28,11 +29,19 @@ const GATHERED_MAX: usize = EVENTS_KEPT / 4;
 /// How long events are kept for a watcher who has gone.
 const ABSENCE_MAX: Duration = Duration::from_secs(60);
 
+/// About the processor time in which an event is passed on to one watcher, by threads that work for all tenants.
+pub(crate) const EVENT_DELIVERY: Duration = Duration::from_micros(4);
+
+/// Signals that the newest retained event has changed, and closes when watches must end.
+pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
+
 /// A channel that is only there while somebody watches, and a little longer: it takes memory for all the
 /// events that it may keep, and most groups are watched by nobody.
 #[derive(Default)]
 pub(crate) struct Events {
     watched: Mutex<Option<Watched>>,
+    /// Wakes the watchers of retained events, which read the replica's state instead of a copy. Locked after `watched`.
+    stream: Mutex<Option<watch::Sender<Option<Cursor>>>>,
     /// Whether replication to this replica has stalled. Accessed only while `watched` is locked.
     is_stalled: AtomicBool,
 }
@@ -59,11 +68,11 @@ struct Watched {
 
 /// The events behind one that a watcher has seen.
 #[derive(Debug)]
-pub struct EventsSince {
+pub(crate) struct EventsSince {
     /// The events that were emitted meanwhile; none if some may be missing.
-    pub recent: Option<Vec<GroupEvent>>,
+    pub(crate) recent: Option<Vec<GroupEvent>>,
     /// All others.
-    pub next: EventReceiver,
+    pub(crate) next: EventReceiver,
 }
 
 /// The events of a group from some time on, for one who watches it.
@@ -144,9 +153,32 @@ impl Events {
         self.watched.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn stream(&self) -> MutexGuard<'_, Option<watch::Sender<Option<Cursor>>>> {
+        self.stream.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Subscribes to changes of the retained events; none while replication has stalled.
+    pub(crate) fn stream_changes(&self) -> Option<StreamChanges> {
+        let _watched = self.watched();
+        // The initial value matches no state, so the first one that is noted counts as a change.
+        let new = || watch::Sender::new(Some(Cursor::default()));
+        (!self.is_stalled.load(Ordering::Relaxed)).then(|| self.stream().get_or_insert_with(new).subscribe())
+    }
+
+    /// Wakes the watchers of retained events if `stream`, which they can already read, has grown or ended.
+    pub(crate) fn note_stream(&self, stream: Option<&EventStream>) {
+        let mut changes = self.stream();
+        changes.take_if(|changes| changes.is_closed());
+        if let Some(changes) = &*changes {
+            let newest = stream.map(EventStream::newest);
+            changes.send_if_modified(|known| std::mem::replace(known, newest) != newest);
+        }
+    }
+
     /// Whether anybody watches them now.
     pub(crate) fn are_watched(&self) -> bool {
         self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
+            || self.stream().as_ref().is_some_and(|changes| !changes.is_closed())
     }
 
     /// Runs `subscribe` on the channel, unless replication has stalled.
@@ -175,6 +207,7 @@ impl Events {
 
     /// Tells those who watch that nothing more comes: the replica does not go on.
     pub(crate) fn end(&self) {
+        *self.stream() = None;
         *self.watched() = None;
     }
 
@@ -189,6 +222,7 @@ impl Events {
         let mut watched = self.watched();
         self.is_stalled.store(is_stalled, Ordering::Relaxed);
         watched.take_if(|_| is_stalled);
+        self.stream().take_if(|_| is_stalled);
     }
 
     /// Reports a gap to the current watchers, and to those that resume from before it.

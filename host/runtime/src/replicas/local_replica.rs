@@ -42,6 +42,9 @@ pub(crate) struct Progress {
     pub(crate) snapshot: Option<SnapshotInfo>,
     /// The bytes of the commands since.
     pub(crate) bytes_since: u64,
+    /// The bytes by which retained events and keys may have grown or shrunk since, and the index of the last change.
+    pub(crate) retained_change: u64,
+    pub(crate) retained_changed_at: u64,
     /// Why the last snapshot could not be taken, until one is.
     pub(crate) snapshot_failure: Option<SnapshotFailureView>,
     pub(crate) leaders_seen: Vec<TermOfLeader>,
@@ -138,6 +141,11 @@ impl ReplicaShared {
 
     pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The newest applied state. Reading it holds no lock.
+    pub(crate) fn point(&self) -> Arc<AppliedPoint> {
+        self.progress().applied.clone()
     }
 
     /// Notes that a snapshot could not be taken.

@@ -14,7 +14,8 @@ mod witness;
 
 pub(crate) use apply_queue::{ApplyQueue, ApplyWork};
 pub(crate) use callers::Caller;
-pub use events::{EventReceiver, EventsSince, WatchItem};
+pub(crate) use events::{EVENT_DELIVERY, StreamChanges};
+pub use events::{EventReceiver, WatchItem};
 pub(crate) use local_replica::{LocalReplica, Progress, ReplicaShared, ReplicaStores};
 pub(crate) use plugin_log::PluginLog;
 pub(crate) use registry::Registry;

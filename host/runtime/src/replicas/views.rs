@@ -6,7 +6,7 @@ use crate::{
     cluster::Cluster,
     controller::Control,
     health::StorageHealth,
-    view::{MemberView, ReplicaRole, ReplicaState, ReplicaView},
+    view::{MemberView, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView},
 };
 use bytes::Bytes;
 use quorate_catalog::Group;
@@ -153,8 +153,17 @@ impl ReplicaViews {
             snapshot_bytes: progress.snapshot.as_ref().map_or(0, |info| info.bytes),
             digest: Bytes::copy_from_slice(&progress.applied.digest.0),
             leaders_seen: progress.leaders_seen,
-            sessions: progress.applied.sessions.len(),
-            sessions_reply_bytes: progress.applied.sessions.reply_bytes(),
+            sessions: progress.applied.tables.sessions.len(),
+            sessions_reply_bytes: progress.applied.tables.sessions.reply_bytes(),
+            retained_events: progress.applied.tables.events.as_ref().map(|stream| RetainedEventsView {
+                events: stream.count(),
+                bytes: stream.bytes(),
+                oldest_ms: stream.oldest_ms(),
+                consumers: stream.consumer_count(),
+                pending_bytes: stream.pending_bytes(),
+            }),
+            idempotency_keys: progress.applied.tables.keys.count(),
+            idempotency_bytes: progress.applied.tables.keys.bytes(),
             timers_pending: u64::try_from(progress.applied.timers.len()).unwrap_or(u64::MAX),
             timer_next_ms: progress.applied.timers.next_ms(),
             trapped_timers: progress.timer_traps.report(&progress.applied.timers),
@@ -223,6 +232,9 @@ fn idle_view(group: GroupId, replica: ReplicaId, node: NodeId, state: ReplicaSta
         leaders_seen: Vec::new(),
         sessions: 0,
         sessions_reply_bytes: 0,
+        retained_events: None,
+        idempotency_keys: 0,
+        idempotency_bytes: 0,
         timers_pending: 0,
         timer_next_ms: None,
         trapped_timers: Vec::new(),

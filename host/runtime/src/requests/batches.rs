@@ -1,6 +1,6 @@
 //! The submission path for commands: admission, metering, deadlines and tracing. A single command is a batch of one.
 
-use super::{Requests, inbox_error, rate_exceeded, refuse_catalog};
+use super::{Requests, inbox_error, levels, rate_exceeded, refuse_catalog};
 use crate::{
     Deadline, RequestError, clock,
     replicas::{LocalReplica, ReplicaShared},
@@ -10,6 +10,7 @@ use crate::{
 };
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_node::requests::Unanswered;
+use quorate_proto::entry::ConsumerChange;
 use quorate_types::{GroupId, TraceContext};
 use std::{
     collections::BTreeMap,
@@ -116,11 +117,19 @@ impl Batches {
 
     /// Hands commands on to their group, which gets them in this order, and does not wait. Returns those that
     /// are refused at once; behind one that is beyond its tenant's rate, none is taken.
-    pub fn submit(&mut self, group: GroupId, commands: Vec<BatchedCommand>) -> Vec<BatchedOutcome> {
-        match refuse_catalog(group) {
-            Ok(()) => self.enqueue(group, commands, None),
-            Err(error) => refuse_all(&commands, &error),
+    pub fn submit(&mut self, group: GroupId, mut commands: Vec<BatchedCommand>) -> Vec<BatchedOutcome> {
+        if let Err(error) = refuse_catalog(group) {
+            return refuse_all(&commands, &error);
         }
+        // This precedes any redirect, because a leader of an earlier release would ignore an idempotency key.
+        let unavailable = commands.extract_if(.., |batched| !self.requests.is_available(&batched.command));
+        let mut refused: Vec<_> = unavailable
+            .map(|BatchedCommand { sequence, command, .. }| {
+                (sequence, Err(RequestError::NotFinalized { feature: levels::feature(&command) }))
+            })
+            .collect();
+        refused.append(&mut self.enqueue(group, commands, None));
+        refused
     }
 
     /// Submits a batch of one command and waits for its outcome. The group may be the catalog.
@@ -267,7 +276,7 @@ fn admit_each(
     for BatchedCommand { sequence, command, deadline, span } in commands {
         let admitted = admit(&replica.shared, &command).and_then(|()| {
             if rate.is_ok() {
-                rate = meter(&replica.shared, command.is_sign_of_life());
+                rate = meter(&replica.shared, &command);
             }
             rate.clone()
         });
@@ -290,8 +299,8 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
     if bytes > bytes_max {
         return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
     }
-    // What is on its way already is refused where it stands in the log. A command of a session may have been
-    // applied before.
+    // What is on its way already is refused where it stands in the log. A command with a ticket or a key may have
+    // been applied before, and consumers keep working in a frozen group.
     if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
@@ -299,12 +308,14 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
 }
 
 /// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
-/// of sessions are never refused. What a replica that does not lead is given goes no further.
-fn meter(replica: &ReplicaShared, is_sign_of_life: bool) -> Result<(), RequestError> {
+/// of sessions are never refused. Nor is releasing events, which producers that retry on a full stream would starve.
+/// What a replica that does not lead is given goes no further.
+fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     if !replica.leads() {
         return Ok(());
     }
-    if is_sign_of_life {
+    let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));
+    if command.is_sign_of_life() || frees_events {
         replica.meter.charge_commands(1);
         return Ok(());
     }

@@ -1,6 +1,8 @@
 //! Commands and queries on their way through raft and back.
 
 mod batches;
+mod consumers;
+mod levels;
 mod reads;
 mod router;
 
@@ -11,7 +13,7 @@ use crate::{
     Deadline, NodeConfig, RequestError,
     counters::Metrics,
     inbox::{InboxError, ShardInbox},
-    replicas::{Caller, EventReceiver, EventsSince, ReplicaShared},
+    replicas::{Caller, EventReceiver, ReplicaShared},
     traces::{Traces, current_trace},
     view::{SnapshotTaken, Submitted},
     waiters::{Waiter, Waiters, answered},
@@ -21,7 +23,6 @@ use quorate_node::{
     applying::{Answer, ApplyInput},
     quotas::RateExceeded,
     requests::{ReadAttempts, Unanswered, open_session},
-    watching::{EventId, GroupEvent},
 };
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -32,6 +33,8 @@ use tokio_util::sync::CancellationToken;
 const READ_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// A read whose messages were lost is asked again after so many election timeouts.
 const READ_ATTEMPT_ELECTIONS: u32 = 2;
+/// The timeout of a session that asks for none, unless its group's limit is lower.
+const SESSION_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 
 /// Hands requests to the replicas on this node, and waits for what comes of them.
 pub struct Requests {
@@ -73,11 +76,11 @@ impl Requests {
 
     /// Replicates a command and answers once it is applied, now or before. Only at the leader of the group.
     /// The command is handed on before this first waits, so that futures polled one behind the other keep
-    /// their order.
+    /// their order, unless it is not [available](Self::is_available) yet.
     ///
     /// # Errors
     /// When this did not have the command applied, or nobody can tell: [`RequestError::OutcomeUnknown`]. A command
-    /// with a ticket may then be submitted again.
+    /// with a ticket or an idempotency key may then be submitted again.
     pub async fn submit(
         self: &Arc<Self>,
         group: GroupId,
@@ -85,10 +88,14 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Submitted, RequestError> {
         refuse_catalog(group)?;
-        self.propose(group, command.into(), deadline).await
+        let command = command.into();
+        if !self.is_available(&command) {
+            Box::pin(self.require_finalized(command.level(), levels::feature(&command), deadline)).await?;
+        }
+        self.propose(group, command, deadline).await
     }
 
-    /// Opens a session, whose ID is in the outcome.
+    /// Opens a session, whose ID is in the outcome. A timeout of 0 selects the default.
     ///
     /// # Errors
     /// Those of [`submit`](Self::submit).
@@ -98,7 +105,11 @@ impl Requests {
         timeout_ms: u64,
         deadline: Deadline,
     ) -> Result<Submitted, RequestError> {
-        let command = open_session(&self.router.cluster.catalog_state(), group, timeout_ms);
+        let catalog = self.router.cluster.catalog_state();
+        let limit_ms = catalog.group(group).map_or(u64::MAX, |group| group.limits.session_timeout_ms_max);
+        let timeout_ms = if timeout_ms == 0 { SESSION_TIMEOUT_MS_DEFAULT.min(limit_ms) } else { timeout_ms };
+        let command = open_session(&catalog, group, timeout_ms);
+        drop(catalog);
         self.submit(group, command, deadline).await
     }
 
@@ -122,6 +133,7 @@ impl Requests {
         match answer {
             Ok(Answer::Submitted(submitted)) => Ok(submitted),
             Ok(Answer::SessionRefused(refusal)) => Err(RequestError::SessionRefused { group, refusal }),
+            Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_refused(group, refusal)),
             Ok(Answer::Frozen) => Err(self.router.frozen(group)),
             Ok(Answer::Full) => Err(self.router.full(group)),
             Ok(other) => {
@@ -173,20 +185,8 @@ impl Requests {
         self.begin_watch(group, |replica| replica.events.subscribe())
     }
 
-    /// The events of a group behind one that a watcher has seen, as far as this node still has them.
-    ///
-    /// # Errors
-    /// As [`watch`](Self::watch).
-    pub fn watch_since(
-        &self,
-        group: GroupId,
-        last: EventId,
-        is_wanted: impl Fn(&GroupEvent) -> bool,
-    ) -> Result<EventsSince, RequestError> {
-        self.begin_watch(group, |replica| replica.events.since(last, is_wanted))
-    }
-
-    fn begin_watch<T>(
+    /// Subscribes to the replica with `begin`, which returns none while replication has stalled.
+    pub(crate) fn begin_watch<T>(
         &self,
         group: GroupId,
         begin: impl FnOnce(&ReplicaShared) -> Option<T>,

@@ -9,6 +9,7 @@ use crate::{
 };
 use quorate_consensus::Refusal;
 use quorate_node::requests::Unanswered;
+use quorate_replica::ports::RetentionRefusal;
 use quorate_types::{GroupId, MachineKind, Member};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -109,6 +110,13 @@ impl Router {
             Some(replica) => RequestError::GroupFrozen { name: replica.shared.info.name.clone() },
             None => self.not_here(group),
         }
+    }
+
+    /// The error for a refusal that involves retained events, a consumer or an idempotency key.
+    pub(crate) fn retention_refused(&self, group: GroupId, refusal: RetentionRefusal) -> RequestError {
+        let state = self.cluster.catalog_state();
+        let name = state.group(group).map_or_else(|| group.to_string(), |group| group.name.to_string());
+        RequestError::RetentionRefused { name, refusal }
     }
 
     /// The error of a command by which a full group would get fuller.

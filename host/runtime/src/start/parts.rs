@@ -23,6 +23,7 @@ use crate::{
     requests::{Requests, Router},
     rights::{RefusalTrail, Rights, Tenants},
     versions::{Trials, Versions},
+    watches::Watches,
 };
 use std::sync::{Arc, atomic::AtomicBool};
 
@@ -197,6 +198,7 @@ impl Shared {
             traces: self.traces.clone(),
             quotas: quotas.clone(),
             requests: requests.clone(),
+            watches: Watches { requests: requests.clone(), background: self.background.clone() },
             imports: Imports {
                 catalog: catalog.clone(),
                 groups: groups.clone(),

@@ -8,3 +8,4 @@ mod recovering;
 mod room;
 mod three_nodes;
 mod unused_snapshots;
+mod watches;

@@ -5,6 +5,7 @@ use super::{
     backup::BackupCommand,
     certificates::CertificatesCommand,
     completions::CompletionsArguments,
+    consumers::ConsumerCommand,
     demo::DemoArguments,
     group::GroupCommand,
     man_pages::ManPagesArguments,
@@ -120,6 +121,9 @@ pub(crate) enum Command {
     Query(QueryArguments),
     /// Stream a group's events.
     Watch(WatchArguments),
+    /// Manage consumers: named positions in a group's retained events.
+    #[command(subcommand, after_help = super::consumers::HELP)]
+    Consumer(ConsumerCommand),
     /// Replay a group's archived history offline: list, query, bisect, or test a plugin.
     Replay(Box<ReplayArguments>),
     /// Inspect, reload, drain and remove nodes.

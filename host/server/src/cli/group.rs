@@ -7,6 +7,7 @@ mod members;
 mod pause;
 mod rebalance;
 mod recovery;
+mod retention;
 mod settings;
 mod snapshots;
 mod traps;
@@ -46,6 +47,8 @@ pub(crate) enum GroupCommand {
     Fork(Box<fork::ForkArguments>),
     /// Change the execution version or limits of groups.
     Set(settings::GroupSetArguments),
+    /// Retain a group's events, so that watches and consumers can resume without gaps.
+    KeepEvents(retention::KeepEventsArguments),
     #[command(flatten)]
     Snapshots(snapshots::SnapshotsCommand),
     #[command(flatten)]
@@ -73,6 +76,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::Deletion(command) => deletion::run(command, output).await,
         GroupCommand::Fork(arguments) => fork::run(*arguments, output).await,
         GroupCommand::Set(arguments) => settings::run(&arguments, output).await,
+        GroupCommand::KeepEvents(arguments) => retention::run(&arguments, output).await,
         GroupCommand::Snapshots(command) => snapshots::run(command, output).await,
         GroupCommand::Leadership(command) => leadership::run(command, output).await,
         GroupCommand::Rebalance(arguments) => rebalance::run(&arguments, output).await,

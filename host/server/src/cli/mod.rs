@@ -7,6 +7,7 @@ mod backup;
 mod certificates;
 mod cluster_upgrade;
 mod completions;
+mod consumers;
 mod demo;
 mod drain;
 mod example_plugin;
@@ -150,6 +151,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Submit(arguments) => return submit::run(arguments, output).await,
         Command::Query(arguments) => return query::run(arguments, output).await,
         Command::Watch(arguments) => watch::run(arguments, output).await?,
+        Command::Consumer(command) => consumers::run(command, output).await?,
         Command::Backup(command) => return backup::run(*command, output).await,
         Command::Replay(arguments) => return replay::run(&arguments, output).await,
         Command::Tenant(command) => return tenants::run(command, output).await,

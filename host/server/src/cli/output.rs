@@ -47,6 +47,14 @@ impl Output {
         write(&[self.text(report).as_bytes(), b"\n"])
     }
 
+    /// Like [`Self::print`], but returns `false` if the reader has closed standard output.
+    ///
+    /// # Errors
+    /// If standard output cannot be written.
+    pub(crate) fn deliver(self, report: &impl Report) -> Result<bool, Failure> {
+        write_if_open(&[self.text(report).as_bytes(), b"\n"])
+    }
+
     /// Prints an answer; raw, only the bytes of a reply go to standard output, as they are.
     ///
     /// # Errors
@@ -93,14 +101,18 @@ impl Output {
 /// # Errors
 /// If standard output cannot be written.
 pub(super) fn write(parts: &[&[u8]]) -> Result<(), Failure> {
+    write_if_open(parts).map(drop)
+}
+
+fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
     let mut out = io::stdout().lock();
     match parts.iter().try_for_each(|part| out.write_all(part)).and_then(|()| out.flush()) {
         // Whoever read it has seen enough, as `head` has.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(error) => {
             Err(Failure::new(reason::FILE_FAILED, format!("failed to write to standard output: {error}")))
         }
-        Ok(()) => Ok(()),
+        Ok(()) => Ok(true),
     }
 }
 

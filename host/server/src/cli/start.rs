@@ -10,8 +10,9 @@ use super::{
     stop::{stop_on_signals, stop_with},
     systemd,
 };
-use crate::config::{Config, ConfigError, ConfigSource};
+use crate::config::{Config, ConfigError, ConfigSource, parse_origin};
 use clap::Args;
+use futures::StreamExt;
 use quorate_api::{ApiServer, ServeError, bind};
 use quorate_machine::EngineError;
 use quorate_proto::{errors, reason};
@@ -19,7 +20,8 @@ use quorate_runtime::{NodeConfig, NodeHandle, RunningNode, StartError};
 use quorate_storage::StorageError;
 use quorate_types::NodeId;
 use serde::Serialize;
-use std::{env, io, net::IpAddr, path::PathBuf, time::Duration};
+use std::{env, future, io, net::IpAddr, path::PathBuf, time::Duration};
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 /// Names the folder for compiled plugins when no argument does.
@@ -60,12 +62,18 @@ pub(crate) struct DevArguments {
     /// The data directory. It is created if it is missing.
     #[arg(long, value_name = "FOLDER", default_value = "quorate-dev")]
     pub(crate) folder: PathBuf,
-    /// The address to listen on.
+    /// The address to listen on. Port 0 selects a free port. The address is printed once the node is ready.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7300")]
     pub(crate) listen: String,
+    /// Give web pages from this origin full access, such as `http://localhost:5173`; may be repeated.
+    #[arg(long = "allow-origin", value_name = "ORIGIN", value_parser = parse_origin)]
+    pub(crate) origins: Vec<String>,
     /// Also serve Nacos clients at 127.0.0.1:8848. Requires quorate-nacos in the same directory as quorate.
     #[arg(long)]
     pub(crate) nacos: bool,
+    /// Stop when standard input is closed, for example when the parent process exits.
+    #[arg(long)]
+    pub(crate) stop_with_input: bool,
 }
 
 /// How long requests in flight may take to end when a `dev` node is told to stop.
@@ -83,11 +91,17 @@ pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     if config.node.traces_begun_per_million > 0 && config.node.traces_collector.is_none() {
         tracing::warn!("traces.begun_per_million has no effect without traces.collector");
     }
+    let stop = stop_token(arguments.stop_with_input)?;
+    let listener = bind(&config.listen).await?;
+    run(config, listener, Some(source), stop, |_| {}).await
+}
+
+fn stop_token(stops_with_input: bool) -> Result<CancellationToken, Failure> {
     let stop = stop_on_signals()?;
-    if arguments.stop_with_input {
+    if stops_with_input {
         stop_with(io::stdin(), stop.clone())?;
     }
-    run(config, Some(source), stop, |_| {}).await
+    Ok(stop)
 }
 
 /// `quorate dev`
@@ -95,14 +109,21 @@ pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), F
     let gateway = arguments.nacos.then(nacos::find).transpose()?;
     let mut serving = None;
     let node = NodeId(1);
-    let founders = vec![(node, reached_at(&arguments.listen))];
+    let stop = stop_token(arguments.stop_with_input)?;
+    let listener = bind(&arguments.listen).await?;
+    let listen = match (arguments.listen.rsplit_once(':'), listener.local_addr()) {
+        (Some((host, _)), Ok(bound)) => format!("{host}:{}", bound.port()),
+        _ => arguments.listen,
+    };
+    let founders = vec![(node, reached_at(&listen))];
     let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), founders);
     config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
     config.finalizes_upgrades = true;
+    config.http_origins = arguments.origins;
     // What `plugin test` has compiled need not be compiled again.
     config.compiled_folder = compiled_folder();
-    let config = Config { node: config, listen: arguments.listen };
-    run(config, None, stop_on_signals()?, |config| {
+    let config = Config { node: config, listen };
+    run(config, listener, None, stop, |config| {
         let address = config.node.address.clone();
         serving = gateway.map(|program| nacos::start(&program, &address));
         if let Some(Err(error)) = &serving {
@@ -165,16 +186,15 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
     obstacles
 }
 
-/// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it listens.
+/// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it can serve requests.
 async fn run(
     mut config: Config,
+    listener: TcpListener,
     source: Option<ConfigSource>,
     stop: CancellationToken,
     ready: impl FnOnce(&Config),
 ) -> Result<(), Failure> {
     config.node.release = crate::release::RELEASE;
-    // Before anything on disk is touched: this is what most often goes wrong.
-    let listener = bind(&config.listen).await?;
     if let Ok(bound) = listener.local_addr() {
         for obstacle in obstacles(&config, bound.ip()) {
             tracing::warn!("{obstacle}");
@@ -205,11 +225,22 @@ async fn run(
         "node started"
     );
     starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
-    ready(&config);
+    let handle = node.handle();
+    let announcing = async {
+        if handle.nodes.readiness(&handle.config).any(future::ready).await {
+            ready(&config);
+        }
+        drop(handle);
+        future::pending::<()>().await;
+    };
     let ending = stop.child_token();
     tokio::spawn(end_if_there_is_room_again(node.handle(), ending.clone()));
     tokio::spawn(end_if_renumbered(node.renumbered(), ending.clone()));
-    server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()).await;
+    tokio::select! {
+        biased;
+        () = server.serve(listener, ending.clone(), config.node.shutdown_timeout, node.shut_down()) => {}
+        () = announcing => {}
+    }
     tracing::info!("node stopped");
     if ending.is_cancelled() && !stop.is_cancelled() {
         return Err(started_again());

@@ -12,7 +12,7 @@ use super::{
 use bytes::Bytes;
 use clap::Args;
 use quorate_client::{Client, ClientConfig, ClientError, Submitted};
-use quorate_types::GroupName;
+use quorate_types::{GroupName, IdempotencyKey};
 use std::{path::PathBuf, time::Duration};
 
 /// `quorate submit`
@@ -37,6 +37,10 @@ pub(crate) struct SubmitArguments {
     /// leader failure.
     #[arg(long, conflicts_with = "lines")]
     pub(crate) once: bool,
+    /// Apply the command once for this key, such as order-17: a repeat prints the first outcome. The key has up to 255
+    /// printable ASCII characters. A group remembers it for 24 hours by default.
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["lines", "once"])]
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
     #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
@@ -74,7 +78,9 @@ pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
         (None, Some(file)) => lines::read_whole(&file, LINE_BYTES_MAX)?,
         (None, None) => Bytes::new(),
     };
-    let submitted = if arguments.once {
+    let submitted = if let Some(key) = &arguments.idempotency_key {
+        client.group(&group).submit_with_key(key.as_str(), command).await?
+    } else if arguments.once {
         submit_once(&client, &group, command).await?
     } else {
         client.submit(&group, command).await?

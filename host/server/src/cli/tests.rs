@@ -26,6 +26,24 @@ fn the_command_line_holds_together() {
 }
 
 #[test]
+fn contradictory_options_of_events_and_keys_are_refused() {
+    for (line, kind) in [
+        ("watch a/b --from-oldest --after-index 3", ErrorKind::ArgumentConflict),
+        ("watch a/b --from-oldest --ack", ErrorKind::ArgumentConflict),
+        ("watch a/b --ack", ErrorKind::MissingRequiredArgument),
+        ("group keep-events a/b", ErrorKind::MissingRequiredArgument),
+        ("group keep-events a/b --off --bytes 1MiB", ErrorKind::ArgumentConflict),
+        ("group keep-events a/b --for 0s", ErrorKind::ValueValidation),
+        ("consumer create a/b Billing", ErrorKind::ValueValidation),
+        ("submit a/b x --idempotency-key=", ErrorKind::ValueValidation),
+        ("submit a/b x --idempotency-key k --once", ErrorKind::ArgumentConflict),
+        ("submit a/b --lines - --idempotency-key k", ErrorKind::ArgumentConflict),
+    ] {
+        assert_eq!(refused(line), kind, "{line}");
+    }
+}
+
+#[test]
 fn every_command_and_argument_is_explained() {
     fn check(command: &clap::Command) {
         assert!(command.get_about().is_some(), "{}", command.get_name());

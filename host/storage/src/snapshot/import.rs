@@ -106,12 +106,15 @@ impl Sink {
     }
 
     fn tables(&self) -> Result<Target, HostFault> {
-        let manifest = Manifest::of_stream(self.snapshots.group(), self.header.clone(), 0);
-        let tables = self.snapshots.receive_stream(&self.state, &manifest.bytes)?;
+        let rows = self.header.point.tables.encode();
+        let manifest = Manifest::of_stream(self.snapshots.group(), self.header.clone(), rows.len() as u64);
+        let mut tables = self.snapshots.receive_stream(&self.state, &manifest.bytes)?;
         // A transfer between nodes resumes, but a client may send other bytes the second time.
         if tables.received_bytes() != Some(0) {
             return Err(HostFault::because("an earlier upload was interrupted; begin the import again"));
         }
+        // The events and idempotency keys precede the pairs.
+        tables.write(0, &rows)?;
         Ok(Target::Tables(Box::new(tables)))
     }
 

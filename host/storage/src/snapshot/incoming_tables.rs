@@ -159,7 +159,7 @@ impl IncomingTables {
         let (group, header) = (self.store.group, self.header.clone());
         let manifest = Manifest::of_tables(group, header, stream_bytes, sessions.len() as u64, tables);
         let mut point = self.header.point.clone();
-        if let Err(fault) = point.sessions.decode(sessions) {
+        if let Err(fault) = point.tables.decode(sessions) {
             return Err(self.throw_away(fault.to_string()));
         }
         write_file_atomically(&folder.join(MANIFEST), &manifest.bytes)?;

@@ -43,12 +43,21 @@ enum End {
 
 impl SnapshotReader {
     pub(super) fn open(store: &GroupFolder, finished: Finished) -> Result<Self, StorageError> {
+        let mut reader = Self::open_state(store, finished)?;
+        if reader.manifest.sessions_bytes > 0 {
+            reader.read_sessions()?;
+        }
+        Ok(reader)
+    }
+
+    /// Opens the snapshot without loading the rows of its point.
+    pub(super) fn open_state(store: &GroupFolder, finished: Finished) -> Result<Self, StorageError> {
         let path = finished.dir.path(&store.path).join(DATA);
         let file = File::open(&path).map_err(StorageError::io("open", &path))?;
         let manifest = finished.manifest;
         let left = manifest.info.bytes.saturating_sub(manifest.sessions_bytes);
         let header = manifest.info.header.clone();
-        let mut reader = Self {
+        Ok(Self {
             manifest,
             header,
             path,
@@ -58,11 +67,7 @@ impl SnapshotReader {
             offset: 0,
             left,
             end: End::NotYet,
-        };
-        if reader.manifest.sessions_bytes > 0 {
-            reader.read_sessions()?;
-        }
-        Ok(reader)
+        })
     }
 
     /// Reads and checks what stands behind the data, and goes back to the beginning.
@@ -77,8 +82,9 @@ impl SnapshotReader {
             self.read_chunk(chunk)?;
             bytes.extend_from_slice(&self.chunk);
         }
-        let sessions = Bytes::from(bytes.split_off(before.min(bytes.len())));
-        let decoded = self.header.point.sessions.decode(sessions);
+        let start = before.min(bytes.len());
+        let sessions = Bytes::from(bytes).slice(start..);
+        let decoded = self.header.point.tables.decode(sessions);
         decoded.map_err(|fault| damaged(&self.manifest, fault.to_string()))?;
         self.file.rewind().map_err(StorageError::io("read", &self.path))?;
         self.chunk.clear();
@@ -106,7 +112,10 @@ impl SnapshotReader {
 
     /// Reads and checks the next chunk; leaves none when all was read and the whole is as it should be.
     fn next_chunk(&mut self) -> Result<(), StorageError> {
-        let Some(chunk) = self.manifest.chunk_at(self.offset) else {
+        // The rows after the state are verified by the callers that load them.
+        let Some(chunk) = self.manifest.chunk_at(self.offset).filter(|_| self.left > 0) else {
+            let end = SeekFrom::Start(self.manifest.info.bytes);
+            self.file.seek(end).map_err(StorageError::io("read", &self.path))?;
             let read = self.file.read(&mut [0]).map_err(StorageError::io("read", &self.path))?;
             if read != 0 {
                 return Err(damaged(&self.manifest, "unexpected trailing data"));
@@ -135,13 +144,10 @@ impl Read for SnapshotReader {
                 End::Whole => return Ok(0),
                 End::Failed(what) => return Err(io::Error::new(io::ErrorKind::InvalidData, what.clone())),
             }
-            // A chunk may hold sessions and nothing else.
-            while self.chunk.is_empty() && matches!(self.end, End::NotYet) {
-                if let Err(error) = self.next_chunk() {
-                    self.chunk.clear();
-                    self.end = End::Failed(error.to_string());
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, HostFault::from(error)));
-                }
+            if let Err(error) = self.next_chunk() {
+                self.chunk.clear();
+                self.end = End::Failed(error.to_string());
+                return Err(io::Error::new(io::ErrorKind::InvalidData, HostFault::from(error)));
             }
         }
         let rest = &self.chunk[self.given..];

@@ -155,7 +155,7 @@ impl Snapshots for SnapshotStore {
                 let from = finished.dir.path(&self.folder.path);
                 let sessions = read_sessions(&from, total).ok_or("its session data is incomplete".to_owned());
                 let decoded = sessions.and_then(|sessions| {
-                    header.point.sessions.decode(sessions.freeze()).map_err(|fault| fault.to_string())
+                    header.point.tables.decode(sessions.freeze()).map_err(|fault| fault.to_string())
                 });
                 decoded.map_err(|what| damaged(&finished.manifest, what))?;
                 Ok((header, self.reader(finished)?))
@@ -163,6 +163,17 @@ impl Snapshots for SnapshotStore {
             Form::Data | Form::Stream => {
                 let reader = SnapshotReader::open(&self.folder, finished)?;
                 Ok((reader.header().clone(), Box::new(reader)))
+            }
+        }
+    }
+
+    fn open_state(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
+        let finished = self.folder.adopt(index)?;
+        let header = finished.manifest.info.header.clone();
+        match &finished.manifest.form {
+            Form::Tables(_) => Ok((header, self.reader(finished)?)),
+            Form::Data | Form::Stream => {
+                Ok((header, Box::new(SnapshotReader::open_state(&self.folder, finished)?)))
             }
         }
     }

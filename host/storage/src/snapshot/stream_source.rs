@@ -31,7 +31,7 @@ impl StreamSource {
             index: header.point.index,
             why: fault.to_string(),
         };
-        let sessions = header.point.sessions.encode();
+        let sessions = header.point.tables.encode();
         let sessions_bytes = sessions.len() as u64;
         let mut small = Vec::new();
         let bytes_max = usize::try_from(SNAPSHOT_CHUNK_BYTES).unwrap_or(usize::MAX);

@@ -62,8 +62,8 @@ impl Writer {
     fn complete(mut self) -> Result<SnapshotInfo, StorageError> {
         let data = self.folder.join(DATA);
         // Sessions come last: only now is it known where in the log the snapshot is.
-        let sessions = self.header.point.sessions.encode();
-        self.header.point.sessions = self.header.point.sessions.without_rows();
+        let sessions = self.header.point.tables.encode();
+        self.header.point.tables = self.header.point.tables.without_rows();
         self.write_all(&sessions).map_err(StorageError::io("write", &data))?;
         let sessions_bytes = u64::try_from(sessions.len()).unwrap_or(u64::MAX);
         if !self.chunk.is_empty() {

@@ -34,7 +34,7 @@ pub(super) fn keys_of(changes: &StoreChanges) -> impl Iterator<Item = Pair<'_>> 
 
 /// About how many bytes a batch takes with these changes.
 pub(super) fn bytes_of(changes: &StoreChanges) -> usize {
-    keys_of(changes).chain(changes.sessions.iter().map(pair)).map(PairBuffer::bytes_of).sum()
+    keys_of(changes).chain(changes.rows.iter().map(pair)).map(PairBuffer::bytes_of).sum()
 }
 
 impl Gathered {
@@ -47,7 +47,7 @@ impl Gathered {
     /// Adds a commit that it [takes](Self::takes).
     pub(super) fn add(&mut self, changes: &StoreChanges, point: Vec<u8>) {
         keys_of(changes).for_each(|pair| self.keys.set(pair));
-        for (row, value) in changes.sessions.iter() {
+        for (row, value) in changes.rows.iter() {
             self.sessions_bytes += PairBuffer::bytes_of(pair((row, value)));
             if let Some(replaced) = self.sessions.insert(row.clone(), value.cloned()) {
                 self.sessions_bytes -= PairBuffer::bytes_of((row, replaced.as_deref()));

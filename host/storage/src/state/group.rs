@@ -91,7 +91,7 @@ impl GroupState {
             cursor.next();
         }
         cursor.status().map_err(|error| database.read_failed(group, error))?;
-        point.sessions.load(rows).map_err(|fault| corruption(group, None, fault.to_string()))?;
+        point.tables.load(rows).map_err(|fault| corruption(group, None, fault.to_string()))?;
         Ok(Some(point))
     }
 
@@ -161,7 +161,7 @@ impl GroupState {
         let complete = Incarnation { loading: false, ..next };
         let mut writes = WriteBatch::default();
         complete.put(&mut writes, *group, *replica);
-        let sessions = point.sessions.rows();
+        let sessions = point.tables.rows();
         let sessions = sessions.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         self.handle.put_sessions(&mut writes, complete, sessions);
         self.handle.put_point(&mut writes, complete, &point.encode());

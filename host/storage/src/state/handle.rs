@@ -101,7 +101,7 @@ impl Handle {
             writes.delete_range(data.key(&range.start), data.end(range.end.as_deref()));
         }
         self.put_keys(&mut writes, current, gathered::keys_of(changes));
-        self.put_sessions(&mut writes, current, changes.sessions.iter().map(gathered::pair));
+        self.put_sessions(&mut writes, current, changes.rows.iter().map(gathered::pair));
         self.put_point(&mut writes, current, &point.encode());
         self.write(writes, &mut gathered)
     }

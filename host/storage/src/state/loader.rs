@@ -88,7 +88,7 @@ impl Loader {
         }
         let complete = Incarnation { loading: false, ..self.incarnation };
         complete.put(&mut writes, *group, *replica);
-        let sessions = point.sessions.rows();
+        let sessions = point.tables.rows();
         lasts |= !sessions.is_empty();
         let sessions = sessions.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         self.handle.put_sessions(&mut writes, complete, sessions);

@@ -5,7 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "the helpers are part of the test")]
 
 use crate::released_nodes::released;
-use quorate_client::{Client, ClientConfig, Outcome};
+use quorate_client::{Client, ClientConfig, FollowItem, Outcome};
 use quorate_end_to_end::{Cluster, Settings, binary, wait};
 use serde_json::{Value, json};
 use std::{
@@ -16,7 +16,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::timeout};
 
 /// Names the `quorate` of the previous release.
 const VARIABLE: &str = "QUORATE_PREVIOUS_RELEASE";
@@ -232,4 +232,61 @@ async fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
     }
     assert_eq!(upgrade.replicas().await, replicas);
     println!("No replica was replaced, and no client saw an error.");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
+    const RETAIN: &str = "group keep-events test/orders --for 1h";
+    const KEYED: [&str; 6] =
+        ["submit", "test/orders", "add 1", "--idempotency-key=order-1", "--output=json", "--timeout=2min"];
+    let Some(previous) = released(VARIABLE) else { return };
+    let mut upgrade = Upgrade::start(&previous).await;
+    upgrade.cluster.create("orders", "counter").await;
+    let client = upgrade.cluster.client(ClientConfig { deadline: PATIENCE, ..ClientConfig::default() });
+    let orders = client.unwrap().group("test/orders");
+    let mut follow = orders.follow("get", ["changed"]).await.unwrap();
+    let mut value = 0;
+    // Whichever release serves the follower, it must arrive at each new value.
+    let mut add_and_follow = async || {
+        value += 1;
+        let expected = Outcome::Reply(value.to_string().into());
+        assert_eq!(orders.submit("add 1").await.unwrap().outcome, expected);
+        loop {
+            match timeout(PATIENCE, follow.next()).await.unwrap().unwrap().unwrap() {
+                FollowItem::Snapshot(answer) if answer.outcome == expected => break,
+                FollowItem::Event(event) => break assert_eq!(Outcome::Reply(event.payload), expected),
+                _ => {}
+            }
+        }
+    };
+
+    upgrade.refused("watch test/orders --from-oldest --for 5s", "NOT_FINALIZED");
+    for upgraded in [None, Some(1), Some(2), Some(3)] {
+        if let Some(node) = upgraded {
+            upgrade.restart_with(node, &binary()).await;
+        }
+        for address in upgrade.cluster.addresses() {
+            upgrade.refused(&format!("{RETAIN} --server {address}"), "NOT_FINALIZED");
+            let output = upgrade.cluster.quorate(&[&KEYED[..], &["--server", &address]].concat());
+            assert!(output.code == 1 && output.stderr.contains("NOT_FINALIZED"), "{output:?}");
+        }
+        add_and_follow().await;
+    }
+    upgrade
+        .refused("group create test/new --plugin test/kv@1 --limit event_retention_ms=1000", "NOT_FINALIZED");
+    upgrade.refused("consumer create test/orders billing", "NOT_FINALIZED");
+
+    upgrade.run("cluster finalize --timeout 2min");
+    upgrade.run(RETAIN);
+    upgrade.run("consumer create test/orders billing --timeout 2min");
+    add_and_follow().await;
+    for _ in 0..2 {
+        assert_eq!(upgrade.cluster.quorate(&KEYED).json()["reply"], "6");
+    }
+    for payload in ["5", "6"] {
+        let event = upgrade.json("watch test/orders --consumer billing --ack --count 1 --for 2min");
+        assert_eq!(event["payload"], payload);
+    }
+    upgrade.clients_continue().await;
+    upgrade.cluster.replicas_are_equal("orders").await;
 }

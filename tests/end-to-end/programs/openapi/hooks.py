@@ -38,6 +38,12 @@ def fit_together(operation, body):
     match operation:
         case "Commands.Submit" if body.get("ticket"):
             body["ticket"] |= {"session": SESSION, "answeredBelow": 0}
+            body.pop("idempotencyKey", None)
+        case "Consumers.Create":
+            # A group has a limited number of consumers.
+            body["name"] = "billing"
+        case "Consumers.Acknowledge":
+            body["cursor"] = KNOWN["cursor"]
         case "Commands.Query" if body.get("consistency") != "CONSISTENCY_BOUNDED":
             body.pop("maxStalenessMs", None)
         case "Commands.Query":
@@ -98,5 +104,6 @@ def before_call(context, case, **kwargs):
     if "Quorate-Ticket" in case.headers:
         case.headers["Quorate-Ticket"] = "{term}.{number}.1".format(**SESSION)
         case.headers["Quorate-Answered-Below"] = "1"
+        case.headers.pop("Idempotency-Key", None)
     if operation == "query" and case.query.get("consistency") != "bounded":
         case.query.pop("max_staleness_ms", None)

@@ -82,11 +82,11 @@ for version, file in [("test", PLUGIN), ("next", SECOND), ("unused", PLUGIN)]:
 json("Plugins.Remove", reference="test/counter@unused")
 assert json("Plugins.List", tenant="test")["plugins"]
 group = "test/count"
-json("Groups.Create", name=group, plugin="test/counter@test", replicas=1)
+json("Groups.Create", name=group, plugin="test/counter@test", replicas=1, limits={"eventRetentionMs": "3600000"})
 assert json("Groups.List", tenant="test")["groups"]
 
 place = {"tenant": "test", "group": "count"}
-assert call("submit", b"add 2", place).content == b"2"
+assert call("submit", b"add 2", place, **{"Idempotency-Key": "first"}).content == b"2"
 assert call("query", b"get", place, {"consistency": "local"}).content == b"2"
 session = call("openSession", path=place, query={"timeout_ms": 5000}).text.strip()
 assert call("submit", b"add 3", place, **{"Quorate-Ticket": f"{session}.1"}).content == b"5"
@@ -97,6 +97,12 @@ assert json("Commands.Submit", group=group, command="YWRkIDE=", ticket=ticket)["
 json("Commands.KeepSession", group=group, session=opened, answeredBelow="2")
 json("Commands.CloseSession", group=group, session=opened)
 assert json("Commands.Query", group=group, request="Z2V0")["outcome"]["reply"] == "Ng=="
+
+assert json("Consumers.Create", group=group, name="billing", fromOldest=True)["created"]
+cursor = json("Consumers.List", group=group)["newestCursor"]
+json("Consumers.Acknowledge", group=group, name="billing", cursor=cursor)
+assert json("Consumers.List", group=group)["consumers"] == [{"name": "billing", "cursor": cursor}]
+assert json("Consumers.Delete", group=group, name="billing")["deleted"]
 
 node = json("Groups.Describe", name=group)["group"]["members"][0]["node"]
 json("Groups.Snapshot", name=group)
@@ -146,5 +152,5 @@ json("Groups.Delete", name="test/lost", purge=True)
 known = {operation.ok().definition.raw["operationId"] for operation in schema.get_all_operations()}
 assert known - succeeded == STREAMS, f"without a success: {known - succeeded}"
 session = json("Commands.OpenSession", group=group, timeoutMs=600_000)["session"]
-known = {"group": group, "plugin": "test/counter@test", "node": status["id"], "session": session}
+known = {"group": group, "plugin": "test/counter@test", "node": status["id"], "session": session, "cursor": cursor}
 print(dumps({"token": root["text"], "known": known}))

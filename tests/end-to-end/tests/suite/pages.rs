@@ -4,11 +4,13 @@ use quorate_end_to_end::{Cluster, Output, Settings, Walk, commands_of, component
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// Pages on what runs: four nodes, of which one has joined.
-const RUNNING: [&str; 6] = [
+const RUNNING: [&str; 8] = [
     "README.md",
     "docs/http.md",
     "docs/operate/watch.md",
     "docs/clients.md",
+    "docs/libraries.md",
+    "docs/events.md",
     "docs/plugins/versions.md",
     "docs/operate/nodes.md",
 ];
@@ -17,7 +19,8 @@ const MAJORITY_LOST: [&str; 1] = ["docs/operate/trouble.md"];
 /// What a tenant has, on one node.
 const TENANTS: [&str; 1] = ["docs/operate/tenants.md"];
 /// Pages on plugins, on one node.
-const PLUGINS: [&str; 8] = [
+const PLUGINS: [&str; 9] = [
+    "docs/sofajraft.md",
     "plugins/counter/README.md",
     "plugins/kv/README.md",
     "plugins/lock/README.md",

@@ -155,8 +155,12 @@ async fn once(
     command: &'static str,
     ticket: Ticket,
 ) -> Result<SubmitResponse, Box<Status>> {
-    let request =
-        SubmitRequest { group: format!("test/{group}"), command: command.into(), ticket: Some(ticket) };
+    let request = SubmitRequest {
+        group: format!("test/{group}"),
+        command: command.into(),
+        ticket: Some(ticket),
+        ..Default::default()
+    };
     let submitted = at_leader(cluster, group, |mut node| {
         let request = request.clone();
         async move { node.submit(request).await }

@@ -177,7 +177,11 @@ async fn a_lease_ends_after_all_nodes_were_down() {
 
 /// The events of a group, as a watcher of this node is told.
 async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResponse> {
-    let request = WatchRequest { group: format!("test/{group}"), topics: vec!["ready".to_owned()] };
+    let request = WatchRequest {
+        group: format!("test/{group}"),
+        topics: vec!["ready".to_owned()],
+        ..Default::default()
+    };
     let client = CommandsClient::new(cluster.channel(node).await);
     // A majority has the group when it is created, and this node may have yet to open its replica.
     let mut events = wait::until(&format!("node {node} lets {group} be watched"), || async {

@@ -11,6 +11,8 @@ mod recovery;
 mod recreation;
 mod releases;
 mod removal;
+mod retained_watches;
+mod retention;
 mod sessions;
 mod stalls;
 mod stops;
@@ -22,6 +24,7 @@ pub(crate) use corruption::VOTERS_MIN;
 pub(crate) use reads::Reads;
 pub(crate) use recovery::Disaster;
 pub(crate) use recreation::Recreation;
+pub(crate) use retained_watches::RetainedWatchers;
 pub(crate) use sessions::Sessions;
 pub(crate) use watches::{Feed, Watcher};
 
@@ -32,7 +35,6 @@ use crate::{
     faults::FaultKind,
     machine::{VERSIONS, digest, reference},
     node::{ApplyInput, Caller, Local, ObserveWork, Running},
-    plan::Plan,
     planted::Bug,
 };
 use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
@@ -90,6 +92,7 @@ impl Simulation {
         if self.random.watches.chance(WATCHES_PER_MILLE) {
             self.use_watch(group);
         }
+        self.use_retention(group);
         self.use_old_session(group);
         self.if_has(FaultKind::Groups, Self::change_tenant);
         match what {
@@ -405,13 +408,14 @@ impl Simulation {
             .unwrap_or_else(|| format!("acme/group-{}", self.groups_named).parse().expect("a name"));
         // With backups, the first group has them, because only their snapshots have tails.
         let has_background_checkpoints = self.groups_named.is_multiple_of(2) != self.plan.backups.is_some();
+        let limits = self.new_group_limits();
         self.change_catalog(Change::CreateGroup(NewGroup {
             name,
             plugin: reference(kind, 1),
             nodes,
             witnesses,
             execution,
-            limits: Plan::limits(),
+            limits,
             freeze_after_traps,
             checkpoints: if has_background_checkpoints {
                 CheckpointMode::Background

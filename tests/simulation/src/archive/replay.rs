@@ -25,6 +25,8 @@ pub(crate) struct State {
     pub(crate) bytes: Bytes,
     /// The content of `bytes`, which equals the model's.
     pub(crate) numbers: Numbers,
+    /// Whether the new group inherits the consumers.
+    pub(crate) with_consumers: bool,
 }
 
 impl Archive {
@@ -79,7 +81,7 @@ impl Archive {
         }
         let numbers = exported_numbers(summary.kind, &bytes).ok_or("the state is malformed")?;
         checks.compare_replayed(group, &point, Some(&numbers))?;
-        Ok(Some(State { summary, bytes: bytes.into(), numbers }))
+        Ok(Some(State { summary, bytes: bytes.into(), numbers, with_consumers: true }))
     }
 
     fn open(&self, history: &History, base: BaseName, disk: &MemoryDisk) -> Result<Replayer> {

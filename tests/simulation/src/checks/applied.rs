@@ -3,11 +3,12 @@
 use super::{
     Checks, Invariant,
     model::{Model, text_fingerprint},
+    retention::RetentionModel,
 };
 use crate::{disk::WrittenSnapshot, random::mix, trace::fingerprint};
 use bytes::Bytes;
 use quorate_consensus::{Command, EntryBody, LogPoint};
-use quorate_replica::ports::{AppliedPoint, Call, Outcome};
+use quorate_replica::ports::{AppliedPoint, Call, GroupLimits, Outcome};
 use quorate_types::{GroupId, MachineKind};
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ pub(super) struct Applied {
     pub(super) point: AppliedPoint,
     calls: Vec<Call>,
     pub(super) state: u64,
+    pub(super) retention: RetentionModel,
 }
 
 #[derive(Debug, Default)]
@@ -36,8 +38,8 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    pub(super) fn begin_at(&mut self, model: Model, point: AppliedPoint) {
-        self.start = Some(Applied { point, calls: Vec::new(), state: model.fingerprint() });
+    pub(super) fn begin_at(&mut self, model: Model, retention: RetentionModel, point: AppliedPoint) {
+        self.start = Some(Applied { point, calls: Vec::new(), state: model.fingerprint(), retention });
         (self.initial_model, self.model) = (model.clone(), model);
     }
 
@@ -49,6 +51,11 @@ impl Reference {
     /// The index of the first entry.
     fn first(&self) -> u64 {
         self.start().map_or(FIRST, |start| start.index + 1)
+    }
+
+    /// The index of the first entry that no replica has applied.
+    pub(super) fn next_index(&self) -> u64 {
+        self.first() + self.applied.len() as u64
     }
 
     /// Every point that a client may have seen.
@@ -108,6 +115,7 @@ impl Checks {
         body: &EntryBody,
         calls: Vec<Call>,
         point: &AppliedPoint,
+        limits: &GroupLimits,
     ) {
         self.check(group, |checks| {
             let reference = &mut checks.reference;
@@ -119,7 +127,7 @@ impl Checks {
                 }
                 return if known.point == *point { Ok(()) } else { Err(differs(who, &known.point, point)) };
             }
-            let next = reference.first() + u64::try_from(reference.applied.len()).unwrap_or(u64::MAX);
+            let next = reference.next_index();
             if index != next {
                 let what = format!("{who}: entry {index} is applied, and nobody has applied entry {next}");
                 return Err((Invariant::AppliedOnce, what));
@@ -133,8 +141,15 @@ impl Checks {
             {
                 reference.probed = Some(index);
             }
+            let mut retention =
+                reference.at(index - 1).map(|previous| previous.retention.clone()).unwrap_or_default();
+            // A planted bug may have changed the body on its way to the replica.
+            let committed = checks.committed.body(index).unwrap_or(body);
+            retention
+                .apply(group, committed, &calls, point, limits)
+                .map_err(|(invariant, what)| (invariant, format!("{who}: entry {index}: {what}")))?;
             let state = reference.model.fingerprint();
-            reference.applied.push(Applied { point: point.clone(), calls, state });
+            reference.applied.push(Applied { point: point.clone(), calls, state, retention });
             Ok(())
         });
     }

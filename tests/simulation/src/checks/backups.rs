@@ -4,9 +4,9 @@ use super::{
     Checks, Invariant, Numbers,
     model::{Model, numbers_fingerprint},
 };
-use crate::machine::with_digest;
+use crate::{archive::State, machine::with_digest};
 use quorate_backup_plan::HistoryId;
-use quorate_catalog::Group;
+use quorate_catalog::{Group, Source};
 use quorate_consensus::{LogEntry, LogPoint};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, MachineKind};
@@ -83,11 +83,19 @@ impl Checks {
     }
 
     /// Starts the model of an imported group, so that all other checks apply to it.
-    pub(crate) fn imported(&mut self, group: &Group, point: AppliedPoint, numbers: &Numbers, voters: usize) {
+    pub(crate) fn imported(&mut self, group: &Group, point: AppliedPoint, state: &State, voters: usize) {
+        let source = group.origin.as_ref().and_then(|origin| {
+            let Source { group, index, term, .. } = origin.source;
+            self.groups.get(&group)?.reference.in_any_epoch(LogPoint { index, term })
+        });
+        let retention = source
+            .map(|source| source.retention.clone())
+            .unwrap_or_default()
+            .imported(point.index, state.with_consumers);
         let version = with_digest(group.initial_plugin).map_or(0, |(_, version)| version);
         let checks = self.groups.entry(group.id).or_default();
         checks.requested_voters = voters;
         checks.committed.begin_after(&point);
-        checks.reference.begin_at(Model::imported(numbers, version, point.time_ms), point);
+        checks.reference.begin_at(Model::imported(&state.numbers, version, point.time_ms), retention, point);
     }
 }

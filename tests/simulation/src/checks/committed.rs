@@ -76,6 +76,10 @@ impl Committed {
         lost
     }
 
+    pub(super) fn body(&self, index: u64) -> Option<&EntryBody> {
+        self.entries.get(self.place(index)?).map(|(_, _, body)| body)
+    }
+
     pub(super) fn bodies(&self) -> impl Iterator<Item = &EntryBody> {
         self.entries.iter().map(|(_, _, body)| body)
     }

@@ -71,6 +71,8 @@ impl Simulation {
         match (&group.phase, change) {
             (Phase::Importing(_), _) => self.coverage.imports_aborted += 1,
             (_, Change::DeleteGroup { name }) if *name == group.name => {}
+            (Phase::Deleted { is_superseded: false, .. }, Change::DeleteGroup { name })
+                if *name == group.name.base() => {}
             (Phase::Deleted { .. }, Change::Lifecycle(LifecycleChange::Expire)) if has_expired => {
                 self.coverage.groups_expired += 1;
             }

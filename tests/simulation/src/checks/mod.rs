@@ -4,11 +4,14 @@ mod applied;
 mod backups;
 mod committed;
 mod corruption;
+mod key_model;
 mod leaders;
 mod lifecycle;
 mod model;
 mod recovery;
+mod retention;
 mod session_model;
+mod stream_model;
 mod time;
 mod version_model;
 
@@ -25,6 +28,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
+pub(crate) use stream_model::Place;
 pub(crate) use time::Stamp;
 
 macro_rules! invariants {
@@ -82,6 +86,14 @@ invariants! {
     OneTransfer = "one snapshot transfer per follower";
     /// A watcher receives every event in order, or is notified of the gap.
     GapsReported = "gaps in watches are reported";
+    /// A watcher of retained events sees the model's events once and in order, or an error that the model justifies.
+    WatchedOnce = "watchers see every event once";
+    /// A group accepts and retains events until they reach its limit of time or size.
+    EventsRetained = "events are retained up to the limits";
+    /// No event is removed before every consumer has acknowledged it.
+    Unacknowledged = "no unacknowledged event is removed";
+    /// A command with an idempotency key is applied once, and has one outcome, until the key expires.
+    KeyedOnce = "keyed commands are applied once";
     /// A node that is cut off from its group ends its watches.
     IsolatedWatchesEnd = "isolated nodes end their watches";
     /// A re-created group or tenant accepts no session of its predecessor, and shows none of its audit records.

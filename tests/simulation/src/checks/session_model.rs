@@ -35,6 +35,10 @@ impl SessionModel {
         self.open.retain(|_, open| time_ms <= open.used_ms + open.timeout_ms);
         match command {
             Command::Apply { ticket: None, .. } => Ok(false),
+            // The model of retention checks these.
+            Command::ApplyKeyed(_) | Command::Consumer(_) => {
+                Ok(call.repeats.is_some() || matches!(call.outcome, Outcome::Retention(_)))
+            }
             Command::OpenSession { timeout_ms, .. } => self.opened(*timeout_ms, time_ms, call).map(|()| true),
             Command::CloseSession { session } => {
                 self.open.remove(session);

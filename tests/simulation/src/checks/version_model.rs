@@ -45,7 +45,9 @@ impl VersionModel {
         };
         self.number = number;
         let is_memory = with_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
-        let fails = is_memory && (has("break-save") || has("break-load"));
+        let drops_consumers = edit.limits().get("event_retention_ms") == Some(&0)
+            && point.tables.events.as_ref().is_some_and(|events| events.consumer_count() > 0);
+        let fails = drops_consumers || (is_memory && (has("break-save") || has("break-load")));
         if fails != record.failure.is_some() {
             return Err(format!(
                 "reconfiguration {number} must {}: {record:?}",

@@ -115,6 +115,7 @@ impl Simulation {
         }
         self.unfreeze(group);
         self.say_full(group, false);
+        self.unblock_stream(leader, group);
         // First of all: where nobody else may lead, one whose clock is wrong does.
         if recovery.looks.is_multiple_of(16) {
             self.let_all_lead(group, leader);

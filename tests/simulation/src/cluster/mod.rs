@@ -6,7 +6,7 @@ mod heal;
 mod life;
 
 use crate::{
-    actions::{Backups, Disaster, Reads, Recreation, Sessions, Watcher},
+    actions::{Backups, Disaster, Reads, Recreation, RetainedWatchers, Sessions, Watcher},
     checks::{Checks, Invariant},
     control::Asked,
     events::{Event, Queue},
@@ -61,6 +61,7 @@ pub(crate) struct Simulation {
     pub(crate) backups: Backups,
     /// Watchers that will resume.
     pub(crate) disconnected: Vec<Watcher>,
+    pub(crate) retained_watchers: RetainedWatchers,
     pub(crate) transfers: Transfers,
     /// Commands of sessions so far.
     pub(crate) amounts: u64,
@@ -113,6 +114,7 @@ impl Simulation {
             recreation: Recreation::default(),
             backups: Backups::default(),
             disconnected: Vec::new(),
+            retained_watchers: RetainedWatchers::new(),
             transfers: Transfers::default(),
             amounts: 0,
             trace: Trace::new(settings.keeps_trace),

@@ -95,11 +95,13 @@ impl SnapshotIndex {
     /// What is written of a header.
     pub(crate) fn written(&self, header: &SnapshotHeader) -> SnapshotHeader {
         let mut header = header.clone();
-        if self.bug == Some(Bug::SnapshotWithoutMembers) {
-            header.point.configuration = Configuration::default();
-        }
-        if self.bug == Some(Bug::SnapshotWithoutSessions) {
-            header.point.sessions = header.point.sessions.without_rows();
+        let AppliedPoint { configuration, tables, .. } = &mut header.point;
+        match self.bug {
+            Some(Bug::SnapshotWithoutMembers) => *configuration = Configuration::default(),
+            Some(Bug::SnapshotWithoutSessions) => tables.sessions = tables.without_rows().sessions,
+            Some(Bug::SnapshotWithoutEvents) => tables.events = None,
+            Some(Bug::SnapshotWithoutKeys) => tables.keys = tables.without_rows().keys,
+            _ => {}
         }
         header
     }

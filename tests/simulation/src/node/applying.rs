@@ -18,7 +18,7 @@ use quorate_node::{
     requests_of,
 };
 use quorate_replica::{
-    CheckpointResult,
+    CheckpointResult, ConsumerChange, ConsumerCommand,
     ports::{Call, Outcome},
 };
 use quorate_types::{Attestation, GroupId, MachineKind, NodeId};
@@ -27,14 +27,16 @@ use std::time::Duration;
 /// What an applier decides here.
 type Effects = Vec<ApplyEffect<Caller>>;
 
-/// The entry as somebody hands it to a machine who does not know of sessions.
-fn without_tickets(entry: &mut CommittedEntry) {
-    if let EntryBody::Commands { commands, .. } = &mut entry.body {
-        for command in commands {
-            if let Command::Apply { ticket, .. } = command {
-                *ticket = None;
-            }
-        }
+/// Changes a command so that a correct replica behaves like one with the bug.
+fn distort(command: &mut Command, bug: Bug) {
+    match (bug, &mut *command) {
+        (Bug::SkipSessionTable, Command::Apply { ticket, .. }) => *ticket = None,
+        (Bug::SkipKeyTable, Command::ApplyKeyed(keyed)) => *command = Command::new(keyed.bytes.clone()),
+        (
+            Bug::TrimPastConsumer,
+            Command::Consumer(ConsumerCommand { change: ConsumerChange::Create { from_oldest }, .. }),
+        ) => *from_oldest = false,
+        _ => {}
     }
 }
 
@@ -92,8 +94,8 @@ impl Simulation {
             {
                 *time_ms = clocks.wall_ms;
             }
-            if bug == Some(Bug::SkipSessionTable) {
-                without_tickets(entry);
+            if let (EntryBody::Commands { commands, .. }, Some(bug)) = (&mut entry.body, bug) {
+                commands.iter_mut().for_each(|command| distort(command, bug));
             }
         }
     }
@@ -174,7 +176,7 @@ impl Simulation {
     /// An entry was applied: all replicas must make the same of it.
     fn applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
         let Some(local) = self.local(id, group) else { return };
-        let point = local.applied().clone();
+        let (point, limits) = (local.applied().clone(), local.replica().limits().clone());
         self.coverage.entries_applied += 1;
         let digest = u64::from_le_bytes(*point.digest.0.first_chunk().unwrap_or(&[0; 8]));
         self.trace.add(&[5, id.0, group.0, point.index, digest]);
@@ -184,7 +186,7 @@ impl Simulation {
         }
         if !self.is_excused(id, group) {
             let calls: Vec<Call> = applied.result.commands.clone();
-            self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point);
+            self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point, &limits);
         }
         if let Some(record) = &applied.result.activation {
             let coverage = &mut self.coverage;
@@ -250,6 +252,7 @@ impl Simulation {
         if self.answer_in_session(group, request, &answer) {
             return;
         }
+        self.count_retention_answer(&answer);
         match answer {
             Answer::Submitted(Submitted { position, outcome: Outcome::Reply(reply), .. }) => {
                 let place = (position.index, position.ordinal);

@@ -17,7 +17,7 @@ use quorate_catalog::Group;
 use quorate_consensus::{Configuration, LogEntry};
 use quorate_node::{
     backup::{Continuation, Cursor, Gap, ReplicaLog},
-    importing::first_snapshot,
+    importing::{check_tables_size, first_snapshot, imported_tables},
 };
 use quorate_replica::{
     portable::{PairFramer, PairReader, encode_header},
@@ -66,7 +66,14 @@ impl Simulation {
         let identity =
             ReplayIdentity { group: group.info(), initial_plugin: group.initial_plugin, initial_settings };
         let is_complete = start.index + entries.len() as u64 == end.index;
-        is_complete.then(|| Export { identity, header: encode_header(&header), state, start, entries, end })
+        is_complete.then(|| Export {
+            identity,
+            header: encode_header(&header).concat().into(),
+            state,
+            start,
+            entries,
+            end,
+        })
     }
 
     /// Answers a cursor with the replica's position, and the indexes of any entries that follow `stored`.
@@ -130,6 +137,9 @@ impl Simulation {
                 return None;
             }
         };
+        if self.settings.bug == Some(Bug::ImportWithoutEvents) {
+            snapshot.info.header.point.tables.events = None;
+        }
         let point = snapshot.info.header.point.clone();
         snapshot.info.header.tail = tail.cloned().map(|mut tail| {
             tail.saved.index += point.index - state.summary.index;
@@ -177,7 +187,10 @@ fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes
 
 fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Box<dyn Error>> {
     let timers: Vec<_> = state.summary.timers.iter().collect();
-    let header = first_snapshot(group, state.summary.state_version, &timers)?;
+    let mut header = first_snapshot(group, state.summary.state_version, &timers)?;
+    let tables = state.summary.tables.export(state.with_consumers);
+    check_tables_size(tables.len() as u64, &group.limits)?;
+    header.point.tables = imported_tables(tables, header.point.index, &group.limits)?;
     let mut content = state.bytes.clone();
     if group.kind == MachineKind::Store {
         let (mut framer, mut pieces) = (PairFramer::within(&group.limits), Vec::new());

@@ -20,6 +20,11 @@ impl Simulation {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::NAMED,
             EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
             EntryBody::Commands { commands, .. }
+                if commands.iter().any(|command| command.level() == Level::RETENTION) =>
+            {
+                Level::RETENTION
+            }
+            EntryBody::Commands { commands, .. }
                 if commands
                     .iter()
                     .any(|command| matches!(command, Command::OpenSession { scope: 1.., .. })) =>

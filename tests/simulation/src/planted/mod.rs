@@ -57,6 +57,20 @@ bugs! {
     SnapshotWithoutSessions = "snapshot-without-sessions";
     /// Commands of sessions are applied as often as they are in the log.
     SkipSessionTable = "skip-session-table";
+    /// Snapshots do not hold the retained events and their consumers.
+    SnapshotWithoutEvents = "snapshot-without-events";
+    /// Snapshots do not hold the idempotency keys.
+    SnapshotWithoutKeys = "snapshot-without-keys";
+    /// Commands with an idempotency key are applied as often as they are in the log.
+    SkipKeyTable = "skip-key-table";
+    /// A consumer does not protect the unacknowledged events from before its creation.
+    TrimPastConsumer = "trim-past-consumer";
+    /// A lagging replica refuses the starting point of a watch instead of catching up.
+    RefuseWhileBehind = "refuse-while-behind";
+    /// A watch from a log index repeats the events of that entry.
+    WatchRepeatsEntry = "watch-repeats-entry";
+    /// An imported group starts without the retained events of its source.
+    ImportWithoutEvents = "import-without-events";
     /// A node that starts again cuts from its log what it does not know to be committed.
     TruncatePastCommit = "truncate-past-commit";
     /// Consensus is not told of a snapshot that was lost.
@@ -200,6 +214,8 @@ impl Bug {
             Self::CompileAtOnce => Some(PlantedBug::CompileAtOnce),
             Self::ForgetWaiting => Some(PlantedBug::ForgetWaiting),
             Self::GapUnreported => Some(PlantedBug::GapUnreported),
+            Self::RefuseWhileBehind => Some(PlantedBug::RefuseWhileBehind),
+            Self::WatchRepeatsEntry => Some(PlantedBug::WatchRepeatsEntry),
             Self::UnscopedSession => Some(PlantedBug::UnscopedSession),
             Self::RepeatIsNew => Some(PlantedBug::RepeatIsNew),
             Self::AnySuccessor => Some(PlantedBug::AnySuccessor),

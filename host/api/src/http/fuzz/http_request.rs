@@ -4,6 +4,7 @@ use crate::http::{
     methods::{METHODS, of_json, to_json},
     query_string,
     resource::Resource,
+    watch,
 };
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use prost::Message;
@@ -20,6 +21,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "/v1/groups/shop/orders/commands",
         "/v1/groups/shop/orders/queries?consistency=bounded&max_staleness_ms=50",
         "/v1/groups/shop/orders/events?topic=a+b&topic=%C3%BC",
+        "/v1/groups/shop/orders/events?after=e1-00000000000000ab-1f-ffffffffffffffff&progress=true",
+        "/v1/groups/shop/orders/events?after_index=7",
+        "/v1/groups/shop/orders/events?from_oldest=true",
+        "/v1/groups/shop/orders/events?consumer=billing",
         "/v1/groups/shop/orders/sessions?timeout_ms=1000",
         "/v1/groups/shop/orders/sessions/5.17",
         "/v1/plugins/shop/kv%401.0.0",
@@ -38,6 +43,7 @@ pub fn run(input: &[u8]) -> bool {
     check_route(&resource, parts.uri.path());
     match resource {
         Resource::Method(method) => check_json(&method.input(), lines.next().unwrap_or_default()),
+        Resource::Events { group } => check_watch(group, &parts),
         _ => true,
     }
 }
@@ -78,6 +84,16 @@ fn check_route(resource: &Resource, path: &str) {
         _ => String::new(),
     };
     assert_eq!(carried, parameters.join("/"));
+}
+
+/// An accepted watch ignores none of its starting points.
+fn check_watch(group: String, parts: &Parts) -> bool {
+    let Ok(request) = watch::request(group, parts) else { return false };
+    let starts = query_string(parts).into_iter().filter(|(name, value)| {
+        !matches!((name.as_str(), value.as_str()), ("topic" | "progress", _) | ("from_oldest", "false"))
+    });
+    assert_eq!(starts.count(), usize::from(request.start.is_some()));
+    crate::watch::spec(request, None).is_ok()
 }
 
 fn check_json(descriptor: &MessageDescriptor, body: &[u8]) -> bool {

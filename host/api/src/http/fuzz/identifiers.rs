@@ -1,8 +1,13 @@
-//! Tickets, event IDs, names and trace contexts. The first line of an input is given to every parser.
+//! Tickets, idempotency keys, cursors, names and trace contexts. The first line of an input is given to every parser.
 
-use crate::http::{audit, commands, events::last_seen};
-use quorate_runtime::EventId;
-use quorate_types::{GroupName, PluginDigest, PluginReference, SessionId, TraceContext};
+use crate::{
+    http::{audit, commands, events::last_seen},
+    idempotency,
+};
+use quorate_runtime::{EventId, WatchCursor};
+use quorate_types::{
+    ConsumerName, GroupName, IdempotencyKey, PluginDigest, PluginReference, SessionId, TraceContext,
+};
 use std::{fmt::Debug, str::FromStr};
 use tonic::codegen::http::{HeaderMap, HeaderValue};
 
@@ -17,6 +22,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "18446744073709551615.4294967295.4294967295",
         "12.0",
         "12.0.1.1700000000000",
+        "e1-00000000000000ab-1f-ffffffffffffffff",
+        r#""order \"7\"""#,
         "3-17",
         "shop/orders",
         "shop/kv@1.0.0",
@@ -37,6 +44,9 @@ pub fn run(input: &[u8]) -> bool {
     }
     trace.is_some()
         | check_headers(text, second).unwrap_or(false)
+        | check_key(text)
+        | round_trip::<WatchCursor>(text)
+        | round_trip::<ConsumerName>(text)
         | round_trip::<SessionId>(text)
         | round_trip::<GroupName>(text)
         | round_trip::<PluginReference>(text)
@@ -47,6 +57,20 @@ fn round_trip<T: FromStr + ToString + PartialEq + Debug>(text: &str) -> bool {
     let Ok(value) = text.parse::<T>() else { return false };
     assert_eq!(value.to_string().parse::<T>().ok(), Some(value));
     true
+}
+
+/// Every key survives quoting, and a header is never ignored. Returns whether `text` is a valid quoted key.
+fn check_key(text: &str) -> bool {
+    let quote = |key: &str| format!("\"{}\"", key.replace('\\', "\\\\").replace('"', "\\\""));
+    let read = |value: &str| {
+        let mut headers = HeaderMap::new();
+        headers.insert(idempotency::IDEMPOTENCY_KEY, HeaderValue::from_str(value).ok()?);
+        idempotency::key(&headers, "").ok()
+    };
+    assert_eq!(read(&quote(text)), text.parse::<IdempotencyKey>().ok().map(|key| key.to_string()));
+    let Some(key) = read(text) else { return false };
+    assert!(!key.is_empty() && (key == text || quote(&key) == text));
+    key != text
 }
 
 /// The reference grammar: dot-separated numbers, one for each limit.

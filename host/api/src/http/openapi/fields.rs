@@ -4,7 +4,7 @@
 use crate::{PAGE_SIZE_MAX, tenancy::WEIGHTS, validate};
 use quorate_catalog::limits::DELETE_RETENTION_MS_MAX;
 use quorate_replica::ports::GroupLimits;
-use quorate_types::{NAME_PART_BYTES_MAX, VERSION_BYTES_MAX};
+use quorate_types::{ConsumerName, IdempotencyKey, NAME_PART_BYTES_MAX, VERSION_BYTES_MAX};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
@@ -58,6 +58,18 @@ pub(super) fn plugin() -> Value {
     json!({ "type": "string", "pattern": format!("^{}@{}$", part(), version()) })
 }
 
+/// The name of a consumer.
+pub(super) fn consumer() -> Value {
+    json!({ "type": "string", "pattern": format!("^[a-z0-9_-]{{1,{}}}$", ConsumerName::BYTES_MAX) })
+}
+
+/// An idempotency key in a header: bare, or as a quoted string.
+pub(super) fn key_header() -> Value {
+    let (max, rest) = (IdempotencyKey::BYTES_MAX, IdempotencyKey::BYTES_MAX - 1);
+    let pattern = format!(r#"^([!#-~][ -~]{{0,{rest}}}|"([ !#-\[\]-~]|\\["\\]){{1,{max}}}")$"#);
+    json!({ "type": "string", "pattern": pattern })
+}
+
 fn limit(name: &str) -> Option<RangeInclusive<u64>> {
     GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name).map(|(_, bounds)| bounds.clone())
 }
@@ -75,6 +87,11 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("CreateTokenRequest", "name") => {
             Rule::required().with(json!({ "minLength": 1, "maxLength": TOKEN_NAME_BYTES_MAX }))
         }
+        ("CreateConsumerRequest" | "AcknowledgeRequest" | "DeleteConsumerRequest", "name") => {
+            Rule::required().with(consumer())
+        }
+        ("AcknowledgeRequest", "cursor") => Rule::required().with(json!({ "minLength": 1 })),
+        (_, "idempotency_key") => Rule::said(pattern(format!("^[ -~]{{0,{}}}$", IdempotencyKey::BYTES_MAX))),
         ("LimitMax", "name") => {
             let names: Vec<&str> = GroupLimits::BOUNDS.iter().map(|(name, _)| *name).collect();
             Rule::required().with(json!({ "enum": names }))

@@ -7,10 +7,9 @@ mod session;
 mod tests;
 
 pub use answer::{OpenedSession, SessionAnswer, SessionRefusal};
-pub use rows::SessionRows;
 pub(crate) use session::Kept;
 
-use super::GroupLimits;
+use super::{GroupLimits, TableRows};
 use quorate_proto::entry::Ticket;
 use quorate_types::SessionId;
 use session::Session;
@@ -160,7 +159,7 @@ impl Sessions {
     }
 
     /// Ends the sessions whose time is over.
-    pub(crate) fn expire(&mut self, time_ms: u64, rows: &mut SessionRows) {
+    pub(crate) fn expire(&mut self, time_ms: u64, rows: &mut TableRows) {
         if self.table.as_ref().is_none_or(|table| time_ms < table.none_ends_before_ms) {
             return;
         }
@@ -176,7 +175,7 @@ impl Sessions {
         }
     }
 
-    fn end(&mut self, id: SessionId, rows: &mut SessionRows) {
+    fn end(&mut self, id: SessionId, rows: &mut TableRows) {
         if self.get(id).is_none() {
             return;
         }
@@ -194,7 +193,7 @@ impl Sessions {
         (term, time_ms): (u64, u64),
         timeout_ms: u64,
         limits: &GroupLimits,
-        rows: &mut SessionRows,
+        rows: &mut TableRows,
     ) -> SessionAnswer {
         let (min, max) = (SESSION_TIMEOUT_MS_MIN, limits.session_timeout_ms_max);
         if !(min..=max).contains(&timeout_ms) {
@@ -221,7 +220,7 @@ impl Sessions {
         session: SessionId,
         answered_below: u64,
         time_ms: u64,
-        rows: &mut SessionRows,
+        rows: &mut TableRows,
     ) -> SessionAnswer {
         if self.touch(session, answered_below, time_ms, rows) {
             SessionAnswer::Kept
@@ -231,13 +230,13 @@ impl Sessions {
     }
 
     /// Closes a session.
-    pub(crate) fn close(&mut self, session: SessionId, rows: &mut SessionRows) -> SessionAnswer {
+    pub(crate) fn close(&mut self, session: SessionId, rows: &mut TableRows) -> SessionAnswer {
         self.end(session, rows);
         SessionAnswer::Closed
     }
 
     /// Notes that a session is used. Whether it is there.
-    fn touch(&mut self, id: SessionId, answered_below: u64, time_ms: u64, rows: &mut SessionRows) -> bool {
+    fn touch(&mut self, id: SessionId, answered_below: u64, time_ms: u64, rows: &mut TableRows) -> bool {
         if self.get(id).is_none() {
             return false;
         }
@@ -259,7 +258,7 @@ impl Sessions {
         fingerprint: u32,
         time_ms: u64,
         limits: &GroupLimits,
-        rows: &mut SessionRows,
+        rows: &mut TableRows,
     ) -> Turn {
         let Ticket { session: id, sequence, answered_below } = *ticket;
         // Nobody has the answer of a command that is yet to come.
@@ -296,7 +295,7 @@ impl Sessions {
     }
 
     /// The machine has answered a command of a session.
-    pub(crate) fn answered(&mut self, ticket: &Ticket, kept: Kept, rows: &mut SessionRows) {
+    pub(crate) fn answered(&mut self, ticket: &Ticket, kept: Kept, rows: &mut TableRows) {
         let Ticket { session: id, sequence, .. } = *ticket;
         rows.kept(id, sequence, &kept);
         let is_first = self.table().change(id, |session| session.keep(sequence, kept));

@@ -1,28 +1,18 @@
-//! Sessions as rows: one of each session, and one of each answer that is kept. A store holds them as they
-//! are, and a snapshot one behind the other.
+//! The rows of sessions in the [tables](crate::ports::Tables): one per session, and one per cached reply.
 //!
-//! ```text
-//! row      length of the key (u32), key, length of the value (u32), value
-//! key      term (u64), number (u64) of the session; of an answer also the sequence (u64)
-//! ```
-//! Lengths are little-endian, keys big-endian, so that the rows of a session stand together.
+//! A key is the session's term and number, followed by the sequence number for a reply. All are big-endian `u64`.
 
 use super::{
     Kept, Sessions,
     session::{KeptOutcome, Session},
 };
-use crate::ports::{HostFault, TrapKind};
+use crate::ports::{HostFault, TableRows, TrapKind, tables::damaged};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 use quorate_types::{Position, SessionId};
-use std::collections::BTreeMap;
 
 const SESSION_KEY_BYTES: usize = 16;
 const REPLY_KEY_BYTES: usize = 24;
-
-/// The rows that an entry sets, or removes (with none).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SessionRows(BTreeMap<Bytes, Option<Bytes>>);
 
 #[derive(Clone, PartialEq, Message)]
 struct SessionRow {
@@ -76,35 +66,34 @@ fn session_value(session: &Session) -> Bytes {
     SessionRow { timeout_ms, used_ms, answered_below }.encode_to_vec().into()
 }
 
-fn reply_value(kept: &Kept) -> Bytes {
-    let Position { index, ordinal, time_ms } = kept.position;
-    let outcome = match &kept.outcome {
-        KeptOutcome::Reply(bytes) => OutcomeRow::Reply(bytes.clone()),
-        KeptOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
-        KeptOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
-    };
-    let row = ReplyRow { index, ordinal, time_ms, fingerprint: kept.fingerprint, outcome: Some(outcome) };
-    row.encode_to_vec().into()
-}
+impl Kept {
+    pub(crate) fn encode(&self) -> Bytes {
+        let Position { index, ordinal, time_ms } = self.position;
+        let outcome = match &self.outcome {
+            KeptOutcome::Reply(bytes) => OutcomeRow::Reply(bytes.clone()),
+            KeptOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
+            KeptOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
+        };
+        let row = ReplyRow { index, ordinal, time_ms, fingerprint: self.fingerprint, outcome: Some(outcome) };
+        row.encode_to_vec().into()
+    }
 
-impl FromIterator<(Bytes, Option<Bytes>)> for SessionRows {
-    fn from_iter<Rows: IntoIterator<Item = (Bytes, Option<Bytes>)>>(rows: Rows) -> Self {
-        Self(rows.into_iter().collect())
+    pub(crate) fn decode(value: &[u8]) -> Result<Self, HostFault> {
+        let ReplyRow { index, ordinal, time_ms, fingerprint, outcome } =
+            ReplyRow::decode(value).map_err(undecoded)?;
+        let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
+            OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
+            OutcomeRow::Rejection(bytes) => KeptOutcome::Rejection(bytes),
+            OutcomeRow::Trapped(code) => {
+                let kind = u8::try_from(code).ok().and_then(TrapKind::of_code);
+                KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
+            }
+        };
+        Ok(Self { position: Position { index, ordinal, time_ms }, fingerprint, outcome })
     }
 }
 
-impl SessionRows {
-    /// Whether there is none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Keys in order, each with what it is set to.
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
-        self.0.iter().map(|(key, value)| (key, value.as_ref()))
-    }
-
+impl TableRows {
     /// Whether a key is that of a kept reply, and not of a session.
     pub(crate) fn is_reply(key: &[u8]) -> bool {
         key.len() == REPLY_KEY_BYTES
@@ -122,7 +111,7 @@ impl SessionRows {
     }
 
     pub(super) fn kept(&mut self, id: SessionId, sequence: u64, kept: &Kept) {
-        self.0.insert(reply_key(id, sequence), Some(reply_value(kept)));
+        self.0.insert(reply_key(id, sequence), Some(kept.encode()));
     }
 
     pub(super) fn forgotten(&mut self, id: SessionId, sequence: u64) {
@@ -130,8 +119,8 @@ impl SessionRows {
     }
 }
 
-fn damaged(how: &str) -> HostFault {
-    HostFault::because(format!("the sessions of a group are damaged: {how}"))
+fn undecoded(error: prost::DecodeError) -> HostFault {
+    HostFault::damage("decoding a session or a stored reply, which is damaged", error)
 }
 
 enum Row {
@@ -145,26 +134,13 @@ fn read(mut key: &[u8], value: &[u8]) -> Result<Row, HostFault> {
     }
     let of_session = key.len() == SESSION_KEY_BYTES;
     let id = SessionId { term: key.get_u64(), number: key.get_u64() };
-    let undecoded = |error| HostFault::damage("decoding the sessions of a group, which are damaged", error);
     if of_session {
         let SessionRow { timeout_ms, used_ms, answered_below } =
             SessionRow::decode(value).map_err(undecoded)?;
         let session = Session { answered_below, ..Session::new(timeout_ms, used_ms) };
         return Ok(Row::Session(id, session));
     }
-    let sequence = key.get_u64();
-    let ReplyRow { index, ordinal, time_ms, fingerprint, outcome } =
-        ReplyRow::decode(value).map_err(undecoded)?;
-    let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
-        OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
-        OutcomeRow::Rejection(bytes) => KeptOutcome::Rejection(bytes),
-        OutcomeRow::Trapped(code) => {
-            let kind = u8::try_from(code).ok().and_then(TrapKind::of_code);
-            KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
-        }
-    };
-    let position = Position { index, ordinal, time_ms };
-    Ok(Row::Reply(id, sequence, Kept { position, fingerprint, outcome }))
+    Ok(Row::Reply(id, key.get_u64(), Kept::decode(value)?))
 }
 
 impl Sessions {
@@ -175,64 +151,25 @@ impl Sessions {
         for (id, session) in self.table.iter().flat_map(|table| table.all()) {
             rows.push((session_key(id).freeze(), session_value(session)));
             let replies = session.replies.iter();
-            rows.extend(replies.map(|(sequence, kept)| (reply_key(id, *sequence), reply_value(kept))));
+            rows.extend(replies.map(|(sequence, kept)| (reply_key(id, *sequence), kept.encode())));
         }
         rows.sort_unstable();
         rows
     }
 
-    /// Takes in the rows of all sessions, in the order of their keys, in place of those that it has.
-    ///
-    /// # Errors
-    /// When one is damaged.
-    pub fn load<Part: AsRef<[u8]>>(
-        &mut self,
-        rows: impl IntoIterator<Item = (Part, Part)>,
-    ) -> Result<(), HostFault> {
-        *self = Self::none_of(self.opened);
-        for (key, value) in rows {
-            match read(key.as_ref(), value.as_ref())? {
-                Row::Session(id, session) if self.get(id).is_none() => self.table().insert(id, session),
-                Row::Session(..) => return Err(damaged("duplicate session")),
-                Row::Reply(id, sequence, kept) => {
-                    let of = self.get(id).is_some();
-                    let added = of.then(|| self.table().change(id, |session| session.keep(sequence, kept)));
-                    if !added.flatten().ok_or_else(|| damaged("a stored reply has no session"))? {
-                        return Err(damaged("duplicate reply"));
-                    }
+    /// Adds a stored row. A session must precede its replies.
+    pub(crate) fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
+        match read(key, value)? {
+            Row::Session(id, session) if self.get(id).is_none() => self.table().insert(id, session),
+            Row::Session(..) => return Err(damaged("duplicate session")),
+            Row::Reply(id, sequence, kept) => {
+                let of = self.get(id).is_some();
+                let added = of.then(|| self.table().change(id, |session| session.keep(sequence, kept)));
+                if !added.flatten().ok_or_else(|| damaged("a stored reply has no session"))? {
+                    return Err(damaged("duplicate reply"));
                 }
             }
         }
         Ok(())
-    }
-
-    /// All rows behind one another.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
-        for part in self.rows().into_iter().flat_map(|(key, value)| [key, value]) {
-            // No row comes near this: limits of groups are far below.
-            bytes.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
-            bytes.put_slice(&part);
-        }
-        bytes.freeze()
-    }
-
-    /// Takes in what [`encode`](Self::encode) wrote, in place of the sessions that it has.
-    ///
-    /// # Errors
-    /// When it is damaged.
-    pub fn decode(&mut self, mut bytes: Bytes) -> Result<(), HostFault> {
-        let mut rows = Vec::new();
-        while bytes.has_remaining() {
-            let mut part = || -> Option<Bytes> {
-                let length = usize::try_from(bytes.try_get_u32_le().ok()?).ok()?;
-                // A copy: an answer must not hold all of them in memory.
-                (length <= bytes.remaining()).then(|| Bytes::copy_from_slice(&bytes.split_to(length)))
-            };
-            let row = part().zip(part()).ok_or_else(|| damaged("unexpected end of data"))?;
-            rows.push(row);
-        }
-        self.load(rows)
     }
 }

@@ -78,7 +78,8 @@ impl Kept {
             Outcome::Trapped(Trap { kind: TrapKind::EntryFull, .. })
             | Outcome::Frozen
             | Outcome::Full
-            | Outcome::Session(_) => return None,
+            | Outcome::Session(_)
+            | Outcome::Retention(_) => return None,
             Outcome::Trapped(trap) => KeptOutcome::Trapped(trap.kind),
         };
         Some(Self { position, fingerprint, outcome })
@@ -96,7 +97,7 @@ impl Kept {
         }
     }
 
-    fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let bytes = match &self.outcome {
             KeptOutcome::Reply(bytes) | KeptOutcome::Rejection(bytes) => bytes.len(),
             KeptOutcome::Trapped(_) => 0,

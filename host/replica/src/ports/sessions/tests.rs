@@ -1,5 +1,5 @@
 use super::*;
-use crate::ports::{Outcome, Trap, TrapKind};
+use crate::ports::{Outcome, Tables, Trap, TrapKind};
 use bytes::Bytes;
 use quorate_types::Position;
 
@@ -24,8 +24,8 @@ struct Kit {
 }
 
 impl Kit {
-    fn run<T>(&mut self, run: impl FnOnce(&mut Sessions, &mut SessionRows) -> T) -> T {
-        let mut changed = SessionRows::default();
+    fn run<T>(&mut self, run: impl FnOnce(&mut Sessions, &mut TableRows) -> T) -> T {
+        let mut changed = TableRows::default();
         let value = run(&mut self.sessions, &mut changed);
         for (key, value) in changed.iter() {
             match value {
@@ -39,13 +39,15 @@ impl Kit {
 
     /// What the rows say, and what a snapshot holds, is the table.
     fn is_whole(&self) {
-        let mut read = Sessions::none_of(self.sessions.opened());
+        let tables = Tables::from(self.sessions.clone());
+        let mut read = tables.without_rows();
         read.load(&self.rows).expect("whole rows");
-        assert_eq!(read, self.sessions);
-        assert_eq!((read.len(), read.reply_bytes()), (self.sessions.len(), self.sessions.reply_bytes()));
-        let mut read = self.sessions.without_rows();
-        read.decode(self.sessions.encode()).expect("just encoded");
-        assert_eq!(read, self.sessions);
+        assert_eq!(read, tables);
+        let counts = |sessions: &Sessions| (sessions.len(), sessions.reply_bytes());
+        assert_eq!(counts(&read.sessions), counts(&self.sessions));
+        let mut read = tables.without_rows();
+        read.decode(tables.encode()).expect("just encoded");
+        assert_eq!(read, tables);
     }
 
     fn open(&mut self, time_ms: u64) -> SessionAnswer {
@@ -206,15 +208,15 @@ fn damaged_rows_are_refused() {
     let session = kit.opened(100);
     assert_eq!(kit.begin(session, 1, 0, 100), Turn::Apply);
     kit.answer(session, 1, &reply(1));
-    let bytes = kit.sessions.encode();
+    let bytes = Tables::from(kit.sessions.clone()).encode();
     for length in 1..bytes.len() {
-        let mut read = Sessions::default();
+        let mut read = Tables::default();
         // Cut between two rows it is whole, only less.
         let cut = read.decode(bytes.slice(..length));
-        assert!(cut.is_err() || read != kit.sessions, "{length}");
+        assert!(cut.is_err() || read.sessions != kit.sessions, "{length}");
     }
     let rows: Vec<_> = kit.rows.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let load = |rows: &[(Bytes, Bytes)]| Sessions::default().load(rows.iter().cloned());
+    let load = |rows: &[(Bytes, Bytes)]| Tables::default().load(rows.iter().cloned());
     assert!(load(&rows[1..]).is_err(), "an answer of no session");
     assert!(load(&[rows[0].clone(), rows[0].clone()]).is_err(), "twice the same");
     assert!(load(&[(Bytes::from_static(b"key"), Bytes::new())]).is_err(), "no key");

@@ -12,7 +12,7 @@ use crate::{
     ports::{AppliedPoint, CallFailure, SnapshotInfo},
     replica::activation::StateMigration,
     sink::LentReader,
-    snapshot_source::open_snapshot,
+    snapshot_source::open_state,
 };
 
 impl MemoryMachine {
@@ -114,7 +114,7 @@ fn save_migrated(
     if let Err(failure) = save(start, instance, point)? {
         return Ok(Err(failure));
     }
-    let (_, source) = open_snapshot(start, point.index)?;
+    let (_, source) = open_state(start, point.index)?;
     let mut instance = ApplyInstance::start(next)?;
     let migrated = instance.migrate_memory(point.position(), from, source);
     match migrated.map_err(ReplicaFault::while_doing("migrating the state"))? {

@@ -10,7 +10,7 @@ use crate::{
     checkpoint_policy::Growth,
     digest::ReplayDigest,
     execution::{
-        self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntrySessions, EntryTasks, Replay, Skipped,
+        self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Replay, Skipped,
         Task,
     },
     ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers},
@@ -134,12 +134,12 @@ impl MemoryMachine {
         start: &ReplicaStart,
         entry: &CommittedEntry,
         point: &mut AppliedPoint,
-        sessions: &mut EntrySessions,
+        tables: &mut EntryTables,
         growth: &mut Growth,
     ) -> Result<Vec<Call>, ReplicaFault> {
         let tasks = EntryTasks::of(entry, &point.timers);
         let mut machine = MemoryEntry { machine: self, start, entry, growth, store: None, full: point.full };
-        let calls = EntryExecutor::run(start, &tasks, point, sessions, &mut machine)?;
+        let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
         point.full = machine.full;
         Ok(calls)
     }
@@ -214,20 +214,22 @@ impl EntryMachine for MemoryEntry<'_> {
         task: &Task,
         position: Position,
         timers: &PendingTimers,
+        may_emit: bool,
     ) -> Result<(Call, u64), ReplicaFault> {
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
         let bytes_before = instance.memory_bytes();
         let called = task.perform(self.start, instance, position, store, timers);
-        let (mut call, store) = called.map_err(ReplicaFault::while_doing("applying a command"))?;
+        let (call, store) = called.map_err(ReplicaFault::while_doing("applying a command"))?;
         self.store = Some(store);
+        let mut call = execution::refuse_events(call, may_emit, &self.start.limits);
         if let Some(full) = &mut self.full
-            && !matches!(call.outcome, Outcome::Trapped(_))
+            && !matches!(call.outcome, Outcome::Trapped(_) | Outcome::Retention(_))
             && !full.takes_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
         {
             call = Call { fuel: call.fuel, logs: call.logs, ..Call::of(Outcome::Full) };
         }
-        if matches!(call.outcome, Outcome::Trapped(_) | Outcome::Full) {
+        if matches!(call.outcome, Outcome::Trapped(_) | Outcome::Full | Outcome::Retention(_)) {
             self.machine.instance = None;
             self.skip(position);
         } else {

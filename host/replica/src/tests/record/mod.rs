@@ -115,6 +115,7 @@ fn call_text(call: &Call) -> String {
         Outcome::Rejection(bytes) => format!("rejection {:?}", String::from_utf8_lossy(bytes)),
         Outcome::Trapped(_) => format!("trap {:?}", trap_kind(call)),
         Outcome::Frozen => "frozen".into(),
+        Outcome::Retention(answer) => format!("{answer:?}"),
         Outcome::Full => "full".into(),
         Outcome::Session(answer) => format!("{answer:?}"),
     };
@@ -124,7 +125,7 @@ fn call_text(call: &Call) -> String {
 
 fn point_text(applied: &AppliedPoint) -> String {
     let timers: Vec<_> = applied.timers.iter().map(|(id, at_ms)| format!("{id}@{at_ms}")).collect();
-    let rows = applied.sessions.rows();
+    let rows = applied.tables.rows();
     let rows_hash = short_hash(rows.iter().flat_map(|(key, value)| [key.as_ref(), value.as_ref()]));
     let point = short_hash([applied.encode().as_slice()]);
     format!("  timers {} sessions {} {rows_hash} point {point}\n", timers.join(" "), rows.len())

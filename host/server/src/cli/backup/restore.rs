@@ -23,7 +23,7 @@ use std::path::PathBuf;
 
 const HELP: &str = "\
 A restore creates a new group, which gets its name only when it is complete. Its indexes continue above the old ones, \
-and client sessions and watches end.
+and client sessions and watches end. Retained events, consumers and idempotency keys return to the restored point.
 
 A tenant or cluster is restored with its plugins, quotas and pauses. Each group is consistent, but groups are not \
 restored to one common instant. Existing quotas, and groups that are not in the backup, are left alone. Repeat an \

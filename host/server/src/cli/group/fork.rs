@@ -10,7 +10,8 @@ use clap::Args;
 use quorate_types::GroupName;
 
 const HELP: &str = "\
-The source keeps running. The new group has its state, timers, plugin and limits, but none of its client sessions. The \
+The source keeps running. The new group has its state, timers, plugin, limits, retained events and idempotency keys, \
+but none of its client sessions. Consumers are copied only if a deleted group returns under its former name. The \
 state passes through the scratch directory, which needs room for it.
 
 Examples:

@@ -106,7 +106,12 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
             .collect(),
     };
     let set = |name: String| async {
-        match reconfigure(&client, &name, arguments).await {
+        let request = ReconfigureGroupRequest {
+            name: name.clone(),
+            execution: arguments.execution.map_or(0, ExecutionVersion::number),
+            limits: Some(limits::to_message(&arguments.limits)),
+        };
+        match reconfigure(&client, &request, arguments.wait).await {
             Ok(reconfiguration) => GroupResult { name, reconfiguration, error: None },
             Err(error) => GroupResult { name, reconfiguration: None, error: Some(error) },
         }
@@ -132,21 +137,17 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
 }
 
 /// Requests the change and waits for its outcome. Returns none if the group already has the settings.
-async fn reconfigure(
+pub(super) async fn reconfigure(
     client: &Client,
-    name: &str,
-    arguments: &GroupSetArguments,
+    request: &ReconfigureGroupRequest,
+    wait: WaitArguments,
 ) -> Result<Option<UpgradeRow>, Failure> {
-    let request = ReconfigureGroupRequest {
-        name: name.to_owned(),
-        execution: arguments.execution.map_or(0, ExecutionVersion::number),
-        limits: Some(limits::to_message(&arguments.limits)),
-    };
-    let number = client.reconfigure_group(request).await?.number;
+    let name = &request.name;
+    let number = client.reconfigure_group(request.clone()).await?.number;
     if number == 0 {
         return Ok(None);
     }
-    let end = Instant::now() + arguments.server.timeout;
+    let end = Instant::now() + client.config().deadline;
     loop {
         // Absent while the node that answers has not applied the request.
         let found =
@@ -155,9 +156,17 @@ async fn reconfigure(
         if let Some(failed) = outcome.filter(|outcome| !outcome.failure.is_empty()) {
             let kind = errors::RECONFIGURATION_FAILED;
             let message = format!("{name} keeps its settings: {}", failed.failure);
-            return Err(Failure::new(kind.reason, message).cure(kind.remedy));
+            let remedy = if request.limits.as_ref().is_some_and(|limits| limits.event_retention_ms == Some(0))
+            {
+                format!(
+                    "remove each consumer that `quorate consumer list {name}` shows with `quorate consumer delete`"
+                )
+            } else {
+                kind.remedy.to_owned()
+            };
+            return Err(Failure::new(kind.reason, message).cure(remedy));
         }
-        if outcome.is_some() || (arguments.wait.no_wait && found.is_some()) {
+        if outcome.is_some() || (wait.no_wait && found.is_some()) {
             return Ok(found.map(UpgradeRow::from));
         }
         if Instant::now() >= end {

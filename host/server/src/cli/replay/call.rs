@@ -3,7 +3,8 @@
 use crate::cli::payload::Payload;
 use quorate_backup::plan::time_text;
 use quorate_replica::{
-    ports::{Call, LogLine, Outcome, SessionAnswer, TrapKind},
+    Command, ConsumerChange, ConsumerCommand,
+    ports::{Call, LogLine, Outcome, RetentionAnswer, SessionAnswer, TrapKind},
     replayer::{CallInput, ReplayedEntry},
 };
 use serde::Serialize;
@@ -23,6 +24,8 @@ pub(super) struct Heading {
     time_ms: u64,
     #[serde(flatten)]
     subject: Subject,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    idempotency_key: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -30,19 +33,48 @@ pub(super) struct Heading {
 enum Subject {
     Command(Payload),
     Timer(u64),
+    Consumer {
+        name: String,
+        action: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cursor: Option<String>,
+    },
     Description(String),
+}
+
+impl From<&ConsumerCommand> for Subject {
+    fn from(ConsumerCommand { name, change }: &ConsumerCommand) -> Self {
+        let (action, cursor) = match change {
+            ConsumerChange::Create { from_oldest: false } => ("create", None),
+            ConsumerChange::Create { from_oldest: true } => ("create_from_oldest", None),
+            ConsumerChange::Acknowledge(cursor) => ("acknowledge", Some(cursor.to_string())),
+            ConsumerChange::Delete => ("delete", None),
+        };
+        Self::Consumer { name: name.to_string(), action, cursor }
+    }
 }
 
 impl Heading {
     pub(super) fn of_call(entry: &ReplayedEntry, ordinal: u32, input: &CallInput) -> Self {
         let subject = match input {
+            CallInput::Command(Command::Consumer(command)) => command.into(),
             CallInput::Command(command) => match command.bytes() {
                 Some(bytes) => Subject::Command(Payload(bytes.clone())),
                 None => Subject::Description("session request".to_owned()),
             },
             CallInput::Timer(id) => Subject::Timer(*id),
         };
-        Self { index: entry.entry.index, ordinal: Some(ordinal), time_ms: entry.time_ms, subject }
+        let idempotency_key = match input {
+            CallInput::Command(Command::ApplyKeyed(command)) => Some(command.key.to_string()),
+            _ => None,
+        };
+        Self {
+            index: entry.entry.index,
+            ordinal: Some(ordinal),
+            time_ms: entry.time_ms,
+            subject,
+            idempotency_key,
+        }
     }
 
     pub(super) fn of_entry(entry: &ReplayedEntry, description: String) -> Self {
@@ -51,6 +83,7 @@ impl Heading {
             ordinal: None,
             time_ms: entry.time_ms,
             subject: Subject::Description(description),
+            idempotency_key: None,
         }
     }
 }
@@ -60,7 +93,14 @@ impl Display for Heading {
         let ordinal = self.ordinal.map(|ordinal| format!(".{ordinal}")).unwrap_or_default();
         write!(out, "{}{ordinal}  {}  ", self.index, time_text(self.time_ms))?;
         match &self.subject {
-            Subject::Command(command) => write!(out, "command: {}", one_line(command)),
+            Subject::Command(command) => {
+                let key = self.idempotency_key.as_ref().map(|key| format!(" (idempotency key {key:?})"));
+                write!(out, "command{}: {}", key.unwrap_or_default(), one_line(command))
+            }
+            Subject::Consumer { name, action, cursor } => {
+                write!(out, "consumer {name}: {}", action.replace('_', " "))?;
+                cursor.iter().try_for_each(|cursor| write!(out, " {cursor}"))
+            }
             Subject::Timer(id) => write!(out, "timer {id}"),
             Subject::Description(description) => out.write_str(description),
         }
@@ -81,6 +121,8 @@ pub(super) enum OutcomeReport {
         trap: &'static str,
         message: String,
     },
+    /// A consumer was created, advanced or deleted.
+    Applied,
     /// The host answered, and the plugin's state is unchanged.
     Skipped {
         message: String,
@@ -100,6 +142,9 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Full => skipped("the tenant was at its quota"),
             Outcome::Session(SessionAnswer::Refused(refusal)) => skipped(&refusal.to_string()),
             Outcome::Session(_) => skipped("the request only updated a session"),
+            Outcome::Retention(RetentionAnswer::Changed) => Self::Applied,
+            Outcome::Retention(RetentionAnswer::Unchanged) => skipped("the consumer needed no change"),
+            Outcome::Retention(RetentionAnswer::Refused(refusal)) => skipped(&refusal.to_string()),
         }
     }
 }
@@ -123,6 +168,7 @@ impl Display for OutcomeReport {
             Self::Reply { reply } => write!(out, "reply: {}", one_line(reply)),
             Self::Rejection { rejection } => write!(out, "rejected: {}", one_line(rejection)),
             Self::Trapped { trap, message } => write!(out, "trapped ({trap}): {}", one_line(message)),
+            Self::Applied => out.write_str("applied"),
             Self::Skipped { message } => write!(out, "skipped: {message}"),
         }
     }
@@ -134,7 +180,7 @@ pub(super) struct Effects {
     #[serde(flatten)]
     outcome: OutcomeReport,
     fuel: u64,
-    /// The command was a retry, and its session supplied the earlier outcome.
+    /// The command was a retry, and its session or idempotency key supplied the earlier outcome.
     repeated: bool,
     events: Vec<EventReport>,
     timers: Vec<TimerReport>,

@@ -34,7 +34,7 @@ pub(super) fn run(context: &ReplayContext, span: Span, step: bool, output: Outpu
         if let Some(line) = Line::operation(&entry) {
             output.print(&line)?;
         }
-        let mut calls = entry.plugin_calls().peekable();
+        let mut calls = entry.listed_calls().peekable();
         while pace != Pace::Quit
             && let Some(call) = calls.next()
         {

@@ -216,7 +216,7 @@ impl QueryReport {
 
     pub(super) fn exit(&self) -> Exit {
         match self.outcome {
-            OutcomeReport::Reply { .. } => Exit::Done,
+            OutcomeReport::Reply { .. } | OutcomeReport::Applied => Exit::Done,
             OutcomeReport::Rejection { .. } => Exit::Rejected,
             OutcomeReport::Trapped { .. } => Exit::Trapped,
             OutcomeReport::Skipped { .. } => Exit::Failed,

@@ -1,5 +1,5 @@
 use crate::{cli::output::Report, cli::payload::Payload};
-use quorate_client::Watched;
+use quorate_client::Event;
 use serde::Serialize;
 
 /// One line of `watch`. As JSON, the field `type` says which.
@@ -18,6 +18,9 @@ pub(crate) enum EventReport {
         topic: String,
         /// The plugin's bytes.
         payload: Payload,
+        /// For `--after` and `consumer ack`. Nodes before release 0.3.0 send none.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        cursor: String,
     },
     /// This watcher was too slow.
     Missed {
@@ -26,20 +29,16 @@ pub(crate) enum EventReport {
     },
 }
 
-impl From<Watched> for EventReport {
-    fn from(watched: Watched) -> Self {
-        match watched {
-            Watched::Event(event) => {
-                let position = event.position.unwrap_or_default();
-                Self::Event {
-                    index: position.index,
-                    ordinal: position.ordinal,
-                    time_ms: position.time_ms,
-                    topic: event.topic,
-                    payload: Payload(event.payload),
-                }
-            }
-            Watched::Missed(count) => Self::Missed { count },
+impl From<Event> for EventReport {
+    fn from(event: Event) -> Self {
+        let position = event.position.unwrap_or_default();
+        Self::Event {
+            index: position.index,
+            ordinal: position.ordinal,
+            time_ms: position.time_ms,
+            topic: event.topic,
+            payload: Payload(event.payload),
+            cursor: event.cursor,
         }
     }
 }

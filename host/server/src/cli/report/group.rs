@@ -297,6 +297,9 @@ impl Report for GroupReport {
         if let Some(sessions) = ReplicaReport::sessions(&self.replicas) {
             let _ = writeln!(text, "sessions  {sessions}");
         }
+        if let Some(retained) = ReplicaReport::retained(&self.replicas) {
+            text += &retained.lines();
+        }
         if !self.replicas.is_empty() {
             let _ = write!(text, "\n{}\n", ReplicaReport::table(&self.replicas, false));
         }

@@ -11,6 +11,7 @@ mod members;
 mod node;
 mod plugin;
 mod replica;
+mod retained;
 mod summary;
 mod upgrade;
 mod verification;

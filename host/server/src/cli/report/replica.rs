@@ -1,4 +1,4 @@
-use super::{or_dash, some_node};
+use super::{or_dash, retained::Retained, some_node};
 use crate::{cli::output::size, cli::output::table, cli::output::table_text, cli::payload::hex};
 use quorate_proto::v1;
 use serde::Serialize;
@@ -36,6 +36,8 @@ pub(crate) struct ReplicaReport {
     leaders_seen: Vec<LeaderSeen>,
     sessions: u64,
     sessions_reply_bytes: u64,
+    #[serde(flatten)]
+    retained: Retained,
     timers_pending: u64,
     timer_next_ms: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -70,6 +72,7 @@ impl From<v1::ReplicaStatus> for ReplicaReport {
                 v1::ReplicaRole::Learner => "learner",
                 v1::ReplicaRole::Witness => "witness",
             },
+            retained: Retained::of(&status),
             asleep: status.asleep,
             group: status.group,
             group_name: if status.group == 0 { "(catalog)".to_owned() } else { status.group_name },
@@ -159,6 +162,12 @@ impl ReplicaReport {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;
         let kept = size(replica.sessions_reply_bytes);
         (replica.sessions > 0).then(|| format!("{} open, {kept} of replies retained", replica.sessions))
+    }
+
+    /// The retained events and idempotency keys of the most advanced replica.
+    pub(super) fn retained(replicas: &[Self]) -> Option<&Retained> {
+        let with_data = replicas.iter().filter(|replica| replica.role != "witness");
+        Some(&with_data.max_by_key(|replica| replica.applied)?.retained)
     }
 
     /// What is done about commands that trap, as the replica of these that has come furthest has it; none

@@ -5,7 +5,7 @@ mod troubles;
 use super::*;
 use crate::{cli::exit::Exit, cli::failure::Failure, cli::output::Report};
 use bytes::Bytes;
-use quorate_client::{Outcome, Queried, Submitted, TrapKind, Watched, reason};
+use quorate_client::{Outcome, Queried, Submitted, TrapKind, reason};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -116,6 +116,7 @@ fn replica(node: u64) -> v1::ReplicaStatus {
         freeze_after_traps: 0,
         traps_in_a_row: 0,
         frozen_at: 0,
+        ..v1::ReplicaStatus::default()
     }
 }
 
@@ -357,12 +358,13 @@ fn events_are_lines_and_cannot_move_the_cursor() {
         position: Some(v1::Position { index: 4, ordinal: 1, time_ms: 9 }),
         topic: "leader\u{1b}[2J".to_owned(),
         payload: Bytes::from_static(b"x"),
+        cursor: String::new(),
     };
-    let event = EventReport::from(Watched::Event(event));
+    let event = EventReport::from(event);
     assert_eq!(event.human(), "4.1 leader\\u{1b}[2J: x");
     assert_eq!(
         json_of(&event),
         json!({"type": "event", "index": 4, "ordinal": 1, "time_ms": 9, "topic": "leader\u{1b}[2J", "payload": "x"})
     );
-    assert_eq!(json_of(&EventReport::from(Watched::Missed(3)))["count"], 3);
+    assert_eq!(json_of(&EventReport::Missed { count: 3 })["count"], 3);
 }

@@ -8,25 +8,25 @@ use crate::{
 use bytes::Bytes;
 use quorate_replica::{
     StoreStream,
-    ports::{AppliedPoint, Sessions, StateStore},
+    ports::{AppliedPoint, StateStore, Tables},
 };
 
 /// So many sessions, each of a few bytes.
-fn sessions(count: u64) -> Sessions {
+fn sessions(count: u64) -> Tables {
     let row = |number: u64| {
         let key = [2_u64.to_be_bytes(), number.to_be_bytes()].concat();
         (Bytes::from(key), Bytes::from_static(&[8, 5, 24, 1]))
     };
-    let mut sessions = Sessions::default();
+    let mut sessions = Tables::default();
     sessions.load((1..=count).map(row)).unwrap();
     sessions
 }
 
-fn take_with(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Sessions) -> SnapshotHeader {
+fn take_with(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Tables) -> SnapshotHeader {
     let mut writer = store.begin(&header(index)).unwrap();
     writer.write_all(content).unwrap();
     let mut header = header(index);
-    header.point.sessions = sessions.clone();
+    header.point.tables = sessions.clone();
     writer.set_header(&header);
     writer.finish().unwrap();
     header
@@ -92,7 +92,7 @@ fn with_sessions(
     let (store, state) = (folder.snapshots(G).unwrap(), folder.state(G, R).unwrap());
     let value = Bytes::from(Numbers(5).bytes(70_000));
     let pairs = (0..values).map(|key| (format!("key-{key:03}").into(), value.slice(key..))).collect();
-    let expected = AppliedPoint { sessions: sessions(count), ..point(40) };
+    let expected = AppliedPoint { tables: sessions(count), ..point(40) };
     let mut loader = state.begin_load().unwrap();
     loader.put(pairs).unwrap();
     loader.finish(&expected).unwrap();

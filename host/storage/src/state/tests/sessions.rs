@@ -1,7 +1,7 @@
 //! Rows of sessions beside the machine's keys.
 
 use super::*;
-use quorate_replica::ports::{AppliedPoint, SessionRows, Sessions};
+use quorate_replica::ports::{AppliedPoint, TableRows, Tables};
 use quorate_types::ReplicaId;
 
 /// The row of a session, as the replica encodes it: term 2, and a time-out.
@@ -11,21 +11,21 @@ fn row(number: u8, timeout: u8) -> (Bytes, Bytes) {
     (key(session), key([8, timeout, 24, 1]))
 }
 
-fn sessions(rows: &[(Bytes, Bytes)]) -> Sessions {
-    let mut sessions = Sessions::default();
+fn sessions(rows: &[(Bytes, Bytes)]) -> Tables {
+    let mut sessions = Tables::default();
     sessions.load(rows.iter().cloned()).unwrap();
     sessions
 }
 
 fn with(index: u64, rows: &[(Bytes, Bytes)]) -> AppliedPoint {
-    AppliedPoint { sessions: sessions(rows), ..point(index) }
+    AppliedPoint { tables: sessions(rows), ..point(index) }
 }
 
 /// Sets these rows, and removes those.
 fn changes(set: &[(Bytes, Bytes)], removed: &[(Bytes, Bytes)]) -> StoreChanges {
     let set = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
     let removed = removed.iter().map(|(key, _)| (key.clone(), None));
-    StoreChanges { sessions: set.chain(removed).collect::<SessionRows>(), ..puts(&["a"]) }
+    StoreChanges { rows: set.chain(removed).collect::<TableRows>(), ..puts(&["a"]) }
 }
 
 #[test]

@@ -146,6 +146,7 @@ async fn submit_again(released: &Released, session: &Session) -> Result<SubmitRe
         group: session.group.clone(),
         command: session.command.clone().into(),
         ticket: Some(ticket.expect("a ticket")),
+        ..Default::default()
     };
     wait::until("the leader takes the command", || async {
         let described = released.quorate(&["--output", "json", "group", "describe", &session.group]).json();

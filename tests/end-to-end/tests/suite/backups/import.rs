@@ -12,15 +12,12 @@ fn pairs(parts: &[&[u8]]) -> Vec<u8> {
     parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
 }
 
-/// Replaces a group by a state with timers of these IDs.
-async fn replace(
-    fixture: &Fixture,
+/// Begins to replace a group. Returns the receiving node's address, and a valid header.
+async fn begin<'a>(
+    fixture: &'a Fixture,
+    client: &Client,
     name: &str,
-    state: Vec<u8>,
-    timers: &[u64],
-    versions_ahead: u32,
-) -> Result<(), ClientError> {
-    let client = Client::connect(fixture.cluster.addresses()).await?;
+) -> Result<(&'a str, UploadStateHeader), ClientError> {
     let described = client.describe_group(name).await?;
     let limits = GroupLimits {
         key_bytes_max: Some(64),
@@ -49,11 +46,23 @@ async fn replace(
     };
     let begun = client.begin_import(request).await?;
     let (address, name) = (fixture.cluster.node(begun.node).address(), begun.group.expect("a group").name);
-    let header = UploadStateHeader {
-        name: name.clone(),
-        state_version: described.replica.expect("a replica").state_version + versions_ahead,
-        timers: timers.iter().map(|id| ImportedTimer { id: *id, at_ms: u64::MAX }).collect(),
-    };
+    let state_version = described.replica.expect("a replica").state_version;
+    Ok((address, UploadStateHeader { name, state_version, ..UploadStateHeader::default() }))
+}
+
+/// Replaces a group by a state with timers of these IDs.
+async fn replace(
+    fixture: &Fixture,
+    name: &str,
+    state: Vec<u8>,
+    timers: &[u64],
+    versions_ahead: u32,
+) -> Result<(), ClientError> {
+    let client = Client::connect(fixture.cluster.addresses()).await?;
+    let (address, mut header) = begin(fixture, &client, name).await?;
+    header.state_version += versions_ahead;
+    header.timers = timers.iter().map(|id| ImportedTimer { id: *id, at_ms: u64::MAX }).collect();
+    let name = header.name.clone();
     let mut upload = client.upload_state_at(address, header).await?;
     upload.send(state.into()).await?;
     upload.finish().await?;
@@ -64,6 +73,30 @@ async fn replace(
     .await?;
     assert!(client.finish_import_at(address, &name).await?.is_finished, "finishing can be repeated");
     Ok(())
+}
+
+async fn invalid_tables_are_refused(fixture: &Fixture) {
+    let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
+    let (session, stream) = (pairs(&[&[1; 16], b""]), pairs(&[b"\0\0\0\0\0\0\0\0\x01", b""]));
+    for (tables_bytes, tables, cause) in [
+        (3, vec![1; 3], "damaged"),
+        (session.len() as u64, session, "sessions"),
+        (stream.len() as u64, stream, "event_retention_ms"),
+        (u64::MAX, Vec::new(), "event_retention_bytes_max"),
+        (4, vec![1; 3], "tables_bytes"),
+        (2, vec![1; 3], "tables_bytes"),
+        (0, vec![1; 3], "tables_bytes"),
+    ] {
+        let upload = async {
+            let (address, header) = begin(fixture, &client, "test/pairs").await?;
+            let mut upload =
+                client.upload_state_at(address, UploadStateHeader { tables_bytes, ..header }).await?;
+            upload.send_tables(tables.into()).await?;
+            upload.finish().await
+        };
+        let error = upload.await.expect_err(cause);
+        assert!(error.message.contains(cause), "{cause}: {error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,6 +116,7 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
         let error = replace(&fixture, group, state, timers, 0).await.expect_err(cause);
         assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
     }
+    invalid_tables_are_refused(&fixture).await;
     // Large enough to be written as table files.
     let value = vec![7; 700_000];
     let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);

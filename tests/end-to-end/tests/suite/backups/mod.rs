@@ -10,6 +10,7 @@ mod manual;
 mod replay;
 mod restore;
 mod restore_cluster;
+mod retained;
 mod run;
 mod s3_server;
 mod secrets;

@@ -14,7 +14,7 @@ fn json_lines(text: &str) -> impl Iterator<Item = Value> {
     text.lines().map(|line| serde_json::from_str(line).expect("each line is JSON"))
 }
 
-fn records(text: &str, kind: &str) -> Vec<Value> {
+pub(super) fn records(text: &str, kind: &str) -> Vec<Value> {
     json_lines(text).filter_map(|line| line.get(kind).cloned()).collect()
 }
 

@@ -80,7 +80,8 @@ impl Simulation {
         for write in archive.base_writes(&id, export, self.archive_ms(), &mut self.random.backups) {
             archive.apply(&id, write);
         }
-        let payload = self.payload(Some(&archive), &archive.history(&id), index)?;
+        let mut payload = self.payload(Some(&archive), &archive.history(&id), index)?;
+        payload.state.with_consumers = false;
         self.begin_import(catalog, &id, payload)?;
         self.coverage.forks += 1;
         Some(())
@@ -161,7 +162,7 @@ impl Simulation {
         let Phase::Importing(phase) = &group.phase else { return false };
         if let Some(Payload { state, tail }) = &import.payload {
             let Some(point) = self.upload(group, state, tail.as_deref()) else { return has_time };
-            self.checks.imported(group, point, &state.numbers, import.voters);
+            self.checks.imported(group, point, state, import.voters);
             // The linearizability check expects keys to start at zero, so clients avoid those of the source.
             let used = self.operations.get(&import.source.group).copied().unwrap_or(0);
             *self.operations.entry(group.id).or_default() += used + OPERATIONS_PER_KEYS;

@@ -23,6 +23,9 @@ pub(crate) struct RestoredGroupReport {
     start_index: u64,
     source: Source,
     state_bytes: u64,
+    retained_events: u64,
+    consumers: u64,
+    idempotency_keys: u64,
     overdue_timers: u64,
     paused: bool,
     replaced: Option<String>,
@@ -39,7 +42,9 @@ struct Source {
 }
 
 impl From<RestoredGroup> for RestoredGroupReport {
-    fn from(RestoredGroup { group, state_bytes, overdue_timers, replaced, warnings }: RestoredGroup) -> Self {
+    fn from(
+        RestoredGroup { group, state_bytes, retained, overdue_timers, replaced, warnings }: RestoredGroup,
+    ) -> Self {
         let source = group.source.unwrap_or_default();
         Self {
             name: group.name,
@@ -55,6 +60,9 @@ impl From<RestoredGroup> for RestoredGroupReport {
                 time_ms: source.time_ms,
             },
             state_bytes,
+            retained_events: retained.events,
+            consumers: retained.consumers,
+            idempotency_keys: retained.idempotency_keys,
             overdue_timers,
             paused: group.paused,
             replaced,
@@ -85,6 +93,14 @@ impl Report for RestoredGroupReport {
                 count(self.replicas, "replica", "replicas")
             ),
         ];
+        if self.retained_events + self.consumers + self.idempotency_keys > 0 {
+            lines.push(format!(
+                "{}, {}, {}",
+                count(self.retained_events, "retained event", "retained events"),
+                count(self.consumers, "consumer", "consumers"),
+                count(self.idempotency_keys, "idempotency key", "idempotency keys")
+            ));
+        }
         if self.overdue_timers > 0 {
             let when = if self.paused { "when the group is resumed" } else { "now" };
             lines.push(format!(

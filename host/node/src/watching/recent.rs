@@ -1,4 +1,4 @@
-//! Resuming a watch: a watcher receives every event after the last one that it saw, or is notified of a gap.
+//! Event IDs and the buffer of recent events, with which a watch resumes in a group without retention.
 
 use bytes::Bytes;
 use quorate_replica::ports::Event;
@@ -53,7 +53,7 @@ impl EventId {
         Self { index, ordinal, count: before.saturating_add(1), time_ms: Some(time_ms) }
     }
 
-    fn is_at(&self, position: Position) -> bool {
+    pub(super) fn is_at(&self, position: Position) -> bool {
         (self.index, self.ordinal) == (position.index, position.ordinal)
             && self.time_ms.is_none_or(|time_ms| time_ms == position.time_ms)
     }

@@ -1,0 +1,71 @@
+//! Selects the events, consumers and idempotency keys that a new group inherits.
+
+use bytes::Bytes;
+use quorate_replica::{
+    portable::exceeded_limits,
+    ports::{EventStream, IdempotencyKeys, Tables},
+};
+use quorate_types::{GroupSettings, SettingsEdit};
+
+/// The numbers of retained items that a group was created with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// The retained events.
+    pub events: u64,
+    /// The consumers.
+    pub consumers: u64,
+    /// The idempotency keys.
+    pub idempotency_keys: u64,
+}
+
+/// The source's settings, with any limit raised that was lowered after the events or keys were stored.
+pub(super) fn admitting(
+    tables: &Tables,
+    settings: &GroupSettings,
+    overrides: &SettingsEdit,
+    warnings: &mut Vec<String>,
+) -> GroupSettings {
+    let mut raised = exceeded_limits(tables, &settings.limits);
+    raised.retain(|(limit, _)| !overrides.limits().contains_key(limit));
+    for (limit, value) in &raised {
+        warnings
+            .push(format!("{limit} was raised to {value}, because the source's events or keys exceeded it"));
+    }
+    SettingsEdit::new(None, raised).expect("the names are those of limits").applied_to(settings)
+}
+
+/// Encodes `tables` for an import, with a warning for everything that is left out. Only an override of 0 leaves out
+/// events or keys: the node refuses those that exceed any other limit.
+pub(super) fn encode(
+    mut tables: Tables,
+    overrides: &SettingsEdit,
+    with_consumers: bool,
+    warnings: &mut Vec<String>,
+) -> (Bytes, Retained) {
+    let is_disabled = |limit: &str| overrides.limits().get(limit) == Some(&0);
+    let with_events = !is_disabled("event_retention_ms");
+    let mut consumers: Vec<_> = tables
+        .events
+        .iter()
+        .flat_map(EventStream::consumers)
+        .map(|consumer| consumer.name.to_string())
+        .collect();
+    if !with_events && tables.events.take().is_some() {
+        warnings.push("the retained events were not copied, because event_retention_ms is 0".to_owned());
+    }
+    let keeps_consumers = with_events && with_consumers;
+    if !keeps_consumers && !consumers.is_empty() {
+        warnings.push(format!("the source's consumers were not copied: {}", consumers.join(", ")));
+        consumers.clear();
+    }
+    if is_disabled("idempotency_keys_max") && tables.keys.count() > 0 {
+        warnings.push("the idempotency keys were not copied, because idempotency_keys_max is 0".to_owned());
+        tables.keys = IdempotencyKeys::default();
+    }
+    let retained = Retained {
+        events: tables.events.as_ref().map_or(0, EventStream::count),
+        consumers: consumers.len() as u64,
+        idempotency_keys: tables.keys.count(),
+    };
+    (tables.export(keeps_consumers), retained)
+}

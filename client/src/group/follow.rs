@@ -1,0 +1,132 @@
+//! A query's answer, and then every change after it.
+
+use super::GroupHandle;
+use crate::{
+    ClientError, Consistency, Event, EventStream, Queried, WatchItem, WatchOptions, WatchStart, items::Items,
+    reason,
+};
+use bytes::Bytes;
+use futures::{Stream, StreamExt, stream};
+use quorate_types::Backoff;
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+};
+use tokio::time::sleep;
+
+/// An item of a [`Follow`] stream.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum FollowItem {
+    /// The result of the query, which replaces all earlier items. Its outcome can be a rejection or a trap.
+    Snapshot(Queried),
+    /// An event that the latest snapshot does not reflect.
+    Event(Event),
+}
+
+/// A snapshot of a group's state, followed by every later event. Created by [`GroupHandle::follow`].
+///
+/// Wherever events may have been lost, the stream yields a new snapshot. It ends after a permanent error, or when the
+/// client is closed.
+#[derive(Debug)]
+pub struct Follow(Items<FollowItem>);
+
+impl GroupHandle {
+    /// Runs a linearizable query, and streams its answer and all later events on `topics`, or on all topics if `topics`
+    /// is empty. The group does not need to retain events.
+    ///
+    /// # Errors
+    /// Fails if the first watch or the first query fails. Each of the two has the client's deadline.
+    pub async fn follow(
+        &self,
+        query: impl Into<Bytes>,
+        topics: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<Follow, ClientError> {
+        self.follow_with(query, WatchOptions::default().topics(topics)).await
+    }
+
+    /// Like [`GroupHandle::follow`], with the topics and the reconnection settings of `options`.
+    ///
+    /// # Errors
+    /// Also returns `INVALID_ARGUMENT` if `options` sets a starting point or asks for progress.
+    pub async fn follow_with(
+        &self,
+        query: impl Into<Bytes>,
+        options: WatchOptions,
+    ) -> Result<Follow, ClientError> {
+        if options.start != WatchStart::Now || options.progress {
+            return Err(ClientError::invalid("follow supports neither a starting point nor progress items"));
+        }
+        let config = self.client.config();
+        let backoff = Backoff::new(config.backoff_min, config.backoff_max);
+        let mut follower =
+            Follower { group: self.clone(), query: query.into(), options, events: None, applied: 0, backoff };
+        let first = follower.snapshot().await?;
+        let rest = stream::try_unfold(follower, |mut follower| async move {
+            Ok(follower.next().await?.map(|item| (item, follower)))
+        });
+        Ok(Follow(Items::new(stream::iter([Ok(first)]).chain(rest).take_until(self.client.clone().closed()))))
+    }
+}
+
+struct Follower {
+    group: GroupHandle,
+    query: Bytes,
+    options: WatchOptions,
+    /// Absent while a new snapshot is needed.
+    events: Option<EventStream>,
+    /// The log index that the latest snapshot reflects.
+    applied: u64,
+    backoff: Backoff,
+}
+
+impl Follower {
+    async fn snapshot(&mut self) -> Result<FollowItem, ClientError> {
+        // The watch starts first, so that the linearizable answer is at least as recent as its starting point.
+        let events = self.group.watch(self.options.clone()).await?;
+        let answer = self.group.query(self.query.clone(), Consistency::Linearizable).await?;
+        (self.events, self.applied) = (Some(events), answer.applied);
+        Ok(FollowItem::Snapshot(answer))
+    }
+
+    async fn next(&mut self) -> Result<Option<FollowItem>, ClientError> {
+        while let Some(events) = &mut self.events {
+            let Some(item) = events.next().await else { return Ok(None) };
+            match item {
+                Ok(WatchItem::Event(event)) if event.position.is_none_or(|at| at.index > self.applied) => {
+                    self.backoff.reset();
+                    return Ok(Some(FollowItem::Event(event)));
+                }
+                Ok(WatchItem::Event(_) | WatchItem::Progress(_)) => {}
+                Err(error) if !matches!(&*error.reason, reason::EVENTS_GONE | reason::CURSOR_UNKNOWN) => {
+                    return Err(error);
+                }
+                Ok(WatchItem::Gap(_)) | Err(_) => self.events = None,
+            }
+        }
+        loop {
+            sleep(self.backoff.wait()).await;
+            match self.snapshot().await {
+                Err(error) if error.is_transient() && !self.options.gives_up => {
+                    tracing::warn!(group = self.group.name(), %error, "failed to query a new snapshot; retrying");
+                }
+                result => return result.map(Some),
+            }
+        }
+    }
+}
+
+impl Follow {
+    /// Waits for the next item. An error ends the stream. Cancelling this call loses no item.
+    pub async fn next(&mut self) -> Option<Result<FollowItem, ClientError>> {
+        StreamExt::next(self).await
+    }
+}
+
+impl Stream for Follow {
+    type Item = Result<FollowItem, ClientError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll(context)
+    }
+}

@@ -1,0 +1,127 @@
+//! The sessions that a client opens and renews on behalf of its group handles.
+
+use crate::{
+    Client, ClientError,
+    retry::Repeat,
+    window::{Sequence, Window},
+};
+use futures::future::join_all;
+use rustc_hash::FxHashMap;
+use std::{
+    mem,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::SetOnce,
+    time::{Instant, timeout},
+};
+
+/// Each time the table has grown by this many groups, sessions without a handle are left to expire.
+const PRUNE_INTERVAL_GROUPS: usize = 16_384;
+/// The longest time that [`Client::close`] takes.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Requests the node's default session timeout.
+const DEFAULT_TIMEOUT_MS: u64 = 0;
+
+/// One session for each group, shared by all clones of a client.
+#[derive(Debug, Default)]
+pub(crate) struct SharedSessions {
+    groups: Mutex<FxHashMap<String, Arc<SharedSession>>>,
+    closed: SetOnce<()>,
+}
+
+/// The session of one group. It is opened by the first command, and again after it has expired.
+#[derive(Debug, Default)]
+pub(super) struct SharedSession {
+    pub(super) group: String,
+    current: Mutex<Option<Arc<Window>>>,
+    /// Held while opening, so that concurrent commands open only one session.
+    opening: tokio::sync::Mutex<()>,
+}
+
+impl SharedSessions {
+    pub(super) fn of(&self, group: &str) -> Arc<SharedSession> {
+        let mut groups = lock(&self.groups);
+        if let Some(session) = groups.get(group) {
+            return session.clone();
+        }
+        if groups.len().is_multiple_of(PRUNE_INTERVAL_GROUPS) {
+            groups.retain(|_, session| Arc::strong_count(session) > 1);
+        }
+        let session = Arc::new(SharedSession { group: group.to_owned(), ..SharedSession::default() });
+        groups.insert(group.to_owned(), session.clone());
+        session
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.closed.initialized()
+    }
+}
+
+impl SharedSession {
+    /// Assigns a sequence number, unless that requires waiting.
+    pub(super) fn try_take(&self) -> Option<Sequence> {
+        lock(&self.current).as_ref()?.try_take()
+    }
+
+    /// Opens the session if necessary, and waits for room in its window, until the deadline of a call that began at
+    /// `started`.
+    pub(super) async fn take(&self, client: &Client, started: Instant) -> Result<Sequence, ClientError> {
+        let deadline = client.config().deadline;
+        let time_left = || deadline.saturating_sub(started.elapsed());
+        let too_late = |_| ClientError::too_late(deadline);
+        let opening = timeout(time_left(), self.opening.lock()).await.map_err(too_late)?;
+        let current = lock(&self.current).clone();
+        let window = match current {
+            Some(window) => window,
+            None => {
+                let client = client.with_deadline(time_left());
+                let opened = client.open_window(&self.group, DEFAULT_TIMEOUT_MS, Repeat::Redundant).await;
+                let (window, _) = opened.map_err(ClientError::before_submission)?;
+                lock(&self.current).insert(window).clone()
+            }
+        };
+        drop(opening);
+        timeout(time_left(), window.take()).await.map_err(too_late)
+    }
+
+    /// Makes the next command open a new session, unless `expired` has already been replaced.
+    pub(super) fn forget(&self, expired: &Arc<Window>) {
+        lock(&self.current).take_if(|current| Arc::ptr_eq(current, expired));
+    }
+
+    async fn close(&self, client: &Client) {
+        let _opening = self.opening.lock().await;
+        let Some(window) = lock(&self.current).take() else { return };
+        if let Err(error) = client.close_session(&self.group, window.session).await {
+            tracing::debug!(group = self.group, %error, "failed to close the session; it will expire");
+        }
+    }
+}
+
+impl Client {
+    /// Closes every [`GroupHandle`](crate::GroupHandle) of this client and its clones. Their sessions and streams end,
+    /// and further calls on them fail.
+    ///
+    /// Takes at most 2 seconds. A session that is not closed counts towards its group's limit until it expires, which
+    /// takes a minute.
+    pub async fn close(&self) {
+        // Closing twice is harmless.
+        let _ = self.sessions().closed.set(());
+        let groups = mem::take(&mut *lock(&self.sessions().groups));
+        let closing = join_all(groups.values().map(|session| session.close(self)));
+        if timeout(CLOSE_TIMEOUT, closing).await.is_err() {
+            tracing::debug!("some sessions were not closed in time; they will expire");
+        }
+    }
+
+    /// Completes when [`Client::close`] is called.
+    pub(crate) async fn closed(self) {
+        self.sessions().closed.wait().await;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,91 @@
+//! Commands with a session, with an idempotency key, or with neither.
+
+use super::GroupHandle;
+use crate::{ClientError, Submitted, attempt::Call, reason, retry::Repeat, seldom::seldom};
+use bytes::Bytes;
+use quorate_proto::v1::SubmitRequest;
+use quorate_types::{Backoff, IdempotencyKey};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+impl GroupHandle {
+    /// Submits a command, and retries until its outcome is known. The group applies it only once.
+    ///
+    /// The client opens a session for the first command, and a new one whenever that has expired. Concurrent commands
+    /// are applied in any order. Dropping the future abandons the result, but the command may still be applied.
+    ///
+    /// # Errors
+    /// [`ClientError::outcome_unknown`] returns `true` if a response was lost, and no retry succeeded before the
+    /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
+    pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
+        let (command, config, started) = (command.into(), self.client.config(), Instant::now());
+        let time_left = || config.deadline.saturating_sub(started.elapsed());
+        let mut backoff = Backoff::new(config.backoff_min, config.backoff_max);
+        loop {
+            let client = self.open_client()?;
+            let sequence = match self.session.try_take() {
+                Some(sequence) => sequence,
+                None => seldom(|| self.session.take(client, started)).await?,
+            };
+            let request = || SubmitRequest { ticket: Some(sequence.ticket()), ..self.request(&command) };
+            let error = match client.ask(self.call(Repeat::Deduplicated, time_left()), request).await {
+                Ok(response) => return response.try_into(),
+                Err(error) => error,
+            };
+            // After an ambiguous attempt the reason is OUTCOME_UNKNOWN, so a new ticket cannot cause a duplicate.
+            match error.reason.as_str() {
+                reason::SESSION_EXPIRED => self.session.forget(&sequence.window),
+                reason::SESSION_WINDOW_FULL => {}
+                _ => return Err(error.if_unknown("query the state before submitting the command again")),
+            }
+            drop(sequence);
+            let pause = backoff.wait();
+            if time_left().saturating_sub(pause) <= config.attempt_time_min {
+                return Err(error);
+            }
+            seldom(|| sleep(pause)).await;
+        }
+    }
+
+    /// Submits a command with an idempotency key of 1 to 255 printable ASCII characters, without a session.
+    ///
+    /// For the group's `idempotency_retention_ms`, any client that repeats the key and the command receives the first
+    /// outcome, even a rejection or a trap, with [`Submitted::repeated`] set.
+    ///
+    /// # Errors
+    /// Returns `IDEMPOTENCY_KEY_REUSED` if the key belongs to a different command, `IDEMPOTENCY_KEYS_FULL` if the group
+    /// cannot store it, and `NOT_FINALIZED` if the cluster does not support keys yet. After an
+    /// [unknown outcome](ClientError::outcome_unknown), it is safe to repeat the call.
+    pub async fn submit_with_key(
+        &self,
+        key: &str,
+        command: impl Into<Bytes>,
+    ) -> Result<Submitted, ClientError> {
+        key.parse::<IdempotencyKey>().map_err(|error| ClientError::invalid(error.to_string()))?;
+        let (client, command) = (self.open_client()?, command.into());
+        let request = || SubmitRequest { idempotency_key: key.to_owned(), ..self.request(&command) };
+        let response = client.ask(self.call(Repeat::Deduplicated, client.config().deadline), request).await;
+        let response = response.map_err(|error| error.if_unknown("retry with the same idempotency key"))?;
+        client.connections().key_support.confirm();
+        response.try_into()
+    }
+
+    /// Submits a command without a session, and never retries it after a lost response.
+    ///
+    /// # Errors
+    /// If [`ClientError::outcome_unknown`] returns `true`, the command may have been applied, or may be applied later.
+    /// After any other error, the command was not applied and will not be.
+    pub async fn submit_at_most_once(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
+        let (client, command) = (self.open_client()?, command.into());
+        let call = self.call(Repeat::Once, client.config().deadline);
+        client.ask(call, || self.request(&command)).await?.try_into()
+    }
+
+    fn request(&self, command: &Bytes) -> SubmitRequest {
+        SubmitRequest { group: self.name().to_owned(), command: command.clone(), ..SubmitRequest::default() }
+    }
+
+    fn call(&self, repeat: Repeat, deadline: Duration) -> Call<'_> {
+        Call { deadline, retries_entry_full: true, ..self.client.at_leader(self.name(), repeat) }
+    }
+}

@@ -1,0 +1,40 @@
+//! Keeps idempotency keys away from nodes before release 0.3.0, which ignore them and would apply every retry.
+
+use crate::{ClientError, attempt::Attempt, failed::Failed};
+use quorate_proto::v1::consumers_server::SERVICE_NAME;
+use std::{
+    error::Error,
+    sync::atomic::{AtomicBool, Ordering},
+};
+use tonic::Code;
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
+
+/// Whether the cluster has accepted a key. It is then finalized, so no node can run an earlier release again.
+#[derive(Debug, Default)]
+pub(crate) struct KeySupport(AtomicBool);
+
+impl KeySupport {
+    pub(crate) fn confirm(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Fails if the node lacks the `Consumers` service, which was released together with keys. A health check reveals that
+/// without requiring a role.
+pub(crate) async fn check(attempt: &Attempt) -> Result<(), Failed> {
+    let request = HealthCheckRequest { service: SERVICE_NAME.to_owned() };
+    match HealthClient::new(attempt.channel()).check(request).await {
+        Err(status) if status.code() == Code::NotFound => {
+            Err(Failed::Told(ClientError::unsupported(attempt.address(), "idempotency keys")))
+        }
+        Err(status) if status.source().is_some() || status.code() == Code::Unavailable => {
+            Err(Failed::Unsent(ClientError::of_grpc(attempt.address(), &status)))
+        }
+        // A proxy may not route health checks at all.
+        Ok(_) | Err(_) => Ok(()),
+    }
+}

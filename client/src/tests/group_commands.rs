@@ -1,0 +1,68 @@
+//! Shared sessions. The conformance suite in `tests/clients` covers the rules that all client libraries follow.
+
+use super::{
+    sessions::answers,
+    support::{FakeNode, GROUP, applied, client, soon, told},
+};
+use crate::reason;
+use futures::future::try_join_all;
+use quorate_proto::v1::{CloseSessionResponse, OpenSessionResponse, SessionId};
+use tonic::Code;
+
+/// A node whose sessions have the numbers 1, 2 and so on, and a window of four commands.
+async fn node() -> FakeNode {
+    let (node, mut number) = (FakeNode::start().await, 0);
+    node.open_session.answers(move |_| {
+        number += 1;
+        Ok(OpenSessionResponse {
+            session: Some(SessionId { term: 1, number }),
+            timeout_ms: 60_000,
+            commands_max: 4,
+        })
+    });
+    node.close_session.answers(|_| Ok(CloseSessionResponse {}));
+    node
+}
+
+#[tokio::test]
+async fn all_handles_share_one_session_and_renew_it_once() {
+    let node = node().await;
+    node.submit.answers(|(request, _)| match request.ticket.and_then(|ticket| ticket.session) {
+        Some(SessionId { number: 2, .. }) => Ok(applied(1, "")),
+        _ => Err(told(Code::NotFound, reason::SESSION_EXPIRED, &[])),
+    });
+    let client = client([&node]);
+    let submit = async |_| client.clone().group(GROUP).submit("x").await;
+    soon("all replies", try_join_all((0..50).map(submit))).await.expect("applied");
+    client.close().await;
+    assert_eq!(submit(0).await.expect_err("closed").message, "the client is closed");
+    assert_eq!((node.open_session.calls(), node.close_session.calls()), (2, 1));
+}
+
+#[tokio::test]
+async fn a_command_that_blocks_a_full_session_is_renumbered_unless_it_may_have_been_applied() {
+    for (first, expected) in [(reason::OVERLOADED, [1, 1, 1, 1, 2]), (reason::OUTCOME_UNKNOWN, [1; 5])] {
+        let node = node().await;
+        let tickets = answers(&node, move |call| match call {
+            1 => Err(told(Code::Unavailable, first, &[])),
+            2..=4 => Err(told(Code::ResourceExhausted, reason::SESSION_WINDOW_FULL, &[])),
+            _ => Ok(applied(1, "")),
+        });
+        client([&node]).group(GROUP).submit("x").await.expect("applied");
+        let tickets = tickets.lock().expect("no panic");
+        let sent: Vec<_> = tickets.iter().map(|ticket| (ticket.sequence, ticket.answered_below)).collect();
+        assert_eq!(sent, expected.map(|sequence| (sequence, sequence)), "{first}");
+    }
+}
+
+#[tokio::test]
+async fn an_empty_key_and_a_malformed_token_are_not_sent() {
+    let node = node().await;
+    let client = client([&node]);
+    let error = client.group(GROUP).submit_with_key("", "x").await.expect_err("no key");
+    assert_eq!(error.reason, reason::INVALID_ARGUMENT);
+    client.set_token_source(|| "two\nlines".to_owned());
+    let error = client.group(GROUP).submit_at_most_once("x").await.expect_err("no token");
+    assert_eq!((&*error.reason, &*error.message), (reason::INVALID_ARGUMENT, "the token is malformed"));
+    assert_eq!(node.submit.calls(), 0);
+}

@@ -1,0 +1,171 @@
+//! Joins successive `Watch` calls into one stream.
+
+use super::{
+    WatchItem,
+    call::{EventId, WatchCall},
+};
+use crate::{Client, ClientError, reason, seldom::seldom};
+use futures::{Stream, stream};
+use quorate_proto::v1::{WatchRequest, WatchStarted, watch_request::Start, watch_response::Message};
+use quorate_types::Backoff;
+use std::{mem, time::Duration};
+use tokio::{task::JoinSet, time::sleep};
+
+/// When a watch continues after its call has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Resume {
+    /// Only to present a new token, on the same node.
+    ForNewToken,
+    /// After every transient failure, on the next node.
+    Anywhere { idle_timeout: Duration, gives_up: bool },
+}
+
+pub(super) enum Step {
+    Item(WatchItem),
+    /// A new call has started.
+    Resumed(WatchStarted),
+}
+
+impl Step {
+    /// The cursor after this step, if the step sets one.
+    pub(super) fn cursor(&self) -> Option<&str> {
+        match self {
+            Self::Item(WatchItem::Event(event)) => Some(&event.cursor),
+            Self::Item(WatchItem::Progress(cursor)) | Self::Resumed(WatchStarted { cursor, .. }) => {
+                Some(cursor)
+            }
+            Self::Item(WatchItem::Gap(_)) => None,
+        }
+    }
+}
+
+pub(super) struct Reader {
+    client: Client,
+    request: WatchRequest,
+    resume: Resume,
+    call: WatchCall,
+    /// Empty if the node sends no cursors.
+    cursor: String,
+    last_event: Option<EventId>,
+    /// Events may have been lost between two calls, and the node will not report it.
+    has_gap: bool,
+    backoff: Backoff,
+}
+
+impl Reader {
+    pub(super) async fn open(
+        client: &Client,
+        request: WatchRequest,
+        resume: Resume,
+    ) -> Result<(Box<Self>, WatchStarted), ClientError> {
+        let call = seldom(|| WatchCall::anywhere(client, &request, None)).await?;
+        if request.start.is_some() && !call.has_cursors() {
+            return Err(ClientError::unsupported(&call.address, "starting points for watches"));
+        }
+        let started = call.started.clone();
+        let reader = Self {
+            client: client.clone(),
+            request,
+            resume,
+            call,
+            cursor: started.cursor.clone(),
+            last_event: None,
+            has_gap: false,
+            backoff: Backoff::new(client.config().backoff_min, client.config().backoff_max),
+        };
+        Ok((Box::new(reader), started))
+    }
+
+    /// The stream ends after its first error.
+    pub(super) fn steps(self: Box<Self>) -> impl Stream<Item = Result<Step, ClientError>> {
+        stream::try_unfold(self, |mut reader| async move {
+            let step = reader.step().await?;
+            if let Some(cursor) = step.cursor() {
+                cursor.clone_into(&mut reader.cursor);
+            }
+            Ok(Some((step, reader)))
+        })
+    }
+
+    async fn step(&mut self) -> Result<Step, ClientError> {
+        if mem::take(&mut self.has_gap) {
+            return Ok(Step::Item(WatchItem::Gap(0)));
+        }
+        let idle_timeout = match self.resume {
+            Resume::ForNewToken => None,
+            Resume::Anywhere { idle_timeout, .. } => Some(idle_timeout),
+        };
+        let item = match self.call.message(idle_timeout).await.map(|response| response.message) {
+            Ok(Some(Message::Event(event))) => {
+                self.last_event = Some(EventId::next(self.last_event, &event));
+                WatchItem::Event(event)
+            }
+            Ok(Some(Message::Progress(progress))) => WatchItem::Progress(progress.cursor),
+            // Every new call can begin with a gap, so a gap does not reset the backoff.
+            Ok(Some(Message::Missed(missed))) => return Ok(Step::Item(WatchItem::Gap(missed.count))),
+            Ok(Some(Message::Started(_)) | None) => {
+                return Err(ClientError::unexpected(
+                    "the node sent a watch message that this client version does not recognize",
+                ));
+            }
+            Err(error) => {
+                Box::pin(self.recover(error)).await?;
+                return Ok(Step::Resumed(self.call.started.clone()));
+            }
+        };
+        self.backoff.reset();
+        Ok(Step::Item(item))
+    }
+
+    /// Replaces the failed call, or returns the error that ends the watch.
+    async fn recover(&mut self, error: ClientError) -> Result<(), ClientError> {
+        let fails_over = self.resume != Resume::ForNewToken;
+        if !(error.reason == reason::TOKEN_INVALID || fails_over && error.is_transient()) {
+            return Err(error);
+        }
+        tracing::debug!(group = self.request.group, %error, "resuming the watch");
+        let has_cursor = fails_over && !self.cursor.is_empty();
+        self.request.start = has_cursor.then(|| Start::After(self.cursor.clone()));
+        let after = self.last_event.filter(|_| !has_cursor);
+        self.call = if fails_over { self.fail_over(after).await? } else { self.reopen(after).await? };
+        // Without cursors, nothing shows whether the node resumed: release 0.1.0 also ignores the event ID.
+        let is_unconfirmed = fails_over && !self.call.has_cursors();
+        self.has_gap = is_unconfirmed || (!has_cursor && after.is_none());
+        Ok(())
+    }
+
+    async fn fail_over(&mut self, after: Option<EventId>) -> Result<WatchCall, ClientError> {
+        let gives_up = matches!(self.resume, Resume::Anywhere { gives_up: true, .. });
+        loop {
+            sleep(self.backoff.wait()).await;
+            match self.reopen(after).await {
+                Err(error) if error.is_transient() && !gives_up => {
+                    tracing::warn!(group = self.request.group, %error, "failed to resume the watch; retrying");
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Runs in a task, because the deadline also elapses while the application does not poll the stream.
+    async fn reopen(&mut self, after: Option<EventId>) -> Result<WatchCall, ClientError> {
+        let (client, request) = (self.client.clone(), self.request.clone());
+        let (address, resume) = (self.call.address.clone(), self.resume);
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            match resume {
+                Resume::ForNewToken => {
+                    client
+                        .call_at(&address, |attempt| WatchCall::start(attempt, request.clone(), after))
+                        .await
+                }
+                Resume::Anywhere { .. } => {
+                    WatchCall::anywhere(&client.starting_after(&address), &request, after).await
+                }
+            }
+        });
+        let result = task.join_next().await.and_then(Result::ok);
+        result
+            .ok_or_else(|| ClientError::unreachable(&self.call.address, "the client's runtime has stopped"))?
+    }
+}

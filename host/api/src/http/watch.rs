@@ -1,0 +1,143 @@
+//! A group's events as server-sent events.
+
+use super::{
+    Http,
+    answer::Answer,
+    caller::Caller,
+    events::{comes_back, event, last_seen, streamed},
+    leaders::Repeat,
+    methods::METHODS,
+    query_string,
+    raw::Callee,
+    refused::Refused,
+};
+use crate::{ApiError, validate, watch::LAST_EVENT_ID};
+use bytes::Bytes;
+use prost::Message as _;
+use quorate_proto::v1::{self, watch_request::Start, watch_response::Message};
+use quorate_runtime::{EventId, WatchCursor};
+use quorate_types::{Level, Position};
+use tonic::{
+    Request,
+    codegen::http::{request::Parts, uri::PathAndQuery},
+};
+
+const BEGUN: &str = ": the watch has begun\n\n";
+
+/// The request that a query string describes.
+pub(super) fn request(group: String, parts: &Parts) -> Result<v1::WatchRequest, ApiError> {
+    let mut request = v1::WatchRequest { group, ..Default::default() };
+    let mut starts = Vec::new();
+    for (name, value) in query_string(parts) {
+        match name.as_str() {
+            "topic" => request.topics.push(value),
+            "progress" => request.progress = validate::parse("progress", &value)?,
+            "after" => starts.push(Start::After(value)),
+            "after_index" => starts.push(Start::AfterIndex(validate::parse("after_index", &value)?)),
+            "from_oldest" => starts
+                .extend(validate::parse::<bool>("from_oldest", &value)?.then_some(Start::FromOldest(true))),
+            "consumer" => starts.push(Start::Consumer(value)),
+            _ => {
+                let why = "the supported parameters are `topic`, which can be repeated, `after`, `after_index`, \
+                    `from_oldest`, `consumer` and `progress`";
+                return Err(validate::invalid("the query string", why));
+            }
+        }
+    }
+    request.start = starts.pop();
+    if !starts.is_empty() {
+        let why = "give at most one of `after`, `after_index`, `from_oldest` and `consumer`";
+        return Err(validate::invalid("the query string", why));
+    }
+    Ok(request)
+}
+
+/// Renders the messages of one watch.
+struct Renderer {
+    /// The last event ID. A node of an earlier release sends no cursors, so they are derived from this.
+    previous: Option<EventId>,
+    /// Whether the client reconnects by itself and has no ID yet. Without one, it would not notice a gap.
+    needs_first_id: bool,
+    has_progress: bool,
+    /// Whether all nodes accept event IDs with a time.
+    has_times: bool,
+}
+
+impl Renderer {
+    fn render(&mut self, message: Message) -> String {
+        match message {
+            Message::Started(mut started) => {
+                let id = self.normalize(&mut started.cursor);
+                if self.has_progress {
+                    event("started", Some(id), &METHODS.json("quorate.v1.WatchStarted", &started))
+                } else if self.needs_first_id {
+                    format!("id: {id}\n{BEGUN}")
+                } else {
+                    BEGUN.to_owned()
+                }
+            }
+            Message::Event(mut emitted) => {
+                let v1::Position { index, ordinal, time_ms } = emitted.position.unwrap_or_default();
+                self.previous = Some(EventId::next(self.previous, Position { index, ordinal, time_ms }));
+                let id = self.normalize(&mut emitted.cursor);
+                event("message", Some(id), &METHODS.json("quorate.v1.Event", &emitted))
+            }
+            Message::Missed(missed) => {
+                // The count starts over if a lagging replica repeats the last command.
+                self.previous = None;
+                event("missed", None, &METHODS.json("quorate.v1.EventsMissed", &missed))
+            }
+            Message::Progress(mut progress) => {
+                let id = self.normalize(&mut progress.cursor);
+                event("progress", Some(id), &METHODS.json("quorate.v1.WatchProgress", &progress))
+            }
+        }
+    }
+
+    /// Makes `cursor` one that every node of the cluster accepts, and returns a copy.
+    fn normalize(&self, cursor: &mut String) -> String {
+        if cursor.is_empty() {
+            *cursor = self.previous.unwrap_or_default().to_string();
+        }
+        if !self.has_times
+            && let Ok(id) = cursor.parse::<EventId>()
+        {
+            *cursor = EventId { time_ms: None, ..id }.to_string();
+        }
+        cursor.clone()
+    }
+}
+
+impl Http {
+    pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
+        let caller = Caller::of(parts, &self.node.config, None)?;
+        let mut request = request(group, parts)?;
+        let header = last_seen(&parts.headers, |id| id.parse::<WatchCursor>().ok())?;
+        if let (Some(last), Some(start)) = (header, &mut request.start) {
+            // An `EventSource` reconnects with its original URL.
+            *start = Start::After(last.to_string());
+        }
+        let last = match &request.start {
+            Some(Start::After(cursor)) => Some(validate::parse("after", cursor)?),
+            _ => header,
+        };
+        let watch = |callee: Callee, mut request: Request<Bytes>| {
+            // A node of an earlier release reads only the metadata.
+            if let Some(id) = last.and_then(|last| last.to_string().parse().ok()) {
+                request.metadata_mut().insert(LAST_EVENT_ID, id);
+            }
+            callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
+        };
+        let messages = self.follow(&caller, Repeat::Harmless, request.encode_to_vec().into(), watch).await?;
+        let mut renderer = Renderer {
+            previous: if let Some(WatchCursor::Live(id)) = last { Some(id) } else { None },
+            needs_first_id: comes_back(parts) && header.is_none(),
+            has_progress: request.progress,
+            has_times: self.node.nodes.level() >= Level::SAFEGUARDS,
+        };
+        Ok(streamed(messages, move |bytes| {
+            let message = v1::WatchResponse::decode(bytes)?.message;
+            Ok(message.map_or_else(|| BEGUN.to_owned(), |message| renderer.render(message)))
+        }))
+    }
+}

@@ -1,0 +1,67 @@
+//! Filters the events of a group without retention, and assigns their cursors.
+
+use super::{EventId, GroupEvent, Topics, WatchMessage};
+use std::mem;
+
+/// The position of one watcher in the events that a replica applies.
+#[derive(Debug)]
+pub struct LiveReader {
+    topics: Topics,
+    cursor: EventId,
+    /// The ID from which the next event counts on; none after a gap, when a lagging replica may repeat a command.
+    previous: Option<EventId>,
+    /// Whether the next event may not be the first of its command.
+    has_overflowed: bool,
+}
+
+impl LiveReader {
+    /// Starts after `last`, or with the next event. Also returns the first messages.
+    ///
+    /// `recent` has the events since that point, or is none if some may be missing.
+    #[must_use]
+    pub fn start(
+        topics: Topics,
+        last: Option<EventId>,
+        recent: Option<Vec<GroupEvent>>,
+    ) -> (Self, Vec<WatchMessage>) {
+        let mut reader =
+            Self { topics, cursor: last.unwrap_or_default(), previous: last, has_overflowed: false };
+        let mut first = vec![WatchMessage::Started { cursor: reader.cursor.to_string(), retained: false }];
+        match recent {
+            Some(events) => first.extend(events.into_iter().filter_map(|event| reader.event(event))),
+            None => first.push(reader.gap()),
+        }
+        (reader, first)
+    }
+
+    /// The ID of the last event that the watcher received. Before the first, it matches no event.
+    #[must_use]
+    pub fn cursor(&self) -> EventId {
+        self.cursor
+    }
+
+    /// The message for the replica's next event, if its topic matches.
+    pub fn event(&mut self, event: GroupEvent) -> Option<WatchMessage> {
+        if mem::take(&mut self.has_overflowed) {
+            // The true count is unknown. Resuming from a count that is too low would repeat events; this one gives a gap.
+            self.previous = Some(EventId { count: u32::MAX, ..EventId::next(None, event.position) });
+        }
+        self.topics.matches(&event.topic).then(|| {
+            self.cursor = EventId::next(self.previous, event.position);
+            self.previous = Some(self.cursor);
+            WatchMessage::Event { event, cursor: self.cursor.to_string() }
+        })
+    }
+
+    /// The message for a gap of unknown size between two commands.
+    pub fn gap(&mut self) -> WatchMessage {
+        self.previous = None;
+        WatchMessage::Missed { count: 0 }
+    }
+
+    /// The message for `count` events that left the replica's buffer before the watcher read them.
+    pub fn overflow(&mut self, count: u64) -> WatchMessage {
+        self.has_overflowed = true;
+        WatchMessage::Missed { count }
+    }
+}

@@ -1,0 +1,130 @@
+//! Reads retained events in bounded pages. Catching up and following are the same loop.
+
+use super::{GroupEvent, Topics, WatchMessage, WatchSpec};
+use quorate_replica::ports::{AppliedPoint, EventStream, RetainedEvent, RetentionRefusal};
+use quorate_types::Cursor;
+use std::{mem, time::Duration};
+
+/// The most events that one page examines, including those of other topics.
+pub(super) const PAGE_EVENTS_MAX: u32 = 256;
+/// A page ends with the event that reaches this size.
+const PAGE_BYTES_MAX: usize = 256 * 1024;
+/// While the group applies commands, a watcher reduces its backlog by at most one page per pause.
+pub(super) const BACKLOG_PAUSE: Duration = Duration::from_millis(4);
+/// The most new events that are read without a pause. More count as backlog.
+const BURST_EVENTS_MAX: u64 = 8_192;
+
+/// The position of one watcher in a group's retained events. It holds no events, so a slow watcher pins no memory.
+#[derive(Clone, Debug)]
+pub struct RetainedReader {
+    cursor: Cursor,
+    topics: Topics,
+    is_strict: bool,
+    /// The number of the newest event at the previous page.
+    newest: u64,
+    /// The applied index at the previous page of backlog.
+    applied: u64,
+    /// Events that may be read without a pause. Each new event adds one, so pauses never make a backlog grow.
+    allowance: u64,
+}
+
+/// The result of one read.
+#[derive(Debug)]
+pub struct EventPage {
+    /// The matching events, or a gap.
+    pub messages: Vec<WatchMessage>,
+    /// The number of events examined.
+    pub scanned: u32,
+    /// Whether the topic filter skipped the last of them, so that no message has the reader's cursor.
+    pub ends_with_skip: bool,
+    pub next: NextPage,
+}
+
+/// When to read the next page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextPage {
+    /// When the stream changes: the reader has caught up.
+    OnChange,
+    /// At once, to keep up with new events.
+    Now,
+    /// After a pause and at background priority, because commands take precedence over a backlog.
+    Backlog { pause: Duration },
+}
+
+impl RetainedReader {
+    pub(super) fn new(spec: &WatchSpec, cursor: Cursor, stream: &EventStream, applied: u64) -> Self {
+        let (topics, is_strict) = (spec.topics.clone(), spec.is_strict);
+        Self { cursor, topics, is_strict, newest: stream.newest().number, applied, allowance: 0 }
+    }
+
+    /// See [`WatchSpec::is_strict`].
+    #[must_use]
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
+    }
+
+    /// The position up to which all matching events were returned.
+    #[must_use]
+    pub fn cursor(&self) -> Cursor {
+        self.cursor
+    }
+
+    /// Reads the next page from the newest state of the replica on which the watch was opened.
+    ///
+    /// # Errors
+    /// `EventsGone` if retention was disabled, or if unread events were removed and the watch is strict.
+    pub fn read(&mut self, point: &AppliedPoint) -> Result<EventPage, RetentionRefusal> {
+        let stream = point.tables.events.as_ref().ok_or(RetentionRefusal::EventsGone)?;
+        // The cursor was valid here. It becomes unknown only if retention is disabled and enabled again.
+        let Ok(events) = stream.after(self.cursor) else {
+            return if self.is_strict {
+                Err(RetentionRefusal::EventsGone)
+            } else {
+                Ok(self.skip_to(stream.newest()))
+            };
+        };
+        let (mut messages, mut scanned, mut bytes, mut ends_with_skip) = (Vec::new(), 0, 0, false);
+        for RetainedEvent { cursor, position, topic, payload } in events {
+            self.cursor = cursor;
+            scanned += 1;
+            ends_with_skip = !self.topics.matches(&topic);
+            if !ends_with_skip {
+                bytes += topic.len() + payload.len();
+                let event = GroupEvent { position, topic, payload };
+                messages.push(WatchMessage::Event { event, cursor: cursor.to_string() });
+            }
+            if scanned == PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX {
+                break;
+            }
+        }
+        let next = self.pace(scanned, stream.newest().number, point.index);
+        Ok(EventPage { messages, scanned, ends_with_skip, next })
+    }
+
+    /// Unlike the oldest event, the newest always ends a command, and clients count event IDs from a command's start.
+    fn skip_to(&mut self, newest: Cursor) -> EventPage {
+        let count = if newest.stream == self.cursor.stream {
+            newest.number.saturating_sub(self.cursor.number)
+        } else {
+            0
+        };
+        (self.cursor, self.newest) = (newest, newest.number);
+        let messages = vec![WatchMessage::Missed { count }];
+        EventPage { messages, scanned: 0, ends_with_skip: false, next: NextPage::OnChange }
+    }
+
+    fn pace(&mut self, scanned: u32, newest: u64, applied: u64) -> NextPage {
+        let added = newest.saturating_sub(mem::replace(&mut self.newest, newest));
+        self.allowance = (self.allowance + added).min(BURST_EVENTS_MAX);
+        if self.cursor.number == newest {
+            self.allowance = 0;
+            NextPage::OnChange
+        } else if let Some(rest) = self.allowance.checked_sub(scanned.into()) {
+            self.allowance = rest;
+            NextPage::Now
+        } else {
+            let is_busy = mem::replace(&mut self.applied, applied) != applied;
+            NextPage::Backlog { pause: if is_busy { BACKLOG_PAUSE } else { Duration::ZERO } }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+use super::{
+    retained::{BACKLOG_PAUSE, PAGE_EVENTS_MAX},
+    *,
+};
+use bytes::Bytes;
+use quorate_consensus::{Command, EntryBody};
+use quorate_replica::{
+    in_memory::InMemoryReplica,
+    ports::{AppliedPoint, GroupLimits, RetentionRefusal},
+};
+use quorate_replica_testing::NativePlugin;
+use quorate_types::{MachineKind, PluginDigest, Position};
+use std::time::Duration;
+
+const RETENTION_MS: u64 = 1_000;
+const PAGE: usize = PAGE_EVENTS_MAX as usize;
+
+fn replica(event_retention_ms: u64) -> InMemoryReplica {
+    let limits = GroupLimits { event_retention_ms, ..GroupLimits::default() };
+    InMemoryReplica::open(
+        Arc::new(NativePlugin::new(MachineKind::Store)),
+        PluginDigest::of(b"plugin"),
+        limits,
+    )
+    .unwrap()
+}
+
+/// Applies one entry with a command for each topic, and returns the new state.
+fn emit(replica: &mut InMemoryReplica, time_ms: u64, topics: &[&str]) -> Arc<AppliedPoint> {
+    let commands = topics.iter().map(|topic| Command::new(format!("emit {topic} 1"))).collect();
+    replica.append(EntryBody::Commands { time_ms, commands }).unwrap();
+    replica.replica.applied_point()
+}
+
+fn spec(start: WatchStart) -> WatchSpec {
+    WatchSpec { start, is_strict: true, ..WatchSpec::default() }
+}
+
+fn open(spec: &WatchSpec, point: &AppliedPoint) -> (RetainedReader, Vec<WatchMessage>) {
+    match spec.open(point, true) {
+        Ok(Opening::Retained { reader, first }) => (reader, first),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn read_topics(reader: &mut RetainedReader, point: &AppliedPoint) -> Vec<String> {
+    let topic = |message| match message {
+        WatchMessage::Event { event, .. } => event.topic,
+        other => panic!("{other:?}"),
+    };
+    reader.read(point).unwrap().messages.into_iter().map(topic).collect()
+}
+
+#[test]
+fn a_replica_that_may_lag_confirms_before_it_refuses() {
+    let mut replica = replica(RETENTION_MS);
+    let before_retention = replica.replica.applied_point();
+    let (behind, current) = (emit(&mut replica, 1, &["a"]), emit(&mut replica, 2, &["b"]));
+    let newest = WatchCursor::Retained(current.tables.events.as_ref().unwrap().newest());
+    for spec in [WatchStart::After(newest), WatchStart::AfterIndex(current.index)].map(spec) {
+        assert!(matches!(spec.open(&before_retention, false), Ok(Opening::Confirm)));
+        assert!(matches!(spec.open(&behind, false), Ok(Opening::Confirm)));
+        assert_eq!(spec.open(&behind, true).unwrap_err(), RetentionRefusal::CursorUnknown);
+        assert!(matches!(spec.open(&current, false), Ok(Opening::Retained { .. })));
+    }
+}
+
+#[test]
+fn only_a_strict_watch_needs_a_quorum_to_start() {
+    let resume = WatchStart::After(WatchCursor::Live(EventId::default()));
+    for (retention_ms, start) in [(0, WatchStart::Now), (0, resume), (RETENTION_MS, WatchStart::Now)] {
+        let point = emit(&mut replica(retention_ms), 1, &["a"]);
+        for is_strict in [false, true] {
+            let opening = WatchSpec { is_strict, ..spec(start.clone()) }.open(&point, false);
+            assert_eq!(matches!(opening, Ok(Opening::Confirm)), is_strict, "{start:?}");
+        }
+    }
+}
+
+#[test]
+fn an_event_id_resumes_exactly_or_reports_a_gap() {
+    let point = emit(&mut replica(RETENTION_MS), 7, &["a", "b", "c"]);
+    let resume = |id: &str| open(&spec(WatchStart::After(id.parse().unwrap())), &point);
+    let (mut reader, first) = resume(&format!("{}.1.1.7", point.index));
+    assert_eq!(first.len(), 1);
+    assert_eq!(read_topics(&mut reader, &point), ["c"]);
+    for cursor in ["0.0.0".to_owned(), format!("{}.1.1.8", point.index), format!("{}.1.2", point.index)] {
+        let (mut reader, first) = resume(&cursor);
+        assert_eq!(
+            first,
+            [WatchMessage::Started { cursor, retained: true }, WatchMessage::Missed { count: 0 }]
+        );
+        assert!(read_topics(&mut reader, &point).is_empty());
+    }
+}
+
+#[test]
+fn a_reader_continues_across_a_snapshot_and_fails_when_unread_events_expire() {
+    let (mut leader, mut follower) = (replica(RETENTION_MS), replica(RETENTION_MS));
+    emit(&mut leader, 1, &["a"]);
+    let (mut reader, _) = open(&spec(WatchStart::Now), &emit(&mut follower, 1, &["a"]));
+    let mut slow = reader.clone();
+    emit(&mut leader, 2, &["b", "c"]);
+    leader.write_snapshot().unwrap();
+    follower.install_newest(&leader.disk.snapshots).unwrap();
+    assert_eq!(read_topics(&mut reader, follower.replica.applied()), ["b", "c"]);
+
+    let expired = emit(&mut leader, 2 * RETENTION_MS, &["d"]);
+    assert_eq!(read_topics(&mut reader, &expired), ["d"]);
+    assert_eq!(slow.read(&expired).unwrap_err(), RetentionRefusal::EventsGone);
+}
+
+#[test]
+fn a_backlog_is_paced_only_while_commands_run_and_never_grows() {
+    let mut replica = replica(RETENTION_MS);
+    let point = emit(&mut replica, 1, &["a"; 3 * PAGE]);
+    let topics = Topics::from_iter(["other".to_owned()]);
+    let (mut reader, _) = open(&WatchSpec { topics, ..spec(WatchStart::Oldest) }, &point);
+    let page = reader.read(&point).unwrap();
+    assert_eq!((page.scanned, page.messages.len(), page.ends_with_skip), (PAGE_EVENTS_MAX, 0, true));
+    assert_eq!(page.next, NextPage::Backlog { pause: Duration::ZERO });
+
+    let point = emit(&mut replica, 2, &["a"; 2 * PAGE]);
+    for next in [NextPage::Now, NextPage::Now, NextPage::Backlog { pause: BACKLOG_PAUSE }, NextPage::OnChange]
+    {
+        assert_eq!(reader.read(&point).unwrap().next, next);
+    }
+}
+
+#[test]
+fn resuming_after_an_overflow_within_a_command_repeats_nothing() {
+    let event = |index| GroupEvent {
+        position: Position { index, ordinal: 0, time_ms: 1 },
+        topic: String::new(),
+        payload: Bytes::new(),
+    };
+    let mut recent = RecentEvents::default();
+    recent.push(&[event(5), event(5), event(5)]);
+    recent.push(&[event(6)]);
+    let (mut reader, _) = LiveReader::start(Topics::default(), None, Some(Vec::new()));
+    reader.overflow(2);
+    reader.event(event(5));
+    assert_eq!(recent.after(reader.cursor(), |_| true), None);
+    reader.event(event(6));
+    assert_eq!(recent.after(reader.cursor(), |_| true), Some(Vec::new()));
+}
+
+#[test]
+fn a_client_of_an_earlier_release_continues_after_expired_events() {
+    let mut replica = replica(RETENTION_MS);
+    let (mut slow, _) = open(&WatchSpec::default(), &emit(&mut replica, 1, &["a"]));
+    let start = WatchStart::After(WatchCursor::Retained(slow.cursor()));
+    emit(&mut replica, 2, &["b"]);
+    let expired = emit(&mut replica, 2 * RETENTION_MS, &["c"]);
+    assert_eq!(slow.read(&expired).unwrap().messages, [WatchMessage::Missed { count: 2 }]);
+    let (mut resumed, first) = open(&WatchSpec { start, ..WatchSpec::default() }, &expired);
+    assert_eq!(first[1..], [WatchMessage::Missed { count: 0 }]);
+    let point = emit(&mut replica, 2 * RETENTION_MS, &["d"]);
+    assert_eq!([read_topics(&mut slow, &point), read_topics(&mut resumed, &point)], [["d"], ["d"]]);
+}

@@ -1,0 +1,163 @@
+//! The changes that one entry makes to sessions, retained events and idempotency keys.
+
+use super::Task;
+use crate::ports::{
+    AppliedPoint, Call, EntryId, EventStream, GroupLimits, Kept, OpenPage, Outcome, RetentionAnswer,
+    RetentionRefusal, SessionAnswer, TableRows, Tables, Turn,
+};
+use bytes::Bytes;
+use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand};
+use quorate_types::{GroupId, Position};
+
+/// Applies one entry to the tables of its point, and collects the changed rows.
+pub(crate) struct EntryTables {
+    entry: EntryId,
+    rows: TableRows,
+    page: OpenPage,
+    /// The free space in the event stream, not counting `page`.
+    free_bytes: u64,
+}
+
+impl EntryTables {
+    /// Expires sessions and keys, and starts or ends event retention as `limits` require.
+    pub(crate) fn begin(group: GroupId, limits: &GroupLimits, point: &mut AppliedPoint) -> Self {
+        let mut this = Self::begin_reconfiguration(group, limits, point);
+        point.tables.sessions.expire(point.time_ms, &mut this.rows);
+        point.tables.keys.expire(point.time_ms, &mut this.rows);
+        this
+    }
+
+    /// Only starts or ends event retention. Expiring sessions here would change the results of existing logs.
+    pub(crate) fn begin_reconfiguration(
+        group: GroupId,
+        limits: &GroupLimits,
+        point: &mut AppliedPoint,
+    ) -> Self {
+        let entry = EntryId { group, term: point.term, index: point.index, time_ms: point.time_ms };
+        let (events, mut rows) = (&mut point.tables.events, TableRows::default());
+        let mut free_bytes = u64::MAX;
+        if limits.event_retention_ms > 0 {
+            free_bytes =
+                events.get_or_insert_with(|| EventStream::start(entry, &mut rows)).free_bytes(limits);
+        } else if let Some(events) = events.take() {
+            events.discard(&mut rows);
+        }
+        Self { entry, rows, page: OpenPage::default(), free_bytes }
+    }
+
+    /// Whether the next call may emit events. Its events may exceed the limit, so that any command fits eventually.
+    pub(super) fn may_emit(&self) -> bool {
+        self.page.bytes() < self.free_bytes
+    }
+
+    /// The result of a task that does not reach the plugin; none if the plugin is to run it.
+    pub(super) fn answer(&mut self, tables: &mut Tables, limits: &GroupLimits, task: &Task) -> Option<Call> {
+        let repeat = |kept: Kept| Call { repeats: Some(kept.position), ..Call::of(kept.outcome()) };
+        let time_ms = self.entry.time_ms;
+        match task {
+            Task::Command(_) | Task::Timer(_) => None,
+            Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
+            Task::Once(ticket, command) => {
+                match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
+                    Turn::Apply => None,
+                    Turn::Repeat(kept) => Some(repeat(kept)),
+                    Turn::Refused(refusal) => {
+                        Some(Call::of(Outcome::Session(SessionAnswer::Refused(refusal))))
+                    }
+                }
+            }
+            Task::Keyed(command) => match tables.keys.begin(command, time_ms, limits, &mut self.rows) {
+                Ok(kept) => kept.map(repeat),
+                Err(refusal) => Some(Call::of(refusal.into())),
+            },
+        }
+    }
+
+    fn manage(&mut self, tables: &mut Tables, limits: &GroupLimits, command: &Command) -> Option<Outcome> {
+        let (EntryId { term, time_ms, .. }, rows) = (self.entry, &mut self.rows);
+        Some(match command {
+            Command::OpenSession { timeout_ms, scope } => {
+                let term = term.wrapping_add(u64::from(*scope) << u32::BITS);
+                Outcome::Session(tables.sessions.open((term, time_ms), *timeout_ms, limits, rows))
+            }
+            Command::KeepSession { session, answered_below } => {
+                Outcome::Session(tables.sessions.keep(*session, *answered_below, time_ms, rows))
+            }
+            Command::CloseSession { session } => Outcome::Session(tables.sessions.close(*session, rows)),
+            Command::Consumer(command) => Outcome::Retention(self.change_consumer(tables, limits, command)),
+            Command::Apply { .. } | Command::ApplyKeyed(_) => return None,
+        })
+    }
+
+    fn change_consumer(
+        &mut self,
+        tables: &mut Tables,
+        limits: &GroupLimits,
+        command: &ConsumerCommand,
+    ) -> RetentionAnswer {
+        let Some(events) = &mut tables.events else {
+            return match command.change {
+                ConsumerChange::Delete => RetentionAnswer::Unchanged,
+                _ => RetentionAnswer::Refused(RetentionRefusal::NotRetained),
+            };
+        };
+        // A new consumer starts after the events of earlier commands in this entry.
+        events.append(self.entry, &mut self.page, &mut self.rows);
+        let answer = events.change_consumer(command, &mut self.rows);
+        self.free_bytes = events.free_bytes(limits);
+        answer.unwrap_or_else(RetentionAnswer::Refused)
+    }
+
+    /// Records the outcome and the events of a call into the plugin.
+    pub(super) fn record(
+        &mut self,
+        tables: &mut Tables,
+        limits: &GroupLimits,
+        task: &Task,
+        position: Position,
+        call: &Call,
+    ) {
+        match task {
+            Task::Once(ticket, command) => {
+                if let Some(kept) = Kept::of(position, fingerprint(command), &call.outcome) {
+                    tables.sessions.answered(ticket, kept, &mut self.rows);
+                }
+            }
+            Task::Keyed(command) => {
+                tables.keys.record(command, position, &call.outcome, limits, &mut self.rows);
+            }
+            Task::Command(_) | Task::Host(_) | Task::Timer(_) => {}
+        }
+        let Some(events) = &mut tables.events else { return };
+        for event in &call.events {
+            self.page.push(position.ordinal, event);
+            if self.page.is_complete(limits) {
+                events.append(self.entry, &mut self.page, &mut self.rows);
+                self.free_bytes = events.free_bytes(limits);
+            }
+        }
+    }
+
+    /// Ends the entry, and returns the rows that changed.
+    pub(crate) fn finish(mut self, tables: &mut Tables, limits: &GroupLimits) -> TableRows {
+        if let Some(events) = &mut tables.events {
+            events.append(self.entry, &mut self.page, &mut self.rows);
+            events.trim(self.entry.time_ms, limits, &mut self.rows);
+        }
+        self.rows
+    }
+}
+
+/// Replaces a call by `STREAM_FULL` if it emitted events that the stream cannot take. The caller undoes its changes.
+pub(crate) fn refuse_events(call: Call, may_emit: bool, limits: &GroupLimits) -> Call {
+    if may_emit || call.events.is_empty() {
+        return call;
+    }
+    let refusal = RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max };
+    Call { fuel: call.fuel, logs: call.logs, ..Call::of(refusal.into()) }
+}
+
+/// Detects a client that mistakenly gives two commands the same sequence number.
+fn fingerprint(command: &Bytes) -> u32 {
+    crc32c::crc32c(command)
+}

@@ -1,0 +1,86 @@
+//! Pages: consecutive events of one log entry, which are stored and removed together.
+
+use crate::ports::{
+    Event, GroupLimits,
+    tables::{put_part, take_part},
+};
+use bytes::{Buf, BufMut, Bytes};
+use prost::Message;
+
+/// The approximate memory that a page needs in addition to its events. Replicas must agree on it.
+const PAGE_OVERHEAD_BYTES: u64 = 160;
+/// The size at which a page is closed. A reader skips at most this much to find its cursor.
+const PAGE_BYTES: u64 = 16 << 10;
+/// Under a small size limit, pages are smaller, so that removing one leaves most events in place.
+const PAGES_MIN: u64 = 4;
+/// The ordinal and the two lengths.
+const EVENT_FRAME_BYTES: usize = 12;
+
+/// A page, in memory and as the value of its row.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Page {
+    #[prost(uint64, tag = "1")]
+    pub(super) index: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) time_ms: u64,
+    /// The stamp in the cursors of its events.
+    #[prost(fixed64, tag = "3")]
+    pub(super) stamp: u64,
+    /// The total size of all earlier pages, including removed ones.
+    #[prost(uint64, tag = "4")]
+    pub(super) offset: u64,
+    /// The number of events, at least 1.
+    #[prost(uint64, tag = "5")]
+    pub(super) count: u64,
+    /// For each event: the command's ordinal (u32, little-endian), then the topic and the payload with their lengths.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub(super) events: Bytes,
+}
+
+impl Page {
+    /// The offset of the next page.
+    pub(super) fn end(&self) -> u64 {
+        self.offset + PAGE_OVERHEAD_BYTES + self.events.len() as u64
+    }
+
+    /// Whether it has `count` events, and was closed in time.
+    pub(super) fn is_valid(&self) -> bool {
+        (1..).zip(self.events()).last().is_some_and(|(count, (_, topic, payload)): (u64, _)| {
+            let before_last = self.events.len() - (EVENT_FRAME_BYTES + topic.len() + payload.len());
+            count == self.count && (before_last as u64) < PAGE_BYTES
+        })
+    }
+
+    /// The ordinal, topic and payload of each event.
+    pub(super) fn events(&self) -> impl Iterator<Item = (u32, Bytes, Bytes)> + use<> {
+        let mut rest = self.events.clone();
+        std::iter::from_fn(move || {
+            Some((rest.try_get_u32_le().ok()?, take_part(&mut rest)?, take_part(&mut rest)?))
+        })
+    }
+}
+
+/// The events of the current entry that are not yet in a page.
+#[derive(Default)]
+pub(crate) struct OpenPage {
+    pub(super) count: u64,
+    pub(super) events: Vec<u8>,
+}
+
+impl OpenPage {
+    pub(crate) fn push(&mut self, ordinal: u32, event: &Event) {
+        self.count += 1;
+        self.events.put_u32_le(ordinal);
+        put_part(&mut self.events, event.topic.as_bytes());
+        put_part(&mut self.events, &event.payload);
+    }
+
+    pub(crate) fn is_complete(&self, limits: &GroupLimits) -> bool {
+        self.bytes() >= PAGE_BYTES.min(limits.event_retention_bytes_max / PAGES_MIN)
+    }
+
+    /// The size that the page will have; 0 without events.
+    pub(crate) fn bytes(&self) -> u64 {
+        if self.count == 0 { 0 } else { PAGE_OVERHEAD_BYTES + self.events.len() as u64 }
+    }
+}

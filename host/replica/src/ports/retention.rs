@@ -1,0 +1,67 @@
+//! The host's answers to commands that involve retained events, consumers or idempotency keys.
+
+/// The result of a command that left the plugin's state unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RetentionAnswer {
+    /// The consumer was created, advanced or deleted.
+    Changed,
+    /// The consumer was already in the requested state.
+    Unchanged,
+    /// The command had no effect.
+    Refused(RetentionRefusal),
+}
+
+/// The reason for refusing a command or a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RetentionRefusal {
+    /// `EVENTS_NOT_RETAINED`.
+    #[error("the group does not retain events")]
+    NotRetained,
+    /// `EVENTS_GONE`.
+    #[error("events after this position are no longer retained")]
+    EventsGone,
+    /// `CURSOR_UNKNOWN`.
+    #[error("this position is not in the group's history")]
+    CursorUnknown,
+    /// `CONSUMER_NOT_FOUND`.
+    #[error("the group has no such consumer")]
+    ConsumerNotFound,
+    /// `CONSUMERS_FULL`.
+    #[error("the group has reached its limit of {} consumers", super::CONSUMERS_MAX)]
+    ConsumersFull,
+    /// `STREAM_FULL`.
+    #[error(
+        "the command emits events, and unacknowledged events have reached the limit of {bytes_max} bytes"
+    )]
+    StreamFull { bytes_max: u64 },
+    /// `IDEMPOTENCY_KEY_REUSED`.
+    #[error("this idempotency key was already used for a different command")]
+    KeyReused,
+    /// `IDEMPOTENCY_KEYS_FULL`.
+    #[error("the group cannot retain more than its {keys} idempotency keys, which use {bytes} bytes")]
+    KeysFull { keys: u64, bytes: u64 },
+}
+
+impl RetentionAnswer {
+    /// The stable code that digests contain.
+    pub(crate) fn code(self) -> u8 {
+        match self {
+            Self::Changed => 1,
+            Self::Unchanged => 2,
+            Self::Refused(RetentionRefusal::NotRetained) => 3,
+            Self::Refused(RetentionRefusal::EventsGone) => 4,
+            Self::Refused(RetentionRefusal::CursorUnknown) => 5,
+            Self::Refused(RetentionRefusal::ConsumerNotFound) => 6,
+            Self::Refused(RetentionRefusal::ConsumersFull) => 7,
+            Self::Refused(RetentionRefusal::StreamFull { .. }) => 8,
+            Self::Refused(RetentionRefusal::KeyReused) => 9,
+            Self::Refused(RetentionRefusal::KeysFull { .. }) => 10,
+        }
+    }
+}
+
+impl From<RetentionRefusal> for super::Outcome {
+    fn from(refusal: RetentionRefusal) -> Self {
+        Self::Retention(RetentionAnswer::Refused(refusal))
+    }
+}

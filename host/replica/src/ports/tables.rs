@@ -1,0 +1,240 @@
+//! The replicated state that the host keeps next to the plugin's state, and its stored form.
+//!
+//! All tables share one sorted set of rows. A store machine writes the changed rows with each entry, and a snapshot
+//! contains all of them:
+//!
+//! ```text
+//! row   key length (u32), key, value length (u32), value; lengths are little-endian
+//! key   for sessions: see `sessions::rows`
+//!       otherwise: eight zero bytes, with which no session ID starts; a `RowKind`; and a suffix
+//! ```
+
+use super::{EventStream, GroupLimits, HostFault, IdempotencyKeys, Sessions};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::collections::BTreeMap;
+
+const PREFIX: [u8; 8] = [0; 8];
+/// Above the highest limits of events and keys together. The group's own limits may have been lowered since.
+const IMPORTED_BYTES_MAX: u64 = 1 << 30;
+
+/// A group's sessions, retained events and idempotency keys. Clones share their contents, so they are cheap, and a
+/// reader never blocks the replica.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tables {
+    pub sessions: Sessions,
+    /// None if the group does not retain events.
+    pub events: Option<EventStream>,
+    pub keys: IdempotencyKeys,
+}
+
+/// The rows that one entry sets, or removes (`None`).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableRows(pub(super) BTreeMap<Bytes, Option<Bytes>>);
+
+/// The kinds of row other than those of sessions, in the order in which they must be loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RowKind {
+    StreamStart = 1,
+    EventPage = 2,
+    Consumer = 3,
+    IdempotencyKey = 4,
+}
+
+impl RowKind {
+    pub(super) fn key(self, suffix: &[u8]) -> Bytes {
+        [&PREFIX[..], &[self as u8], suffix].concat().into()
+    }
+
+    fn split(key: &[u8]) -> Option<(Self, &[u8])> {
+        let (tag, suffix) = key.strip_prefix(&PREFIX)?.split_first()?;
+        let all = [Self::StreamStart, Self::EventPage, Self::Consumer, Self::IdempotencyKey];
+        Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
+    }
+}
+
+pub(super) fn damaged(cause: impl std::fmt::Display) -> HostFault {
+    HostFault::because(format!("a group's sessions, events or idempotency keys are damaged: {cause}"))
+}
+
+impl FromIterator<(Bytes, Option<Bytes>)> for TableRows {
+    fn from_iter<Rows: IntoIterator<Item = (Bytes, Option<Bytes>)>>(rows: Rows) -> Self {
+        Self(rows.into_iter().collect())
+    }
+}
+
+impl TableRows {
+    /// Whether no row changes.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The keys in order, each with its new value.
+    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
+        self.0.iter().map(|(key, value)| (key, value.as_ref()))
+    }
+
+    /// Whether the row holds the outcome or the events of a call.
+    pub(crate) fn is_output(key: &[u8]) -> bool {
+        match RowKind::split(key) {
+            Some((kind, _)) => matches!(kind, RowKind::EventPage | RowKind::IdempotencyKey),
+            None => Self::is_reply(key),
+        }
+    }
+
+    pub(super) fn set(&mut self, (key, value): (Bytes, Bytes)) {
+        self.0.insert(key, Some(value));
+    }
+
+    pub(super) fn remove(&mut self, key: Bytes) {
+        self.0.insert(key, None);
+    }
+}
+
+impl From<Sessions> for Tables {
+    fn from(sessions: Sessions) -> Self {
+        Self { sessions, ..Self::default() }
+    }
+}
+
+impl Tables {
+    /// The size of the retained events and idempotency keys, in bytes.
+    #[must_use]
+    pub fn retained_bytes(&self) -> u64 {
+        self.events.as_ref().map_or(0, EventStream::bytes) + self.keys.bytes()
+    }
+
+    /// Whether a log entry with this timestamp would remove expired events or keys.
+    #[must_use]
+    pub fn has_expired(&self, time_ms: u64, limits: &GroupLimits) -> bool {
+        let of_events = self.events.as_ref().and_then(|events| events.next_expiry_ms(limits));
+        of_events.into_iter().chain(self.keys.next_expiry_ms()).any(|expiry_ms| expiry_ms < time_ms)
+    }
+
+    /// The part that is encoded with an applied point: everything except the rows.
+    #[must_use]
+    pub fn without_rows(&self) -> Self {
+        self.sessions.without_rows().into()
+    }
+
+    /// All rows, sorted by key.
+    #[must_use]
+    pub fn rows(&self) -> Vec<(Bytes, Bytes)> {
+        self.iter_rows().collect()
+    }
+
+    fn iter_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.events.iter().flat_map(EventStream::rows).chain(self.keys.rows()).chain(self.sessions.rows())
+    }
+
+    /// Replaces the contents with `rows`, which are sorted by key.
+    ///
+    /// # Errors
+    /// If a row is damaged, or inconsistent with the others.
+    pub fn load<Part: AsRef<[u8]>>(
+        &mut self,
+        rows: impl IntoIterator<Item = (Part, Part)>,
+    ) -> Result<(), HostFault> {
+        *self = self.without_rows();
+        rows.into_iter().try_for_each(|(key, value)| self.load_row(key.as_ref(), value.as_ref()))
+    }
+
+    fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
+        match (RowKind::split(key), &mut self.events) {
+            (None, _) => self.sessions.load_row(key, value),
+            (Some((RowKind::IdempotencyKey, suffix)), _) => self.keys.load_row(suffix, value),
+            (Some((RowKind::StreamStart, [])), events @ None) => {
+                *events = Some(EventStream::load_start(value)?);
+                Ok(())
+            }
+            (Some((RowKind::EventPage, suffix)), Some(events)) => events.load_page(suffix, value),
+            (Some((RowKind::Consumer, suffix)), Some(events)) => events.load_consumer(suffix, value),
+            _ => Err(damaged("the rows of the event stream are out of order")),
+        }
+    }
+
+    /// All rows, concatenated.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut bytes = BytesMut::new();
+        for part in self.iter_rows().flat_map(|(key, value)| [key, value]) {
+            put_part(&mut bytes, &part);
+        }
+        bytes.freeze()
+    }
+
+    /// Replaces the contents with the output of [`encode`](Self::encode).
+    ///
+    /// # Errors
+    /// If the bytes are damaged.
+    pub fn decode(&mut self, bytes: Bytes) -> Result<(), HostFault> {
+        self.decode_checked(bytes, |_| Ok(()))
+    }
+
+    /// Calls `check` after each row, because small rows need several times their size in memory.
+    fn decode_checked(
+        &mut self,
+        mut bytes: Bytes,
+        check: fn(&Self) -> Result<(), HostFault>,
+    ) -> Result<(), HostFault> {
+        *self = self.without_rows();
+        while bytes.has_remaining() {
+            let row = take_part(&mut bytes).zip(take_part(&mut bytes));
+            let (key, value) = row.ok_or_else(|| damaged("unexpected end of data"))?;
+            self.load_row(&key, &value)?;
+            check(self)?;
+        }
+        Ok(())
+    }
+
+    /// Encodes the events and keys for [`import`](Self::import) into a new group. Empty if there are none.
+    #[must_use]
+    pub fn export(&self, with_consumers: bool) -> Bytes {
+        let events = self
+            .events
+            .clone()
+            .map(|events| if with_consumers { events } else { events.without_consumers() });
+        Self { sessions: Sessions::default(), events, keys: self.keys.clone() }.encode()
+    }
+
+    /// Decodes the untrusted output of [`export`](Self::export), for a group whose log starts after `index`.
+    ///
+    /// # Errors
+    /// If the bytes are damaged, contain sessions, or contain events that such a group cannot have.
+    pub fn import(bytes: Bytes, index: u64, limits: &GroupLimits) -> Result<Self, HostFault> {
+        let mut tables = Self::default();
+        tables.decode_checked(bytes, |tables| {
+            if !tables.sessions.is_empty() {
+                return Err(HostFault::because("sessions cannot be imported"));
+            }
+            if tables.retained_bytes() > IMPORTED_BYTES_MAX {
+                return Err(HostFault::because(format!(
+                    "the events and keys exceed {IMPORTED_BYTES_MAX} bytes"
+                )));
+            }
+            Ok(())
+        })?;
+        if let Some(events) = &mut tables.events {
+            if limits.event_retention_ms == 0 {
+                return Err(HostFault::because(
+                    "the state has retained events, but `event_retention_ms` is 0",
+                ));
+            }
+            events.restart_indexes(index)?;
+        }
+        Ok(tables)
+    }
+}
+
+/// Appends a byte string with its length.
+pub(super) fn put_part(bytes: &mut impl BufMut, part: &[u8]) {
+    // Group limits keep every part far below 4 GiB.
+    bytes.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
+    bytes.put_slice(part);
+}
+
+/// Removes the output of [`put_part`] from the front; none if it is truncated.
+pub(super) fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
+    let length = usize::try_from(bytes.try_get_u32_le().ok()?).ok()?;
+    (length <= bytes.remaining()).then(|| bytes.split_to(length))
+}

@@ -1,0 +1,67 @@
+//! Idempotency keys.
+
+use super::{
+    activation::is_the_same_everywhere,
+    harness::{BOTH, Host, text, trap_kind},
+};
+use crate::{
+    Command, EntryBody, KeyedCommand,
+    ports::{Outcome, RetentionAnswer, RetentionRefusal},
+};
+use quorate_types::MachineKind;
+
+fn keyed(key: &str, command: &'static str) -> Command {
+    Command::keyed(command, key.parse().unwrap())
+}
+
+#[test]
+fn a_repeat_gets_the_first_outcome_of_any_kind() {
+    for kind in BOTH {
+        let mut host = Host::new(kind);
+        let commands = [keyed("1", "add a 1"), keyed("2", "reject"), keyed("3", "trap")];
+        let first = host.append(EntryBody::commands(5, commands.clone()));
+        host.restart();
+        let again = host.append(EntryBody::commands(6, commands)).commands;
+        assert!(again.iter().all(|call| call.repeats.map(|position| position.index) == Some(first.index)));
+        assert_eq!(text(&again[0]), "1");
+        assert_eq!(again[1].outcome, first.commands[1].outcome);
+        assert_eq!(trap_kind(&again[2]), trap_kind(&first.commands[2]));
+        assert_eq!(host.apply_at(7, keyed("1", "add a 2")).outcome, RetentionRefusal::KeyReused.into());
+        // The trap rebuilds a memory machine, which must skip the repeated and the refused command.
+        assert_eq!(text(&host.apply(&["trap", "add a 0"])[1]), "1");
+        is_the_same_everywhere(&mut host);
+    }
+}
+
+#[test]
+fn a_full_table_refuses_new_keys_until_old_ones_expire() {
+    for limit in ["idempotency_keys_max", "idempotency_bytes_max"] {
+        let mut host =
+            Host::with_limits(MachineKind::Store, &[(limit, 1), ("idempotency_retention_ms", 2_000)]);
+        host.apply_at(100, keyed("1", "add a 1"));
+        host.set_limits(&[("idempotency_retention_ms", 1_000)]);
+        let refused = host.apply_at(2_100, keyed("2", "add a 1")).outcome;
+        assert!(matches!(
+            refused,
+            Outcome::Retention(RetentionAnswer::Refused(RetentionRefusal::KeysFull { .. }))
+        ));
+        assert_eq!(text(&host.apply_at(2_100, keyed("1", "add a 1"))), "1");
+        assert_eq!(text(&host.apply_at(2_101, keyed("2", "add a 1"))), "2");
+        assert_eq!(text(&host.apply_at(3_102, keyed("2", "add a 5"))), "7");
+        assert_eq!(host.replica.applied().tables.keys.count(), 1);
+        is_the_same_everywhere(&mut host);
+    }
+}
+
+#[test]
+fn each_routing_key_has_its_own_keys() {
+    let mut host = Host::new(MachineKind::Store);
+    for (routing_key, key, sum) in [("", "ab", "1"), ("a", "b", "2"), ("a", "ab", "3"), ("a", "b", "2")] {
+        let command = KeyedCommand {
+            bytes: "add a 1".into(),
+            key: key.parse().unwrap(),
+            routing_key: routing_key.into(),
+        };
+        assert_eq!(text(&host.apply_at(5, Command::ApplyKeyed(Box::new(command)))), sum);
+    }
+}

@@ -1,0 +1,185 @@
+//! Opens watches on this node's replicas, and produces their messages. `quorate_node::watching` makes the decisions.
+
+mod live;
+mod retained;
+
+use crate::{Deadline, RequestError, replicas::EventReceiver, requests::Requests};
+use live::LiveSource;
+use quorate_node::watching::{
+    EventId, GroupEvent, LiveReader, Opening, WatchCursor, WatchMessage, WatchSpec, WatchStart,
+};
+use quorate_transport::Background;
+use quorate_types::{GroupId, Level};
+use retained::RetainedSource;
+use std::{mem, sync::Arc, time::Duration};
+use tokio::time::{Instant, timeout_at};
+
+/// A watcher that asked for progress receives a message at least this often.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Progress past filtered events is reported at most this often, so that a filter still saves traffic.
+const SKIP_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Opens watches.
+pub struct Watches {
+    pub(crate) requests: Arc<Requests>,
+    pub(crate) background: Arc<Background>,
+}
+
+/// An open watch.
+pub struct Watch {
+    source: Source,
+    /// The opening messages, until they are returned.
+    first: Vec<WatchMessage>,
+    has_progress: bool,
+}
+
+enum Source {
+    Live(LiveSource),
+    Retained(RetainedSource),
+}
+
+impl Watches {
+    /// Opens a watch. Whenever it has caught up, it lets new events accumulate for `gathering`.
+    ///
+    /// # Errors
+    /// If this node holds no working replica, replication to it has stalled, the starting point is not available, or
+    /// no quorum confirms it in time.
+    pub async fn open(
+        &self,
+        group: GroupId,
+        spec: &WatchSpec,
+        gathering: Duration,
+        deadline: Deadline,
+    ) -> Result<Watch, RequestError> {
+        let (requests, router) = (&self.requests, &self.requests.router);
+        if spec.start.needs_retention() {
+            // This precedes any redirect, because a node of an earlier release would ignore the starting point.
+            requests.require_finalized(Level::RETENTION, "reading retained events", deadline).await?;
+        }
+        // Subscribing before reading the state ensures that no change goes unnoticed.
+        let changes = requests.begin_watch(group, |replica| replica.events.stream_changes())?;
+        let (mut is_current, mut _recording) = (false, None);
+        loop {
+            let replica = router.replica(group)?.shared.clone();
+            let point = replica.point();
+            let opening = spec.open(&point, is_current);
+            // A replica that was reopened meanwhile is not the one that was confirmed.
+            changes.has_changed().map_err(|_| watch_ended(group))?;
+            match opening.map_err(|refusal| router.retention_refused(group, refusal))? {
+                Opening::Confirm => {}
+                Opening::Live { last } => return self.open_live(group, spec, last, gathering),
+                Opening::Retained { reader, mut first } => {
+                    let mut source =
+                        RetainedSource::new(&replica, reader, changes, gathering, self.background.clone());
+                    // In a newer state, the oldest events may already be gone.
+                    first.append(&mut source.read(&point)?);
+                    return Ok(Watch {
+                        source: Source::Retained(source),
+                        first,
+                        has_progress: spec.progress,
+                    });
+                }
+            }
+            if point.tables.events.is_none() && matches!(spec.start, WatchStart::After(WatchCursor::Live(_)))
+            {
+                // A watched replica records its recent events, so the watch can resume once it has caught up.
+                _recording = replica.events.subscribe();
+            }
+            drop((replica, point));
+            requests.barrier(group, deadline).await?;
+            is_current = true;
+        }
+    }
+
+    fn open_live(
+        &self,
+        group: GroupId,
+        spec: &WatchSpec,
+        last: Option<EventId>,
+        gathering: Duration,
+    ) -> Result<Watch, RequestError> {
+        let (recent, events) = match last {
+            Some(last) => {
+                let is_wanted = |event: &GroupEvent| spec.topics.matches(&event.topic);
+                let since =
+                    self.requests.begin_watch(group, |replica| replica.events.since(last, is_wanted))?;
+                (since.recent, since.next)
+            }
+            None => (Some(Vec::new()), self.requests.watch(group)?),
+        };
+        Ok(Watch::live(group, spec, last, recent, events.gathering(gathering)))
+    }
+}
+
+impl Watch {
+    /// A watch without retention. It sends the `recent` events after `last`, or else a gap, and then `events`.
+    #[must_use]
+    pub fn live(
+        group: GroupId,
+        spec: &WatchSpec,
+        last: Option<EventId>,
+        recent: Option<Vec<GroupEvent>>,
+        events: EventReceiver,
+    ) -> Self {
+        let (reader, first) = LiveReader::start(spec.topics.clone(), last, recent);
+        Self {
+            source: Source::Live(LiveSource { group, reader, events }),
+            first,
+            has_progress: spec.progress,
+        }
+    }
+
+    /// Waits for the next messages, and returns a bounded number of them. This method is cancellation safe.
+    ///
+    /// # Errors
+    /// If the replica stopped serving watches, or unread events are no longer retained. The watch is then over.
+    pub async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+        let silent_since = Instant::now();
+        let mut messages = mem::take(&mut self.first);
+        while messages.is_empty() {
+            let due = silent_since + self.source.progress_interval();
+            messages = if !self.has_progress {
+                self.source.next().await?
+            } else if Instant::now() < due
+                && let Ok(next) = timeout_at(due, self.source.next()).await
+            {
+                next?
+            } else {
+                vec![WatchMessage::Progress { cursor: self.source.report_cursor() }]
+            };
+        }
+        Ok(messages)
+    }
+}
+
+impl Source {
+    /// The next messages; empty if the topic filter skipped all events that were read.
+    async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+        match self {
+            Self::Live(source) => source.next().await,
+            Self::Retained(source) => source.next().await,
+        }
+    }
+
+    fn progress_interval(&self) -> Duration {
+        match self {
+            Self::Retained(source) if source.has_skipped() => SKIP_PROGRESS_INTERVAL,
+            Self::Retained(_) | Self::Live(_) => KEEP_ALIVE_INTERVAL,
+        }
+    }
+
+    fn report_cursor(&mut self) -> String {
+        match self {
+            Self::Live(source) => source.reader.cursor().to_string(),
+            Self::Retained(source) => source.report_cursor().to_string(),
+        }
+    }
+}
+
+/// The error that ends a watch when its replica delivers no more events.
+#[must_use]
+pub fn watch_ended(group: GroupId) -> RequestError {
+    let why =
+        "the group was deleted or replaced, or its replica on this node was closed or has lost its leader";
+    RequestError::GroupNotReady { group, why: why.to_owned() }
+}

@@ -1,0 +1,83 @@
+//! Commands that use an idempotency key or change a consumer.
+
+use super::{EntryError, command::damaged};
+use crate::log::v1::{self as wire, consumer_command::Change};
+use bytes::Bytes;
+use quorate_types::{ConsumerName, Cursor, IdempotencyKey};
+
+/// A command for the plugin that is applied once while the group retains its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyedCommand {
+    /// The payload.
+    pub bytes: Bytes,
+    /// The caller's key.
+    pub key: IdempotencyKey,
+    /// The part of the state that the key's record is stored under. Empty for the whole group.
+    pub routing_key: Bytes,
+}
+
+/// A change of one consumer. The plugin is not called.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerCommand {
+    /// The consumer.
+    pub name: ConsumerName,
+    /// The change.
+    pub change: ConsumerChange,
+}
+
+/// The operations on a consumer. Each is idempotent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsumerChange {
+    /// Creates the consumer, unless it exists.
+    Create {
+        /// Whether it starts with the oldest retained event, instead of after the newest.
+        from_oldest: bool,
+    },
+    /// Advances the consumer to a cursor.
+    Acknowledge(Cursor),
+    /// Deletes the consumer, if it exists.
+    Delete,
+}
+
+impl From<&KeyedCommand> for wire::KeyedCommand {
+    fn from(KeyedCommand { bytes, key, routing_key }: &KeyedCommand) -> Self {
+        Self { key: key.to_string(), routing_key: routing_key.clone(), command: bytes.clone() }
+    }
+}
+
+impl TryFrom<wire::KeyedCommand> for KeyedCommand {
+    type Error = EntryError;
+
+    fn try_from(message: wire::KeyedCommand) -> Result<Self, EntryError> {
+        let key = message.key.parse().map_err(|_| damaged("invalid idempotency key"))?;
+        Ok(Self { bytes: message.command, key, routing_key: message.routing_key })
+    }
+}
+
+impl From<&ConsumerCommand> for wire::ConsumerCommand {
+    fn from(command: &ConsumerCommand) -> Self {
+        let change = match command.change {
+            ConsumerChange::Create { from_oldest } => Change::Create(wire::CreateConsumer { from_oldest }),
+            ConsumerChange::Acknowledge(Cursor { stream, number, stamp }) => {
+                Change::Acknowledge(wire::Cursor { stream, number, stamp })
+            }
+            ConsumerChange::Delete => Change::Delete(wire::DeleteConsumer {}),
+        };
+        Self { name: command.name.to_string(), change: Some(change) }
+    }
+}
+
+impl TryFrom<wire::ConsumerCommand> for ConsumerCommand {
+    type Error = EntryError;
+
+    fn try_from(message: wire::ConsumerCommand) -> Result<Self, EntryError> {
+        let change = match message.change.ok_or_else(|| damaged("unknown consumer operation"))? {
+            Change::Create(wire::CreateConsumer { from_oldest }) => ConsumerChange::Create { from_oldest },
+            Change::Acknowledge(wire::Cursor { stream, number, stamp }) => {
+                ConsumerChange::Acknowledge(Cursor { stream, number, stamp })
+            }
+            Change::Delete(_) => ConsumerChange::Delete,
+        };
+        Ok(Self { name: message.name.parse().map_err(|_| damaged("invalid consumer name"))?, change })
+    }
+}

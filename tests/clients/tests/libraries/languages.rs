@@ -1,0 +1,53 @@
+//! The drivers and quickstarts that are installed.
+
+use futures::future::join_all;
+use quorate_client_conformance::Driver;
+use quorate_end_to_end::say_skipped;
+use std::{env, sync::Arc};
+use tokio::{process::Command, sync::RwLock};
+
+const DRIVERS: [&str; 6] = ["rust", "python", "python_asyncio", "typescript", "go", "java"];
+
+/// Tests with drivers share this lock. The quickstarts hold it exclusively, because they use the default timeout, which a
+/// cold JVM can exceed if it competes with the other tests.
+pub(crate) static CPU: RwLock<()> = RwLock::const_new(());
+
+/// The path of an example of this crate, relative to the test binary in `deps/`.
+fn rust_example(kind: &str) -> String {
+    let test = env::current_exe().expect("the test binary has a path");
+    let example = test.with_file_name(format!("../examples/quorate-rust-{kind}"));
+    assert!(example.exists(), "run `cargo build -p {} --examples` first", env!("CARGO_PKG_NAME"));
+    example.display().to_string()
+}
+
+/// The command in `QUORATE_KIND_NAME`. Reports the program as skipped if there is none.
+fn command(kind: &str, name: &str) -> Option<Command> {
+    let variable = format!("QUORATE_{kind}_{name}").to_uppercase();
+    let words: Vec<String> = match env::var(&variable) {
+        Ok(json) => serde_json::from_str(&json)
+            .unwrap_or_else(|error| panic!("{variable} must be a JSON array of strings: {error}")),
+        Err(_) if name == "rust" => vec![rust_example(kind)],
+        Err(_) => Vec::new(),
+    };
+    let Some((program, arguments)) = words.split_first() else {
+        say_skipped(&format!("the {name} client's {kind}"), &format!("{variable} names no program"));
+        return None;
+    };
+    let mut command = Command::new(program);
+    command.args(arguments).kill_on_drop(true);
+    // A developer's own cluster settings must not reach the library.
+    command.env_remove("QUORATE_SERVER").env_remove("QUORATE_TOKEN").env_remove("QUORATE_AUTHORITIES");
+    Some(command)
+}
+
+pub(crate) fn quickstart(name: &str) -> Option<Command> {
+    command("quickstart", name)
+}
+
+pub(crate) async fn driver(name: &'static str) -> Option<Arc<Driver>> {
+    Some(Driver::start(name, command("driver", name)?).await)
+}
+
+pub(crate) async fn drivers() -> Vec<Arc<Driver>> {
+    join_all(DRIVERS.map(driver)).await.into_iter().flatten().collect()
+}

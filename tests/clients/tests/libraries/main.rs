@@ -1,0 +1,9 @@
+//! The conformance tests. `README.md` describes how to run them.
+
+mod failover;
+mod languages;
+mod quickstarts;
+mod runner;
+mod scenarios;
+mod secured;
+mod stalls;

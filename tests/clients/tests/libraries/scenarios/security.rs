@@ -1,0 +1,159 @@
+//! Tokens and TLS.
+
+use super::{retries::Kind, routing::SHORT_TIMEOUT_MS};
+use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use quorate_client_conformance::{
+    CALL_TIMEOUT, Client,
+    scripted::{Action::*, Method, Step::Abort, event, started},
+};
+use quorate_proto::reason::*;
+use quorate_tls::Authority;
+use serde_json::json;
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
+use tempfile::NamedTempFile;
+
+const TOKEN: &str = "secret-one";
+const LOOPBACK: &str = "127.0.0.1";
+const OTHER_NAME: &str = "other.invalid";
+
+pub(super) fn all() -> Vec<Scenario> {
+    scenarios![
+        every_call_carries_the_token: PerTransport,
+        a_revoked_token_is_replaced: PerTransport,
+        an_invalid_token_is_retried_once_and_never_shown: PerTransport,
+        a_malformed_token_is_neither_sent_nor_shown: Once,
+        a_watch_survives_several_token_rotations: Once,
+        tls_works_with_a_private_ca: PerTransport,
+        nothing_is_sent_to_an_unverified_node: Once,
+        a_named_leader_is_verified: With("grpc"),
+    ]
+}
+
+async fn every_call_carries_the_token(context: &Context) {
+    // A token that was read from a file usually ends with a newline.
+    let client = context.client_with(json!({"token": format!("{TOKEN}\r\n")})).await;
+    client.submit("a").await.is("reply a");
+    client.query("a").await.is("reply a");
+    client.watch(json!({})).await.stop().await;
+    context.close().await;
+    for call in context.nodes.log() {
+        assert_eq!(call.authorization, format!("Bearer {TOKEN}"), "{call:?}");
+    }
+}
+
+async fn a_revoked_token_is_replaced(context: &Context) {
+    let client = context.client_with(json!({"token": TOKEN})).await;
+    client.submit("a").await.is("reply a");
+    // If only the operation fails, the client itself must replace the `Batch` stream that has the old token.
+    for (token, refusal) in [("secret-two", FailStream(TOKEN_INVALID)), ("secret-three", Fail(TOKEN_INVALID))]
+    {
+        context.nodes.on(Method::Submit, move |call| {
+            if call.authorization.ends_with(token) { Succeed } else { refusal.clone() }
+        });
+        client.set_token(token).await;
+        Kind::AtMostOnce.send(&client).await.is("reply a");
+    }
+}
+
+async fn an_invalid_token_is_retried_once_and_never_shown(context: &Context) {
+    let (nodes, client) = (&context.nodes, context.client_with(json!({"token": TOKEN})).await);
+    for method in [Method::Submit, Method::Watch] {
+        nodes.script(method, [FailStream(TOKEN_INVALID), FailStream(TOKEN_INVALID), Succeed]);
+        let response = if method == Method::Submit {
+            client.submit("a").await
+        } else {
+            client.try_watch(json!({})).await
+        };
+        let error = response.is("error TOKEN_INVALID");
+        assert!(!error["message"].to_string().contains(TOKEN), "{error}");
+        assert_eq!(nodes.calls(method).len(), 2);
+    }
+}
+
+async fn a_malformed_token_is_neither_sent_nor_shown(context: &Context) {
+    let client = context.client_with(json!({"token": format!("{TOKEN}\nsecond line")})).await;
+    let start = Instant::now();
+    let error = Kind::AtMostOnce.send(&client).await.is("error");
+    assert!(start.elapsed() < CALL_TIMEOUT / 2, "a malformed token was retried");
+    assert!(
+        ["message", "cause", "remedy"].iter().all(|field| !error[field].to_string().contains(TOKEN)),
+        "{error}"
+    );
+    assert!(context.nodes.log().is_empty());
+}
+
+async fn a_watch_survives_several_token_rotations(context: &Context) {
+    let streams = [
+        vec![started("s"), event(1, "a"), Abort(TOKEN_INVALID)],
+        vec![started("a"), event(2, "b"), Abort(TOKEN_INVALID)],
+        vec![started("b"), event(3, "c")],
+    ];
+    context.nodes.script(Method::Watch, streams.map(Stream));
+    let watch = context.client_with(json!({"token": TOKEN})).await.watch(json!({})).await;
+    watch.yields(&["event a", "event b", "event c"]).await;
+    watch.stop().await;
+}
+
+/// A private CA and its PEM file.
+struct Ca {
+    authority: Authority,
+    file: NamedTempFile,
+}
+
+impl Ca {
+    fn new() -> Self {
+        let (authority, root) = Authority::create("conformance").expect("a CA");
+        let file = NamedTempFile::new().expect("a temporary file");
+        // As an editor on Windows saves it.
+        fs::write(&file, format!("\u{feff}{}", root.certificate.replace('\n', "\r\n")))
+            .expect("a writable file");
+        Self { authority, file }
+    }
+
+    fn certify(&self, context: &Context, node: usize, name: &str) {
+        let identity = self.authority.certify(vec![name.to_owned()], Duration::from_secs(3_600));
+        context.nodes.offer_tls(node, &identity.expect("a certificate"));
+    }
+
+    /// A client that knows one node and trusts this CA.
+    async fn client(&self, context: &Context, node: usize) -> Client {
+        let address = &context.nodes.addresses()[node];
+        context
+            .client_with(json!({"addresses": [address], "ca_file": self.file.path(), "token": TOKEN}))
+            .await
+    }
+}
+
+async fn tls_works_with_a_private_ca(context: &Context) {
+    let ca = Ca::new();
+    ca.certify(context, 0, LOOPBACK);
+    let client = ca.client(context, 0).await;
+    client.submit("a").await.is("reply a");
+    client.watch(json!({})).await.stop().await;
+}
+
+async fn nothing_is_sent_to_an_unverified_node(context: &Context) {
+    // Node 0 has the wrong CA, node 1 the wrong name, and node 2 no TLS.
+    let ca = &Ca::new();
+    Ca::new().certify(context, 0, LOOPBACK);
+    ca.certify(context, 1, OTHER_NAME);
+    let submit = |node| async move {
+        let client = ca.client(context, node).await;
+        client.submit_with("a", json!({"timeout_ms": 2 * SHORT_TIMEOUT_MS})).await.is("error");
+    };
+    tokio::join!(submit(0), submit(1), submit(2));
+    assert!(context.nodes.log().is_empty());
+}
+
+async fn a_named_leader_is_verified(context: &Context) {
+    let (nodes, ca) = (&context.nodes, Ca::new());
+    for (node, name) in [LOOPBACK, OTHER_NAME, LOOPBACK].into_iter().enumerate() {
+        ca.certify(context, node, name);
+    }
+    nodes.script(Method::Submit, [Redirect(1), Redirect(2), Succeed]);
+    Kind::AtMostOnce.send(&ca.client(context, 0).await).await.is("reply a");
+    assert_eq!(nodes.log().iter().map(|call| call.node).collect::<Vec<_>>(), [0, 0, 2]);
+}

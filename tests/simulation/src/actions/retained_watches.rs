@@ -1,0 +1,231 @@
+//! Watchers of retained events. They follow a name across replicas, recoveries, restores and re-created groups.
+
+use crate::{
+    checks::{Invariant, Place},
+    cluster::Simulation,
+};
+use quorate_node::watching::{
+    NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
+};
+use quorate_replica::ports::{AppliedPoint, RetentionRefusal};
+use quorate_types::{ConsumerName, Cursor, GroupId, GroupName, NodeId};
+use std::collections::BTreeMap;
+
+/// The share of steps in which a connection breaks.
+const BREAKS_PER_MILLE: u64 = 250;
+/// The share of connections for which a watcher chooses a new starting point.
+const RESTARTS_PER_MILLE: u64 = 200;
+/// The share of connections for which it takes another watcher's cursor, such as one of the source of a fork.
+const FOREIGN_CURSORS_PER_MILLE: u64 = 150;
+/// How far before the newest entry a watch from an index may start.
+const INDEXES_BEHIND_MAX: u64 = 8;
+/// The topic of watchers with a filter.
+const TOPIC: &str = "orders";
+
+/// The watchers, by the group and the consumer for which they read.
+pub(crate) type RetainedWatchers = BTreeMap<(GroupName, ConsumerName), RetainedWatcher>;
+
+#[derive(Debug, Default)]
+pub(crate) struct RetainedWatcher {
+    /// The last cursor that it received, and the same position in the model.
+    position: Option<(Cursor, Place)>,
+    connection: Option<Connection>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    node: NodeId,
+    group: GroupId,
+    spec: WatchSpec,
+    /// The highest index that any replica had applied when the request arrived. It stands in for a linearizable read.
+    barrier: u64,
+    /// The replica's index at the previous step. A replica that went back was restarted, which ends its watches.
+    applied: u64,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Requested,
+    Confirming,
+    Reading(RetainedReader),
+}
+
+impl Simulation {
+    /// A watcher connects, waits or reads a page. Returns its cursor.
+    pub(super) fn step_retained_watcher(
+        &mut self,
+        group: GroupId,
+        name: &GroupName,
+        consumer: &ConsumerName,
+    ) -> Option<Cursor> {
+        let key = (name.clone(), consumer.clone());
+        let mut watcher = self.retained_watchers.remove(&key).unwrap_or_default();
+        let breaks = self.random.retention.chance(BREAKS_PER_MILLE);
+        let connection = watcher.connection.take().filter(|connection| connection.group == group && !breaks);
+        if let Some(connection) = connection.or_else(|| self.request_watch(group, consumer, &mut watcher)) {
+            let node = connection.node;
+            if let Err(what) = self.serve_watch(&mut watcher, connection) {
+                self.checks.violate(Invariant::WatchedOnce, format!("node {node}, group {group}: {what}"));
+            }
+        }
+        self.retained_watchers.entry(key).or_insert(watcher).position.map(|(cursor, _)| cursor)
+    }
+
+    fn request_watch(
+        &mut self,
+        group: GroupId,
+        consumer: &ConsumerName,
+        watcher: &mut RetainedWatcher,
+    ) -> Option<Connection> {
+        let holders: Vec<NodeId> = self.holders(group).into_iter().collect();
+        let (barrier, random) = (self.checks.applied_up_to(group), &mut self.random.retention);
+        if random.chance(FOREIGN_CURSORS_PER_MILLE) {
+            let others: Vec<_> = self.retained_watchers.values().filter_map(|other| other.position).collect();
+            watcher.position = random.pick(&others);
+        }
+        let start = match (watcher.position.filter(|_| !random.chance(RESTARTS_PER_MILLE)), random.below(4)) {
+            (Some((cursor, _)), _) => WatchStart::After(WatchCursor::Retained(cursor)),
+            (None, 0) => WatchStart::Now,
+            (None, 1) => WatchStart::Oldest,
+            (None, 2) => WatchStart::Consumer(consumer.clone()),
+            (None, _) => WatchStart::AfterIndex(barrier.saturating_sub(random.below(INDEXES_BEHIND_MAX))),
+        };
+        let topics: Topics = random.chance(300).then(|| TOPIC.to_owned()).into_iter().collect();
+        let spec = WatchSpec { start, topics, progress: true, is_strict: true };
+        Some(Connection {
+            node: random.pick(&holders)?,
+            group,
+            spec,
+            barrier,
+            applied: 0,
+            stage: Stage::Requested,
+        })
+    }
+
+    /// Takes the next step, and returns the connection to the watcher unless it has ended.
+    fn serve_watch(
+        &mut self,
+        watcher: &mut RetainedWatcher,
+        mut connection: Connection,
+    ) -> Result<(), String> {
+        let Connection { node, group, barrier, applied, .. } = connection;
+        let point = self.local(node, group).map(|local| local.applied().clone());
+        let Some(point) = point.filter(|point| point.index >= applied && !self.is_excused(node, group))
+        else {
+            return Ok(());
+        };
+        let stays_open = match &mut connection.stage {
+            Stage::Confirming if point.index < barrier => true,
+            Stage::Requested | Stage::Confirming => self.open_watch(watcher, &mut connection, &point)?,
+            Stage::Reading(reader) => {
+                self.read_page(watcher, group, reader, &connection.spec.topics, &point)?
+            }
+        };
+        watcher.connection = stays_open.then_some(Connection { applied: point.index, ..connection });
+        Ok(())
+    }
+
+    /// Compares the start of a watch with the model. Returns whether the connection stays open.
+    fn open_watch(
+        &mut self,
+        watcher: &mut RetainedWatcher,
+        connection: &mut Connection,
+        point: &AppliedPoint,
+    ) -> Result<bool, String> {
+        let (start, is_current) = (&connection.spec.start, matches!(connection.stage, Stage::Confirming));
+        let opened = match connection.spec.open(point, is_current) {
+            Ok(Opening::Confirm) if is_current => {
+                return Err("a current replica does not start the watch".to_owned());
+            }
+            Ok(Opening::Confirm) => {
+                self.coverage.watches_delayed += u64::from(point.index < connection.barrier);
+                connection.stage = Stage::Confirming;
+                return Ok(true);
+            }
+            Ok(Opening::Retained { reader, .. }) => Ok(reader),
+            Ok(Opening::Live { .. }) => Err(RetentionRefusal::NotRetained),
+            Err(refusal) => Err(refusal),
+        };
+        // A lagging replica may serve a position that it has, but its lag justifies no error and no earlier start.
+        let may_lag = opened.is_ok() && !matches!(start, WatchStart::Now | WatchStart::Consumer(_));
+        let index = if may_lag { point.index } else { point.index.max(connection.barrier) };
+        let place = watcher.position.take().map(|(_, place)| place);
+        match (opened, self.expected_start(connection.group, index, start, place)) {
+            (Ok(reader), Ok(place)) => {
+                self.coverage.cursors_resumed += u64::from(matches!(start, WatchStart::After(_)));
+                watcher.position = Some((reader.cursor(), place));
+                connection.stage = Stage::Reading(reader);
+                Ok(true)
+            }
+            (Err(refusal), Err(expected)) if refusal == expected => {
+                self.coverage.events_gone += u64::from(refusal == RetentionRefusal::EventsGone);
+                self.coverage.cursors_unknown += u64::from(refusal == RetentionRefusal::CursorUnknown);
+                Ok(false)
+            }
+            (opened, expected) => {
+                Err(format!("{start:?} gives {opened:?}, but the model at {index} has {expected:?}"))
+            }
+        }
+    }
+
+    /// Where a watch must start in the state at `applied`. `place` is that of the watcher's cursor.
+    fn expected_start(
+        &self,
+        group: GroupId,
+        applied: u64,
+        start: &WatchStart,
+        place: Option<Place>,
+    ) -> Result<Place, RetentionRefusal> {
+        match (self.checks.stream_at(group, applied), start, place) {
+            (Some(stream), WatchStart::Now, _) => Ok(stream.newest()),
+            (Some(stream), WatchStart::Oldest, _) => Ok(stream.oldest()),
+            (Some(stream), WatchStart::Consumer(name), _) => stream.consumer(name),
+            (Some(stream), WatchStart::AfterIndex(index), _) if *index <= applied => stream.at_index(*index),
+            (Some(stream), WatchStart::After(_), Some(place)) => stream.resume(place),
+            (Some(_), ..) | (None, WatchStart::After(_), _) => Err(RetentionRefusal::CursorUnknown),
+            (None, ..) => Err(RetentionRefusal::NotRetained),
+        }
+    }
+
+    /// Compares the next page with the model. Returns whether the connection stays open.
+    fn read_page(
+        &mut self,
+        watcher: &mut RetainedWatcher,
+        group: GroupId,
+        reader: &mut RetainedReader,
+        topics: &Topics,
+        point: &AppliedPoint,
+    ) -> Result<bool, String> {
+        let (_, mut place) = watcher.position.take().expect("a watch that has started has a position");
+        let stream = self.checks.stream_at(group, point.index).filter(|stream| stream.resume(place).is_ok());
+        let (page, stream) = match (reader.read(point), stream) {
+            (Ok(page), Some(stream)) => (page, stream),
+            (Err(RetentionRefusal::EventsGone), None) => {
+                self.coverage.events_gone += 1;
+                return Ok(false);
+            }
+            (page, _) => return Err(format!("reading after {place:?} must not give {page:?}")),
+        };
+        let scanned = if page.next == NextPage::OnChange { usize::MAX } else { page.scanned as usize };
+        let mut messages = page.messages.into_iter();
+        for (expected, next) in stream.after(place).take(scanned) {
+            place = next;
+            if !topics.matches(&expected.topic) {
+                continue;
+            }
+            let cursor = match messages.next() {
+                Some(WatchMessage::Event { event, cursor }) if event == *expected => cursor,
+                message => return Err(format!("the watcher expects {expected:?}, and gets {message:?}")),
+            };
+            self.coverage.retained_events_read += 1;
+            if self.random.retention.chance(BREAKS_PER_MILLE / 4) {
+                watcher.position =
+                    Some((cursor.parse().map_err(|_| format!("{cursor} is no cursor"))?, place));
+                return Ok(false);
+            }
+        }
+        watcher.position = Some((reader.cursor(), place));
+        messages.next().map_or(Ok(true), |message| Err(format!("the watcher gets an extra {message:?}")))
+    }
+}

@@ -1,0 +1,122 @@
+//! Clients that emit events, use idempotency keys and manage consumers, and operators who change the retention.
+
+use crate::{cluster::Simulation, faults::FaultKind, plan::Plan};
+use quorate_catalog::{Change, Phase};
+use quorate_node::applying::{Answer, Submitted};
+use quorate_replica::{
+    Command, ConsumerChange, ConsumerCommand,
+    ports::{GroupLimits, Outcome, RetentionAnswer, RetentionRefusal},
+};
+use quorate_types::{ConsumerName, GroupId, GroupName, Level, NodeId, SettingsEdit};
+
+const CONSUMERS: [&str; 2] = ["billing", "search"];
+const EVENT_RETENTIONS_MS: [u64; 5] = [0, 300, 2_000, 600_000, 600_000];
+const EVENT_RETENTIONS_BYTES: [u64; 3] = [1 << 10, 4 << 10, 1 << 20];
+/// Few enough that clients repeat keys both before and after they expire.
+const KEYS: u64 = 8;
+
+impl Simulation {
+    fn uses_retention(&self) -> bool {
+        self.plan.uses_retention && self.catalog().level() >= Level::RETENTION
+    }
+
+    pub(super) fn new_group_limits(&mut self) -> GroupLimits {
+        if !self.uses_retention() {
+            return Plan::limits();
+        }
+        let random = &mut self.random.retention;
+        GroupLimits {
+            event_retention_ms: random.pick(&EVENT_RETENTIONS_MS).unwrap_or_default(),
+            event_retention_bytes_max: random.pick(&EVENT_RETENTIONS_BYTES).unwrap_or_default(),
+            idempotency_retention_ms: random.between(1_000, 5_000),
+            idempotency_keys_max: random.between(KEYS / 2, KEYS),
+            ..Plan::limits()
+        }
+    }
+
+    /// A watcher takes a step, and a client or an operator may send a request.
+    pub(super) fn use_retention(&mut self, group: GroupId) {
+        if !self.uses_retention() {
+            return;
+        }
+        let catalog = self.catalog();
+        let Some(record) = catalog.group(group).filter(|record| record.phase == Phase::Active) else {
+            return;
+        };
+        let random = &mut self.random.retention;
+        let consumer: ConsumerName =
+            random.pick(&CONSUMERS).unwrap_or_default().parse().expect("a valid name");
+        let (action, size, from_oldest) = (random.below(100), random.below(100), random.chance(600));
+        let cursor = self.step_retained_watcher(group, &record.name, &consumer);
+        let change = |change| Command::Consumer(ConsumerCommand { name: consumer, change });
+        let command = match (action, cursor) {
+            (0..15, _) => Command::new(format!("emit orders {size}")),
+            (15..35, _) => self.keyed_command(),
+            (35..39, _) => change(ConsumerChange::Create { from_oldest }),
+            (39..42, _) => change(ConsumerChange::Delete),
+            (42..52, Some(cursor)) => change(ConsumerChange::Acknowledge(cursor)),
+            (52..54, _) if self.faults.has(FaultKind::Versions) => {
+                return self.change_retention(record.name.clone());
+            }
+            _ => return,
+        };
+        if let Some(leader) = self.leader_of(group) {
+            self.tell_about(leader, group, command);
+        }
+    }
+
+    fn keyed_command(&mut self) -> Command {
+        let key = self.random.retention.below(KEYS);
+        let command = match key {
+            _ if self.random.retention.chance(50) => "time",
+            0 => "reject",
+            1 if self.faults.has(FaultKind::Trap) => "trap",
+            2..4 => "emit orders 8",
+            _ => "add keyed 1",
+        };
+        Command::keyed(command, format!("key-{key}").parse().expect("a valid key"))
+    }
+
+    fn change_retention(&mut self, name: GroupName) {
+        let limits = self.new_group_limits();
+        let changes = [
+            ("event_retention_ms", limits.event_retention_ms),
+            ("event_retention_bytes_max", limits.event_retention_bytes_max),
+            ("idempotency_retention_ms", limits.idempotency_retention_ms),
+        ];
+        let edit = SettingsEdit::new(None, changes).expect("the limits exist");
+        self.change_catalog(Change::ReconfigureGroup { name, edit });
+    }
+
+    /// Acknowledges all events for the consumers that fill the stream, after which overdue timers must fire.
+    pub(crate) fn unblock_stream(&mut self, leader: NodeId, group: GroupId) {
+        let Some(local) = self.local(leader, group) else { return };
+        let Some(events) = local.applied().tables.events.clone() else { return };
+        let (max, change) = (
+            local.replica().limits().event_retention_bytes_max,
+            ConsumerChange::Acknowledge(events.newest()),
+        );
+        for consumer in events.consumers().filter(|consumer| consumer.pending_bytes >= max) {
+            self.tell_about(
+                leader,
+                group,
+                Command::Consumer(ConsumerCommand { name: consumer.name, change }),
+            );
+        }
+    }
+
+    /// Adds an answer to a request without a session to the coverage.
+    pub(crate) fn count_retention_answer(&mut self, answer: &Answer) {
+        let coverage = &mut self.coverage;
+        match answer {
+            Answer::Submitted(Submitted { repeated: true, .. }) => coverage.keys_repeated += 1,
+            Answer::Submitted(Submitted {
+                outcome: Outcome::Retention(RetentionAnswer::Changed), ..
+            }) => coverage.consumers_changed += 1,
+            Answer::RetentionRefused(RetentionRefusal::StreamFull { .. }) => coverage.streams_full += 1,
+            Answer::RetentionRefused(RetentionRefusal::KeyReused) => coverage.keys_reused += 1,
+            Answer::RetentionRefused(RetentionRefusal::KeysFull { .. }) => coverage.keys_full += 1,
+            _ => {}
+        }
+    }
+}
