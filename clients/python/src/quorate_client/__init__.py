@@ -1,0 +1,32 @@
+"""Clients for Quorate: `Client` blocks, and `AsyncClient` has the same methods for asyncio."""
+
+from ._blocking import Client, Follower, Group, Watch
+from ._client import AsyncClient
+from ._errors import OutcomeUnknown, QuorateError, Rejected, Trapped
+from ._group import AsyncGroup
+from ._types import Answer, Consistency, Consumer, Event, Gap, Position, Progress, Reply, Snapshot
+from ._watch import AsyncFollower, AsyncWatch
+
+__all__ = [
+    "Answer",
+    "AsyncClient",
+    "AsyncFollower",
+    "AsyncGroup",
+    "AsyncWatch",
+    "Client",
+    "Consistency",
+    "Consumer",
+    "Event",
+    "Follower",
+    "Gap",
+    "Group",
+    "OutcomeUnknown",
+    "Position",
+    "Progress",
+    "QuorateError",
+    "Rejected",
+    "Reply",
+    "Snapshot",
+    "Trapped",
+    "Watch",
+]

@@ -1,0 +1,216 @@
+"""The operations on one group."""
+
+from collections.abc import Iterable
+
+from google.protobuf.message import Message
+
+from . import _outcome, _validate
+from ._cluster import Call, Cluster
+from ._errors import invalid
+from ._proto import commands_pb2 as pb
+from ._proto import consumers_pb2
+from ._requests import Command, M, Query, Unary
+from ._submitter import Submitter
+from ._subscription import Subscription
+from ._types import Answer, Consistency, Consumer, Reply
+from ._watch import AsyncFollower, AsyncWatch, take_snapshot
+
+_CONSISTENCIES = {
+    "linearizable": pb.CONSISTENCY_LINEARIZABLE,
+    "lease": pb.CONSISTENCY_LEASE,
+    "bounded": pb.CONSISTENCY_BOUNDED,
+    "local": pb.CONSISTENCY_LOCAL,
+}
+
+
+class AsyncGroup:
+    """A replicated state machine. Returned by `AsyncClient.group`.
+
+    Text is sent as UTF-8. Every method can raise `QuorateError`. Its `timeout` is in seconds, includes all
+    retries, and defaults to the client's.
+    """
+
+    def __init__(self, cluster: Cluster, submitter: Submitter, name: str) -> None:
+        self._cluster = cluster
+        self._submitter = submitter
+        self._name = _validate.printable("a group name", name)
+
+    @property
+    def name(self) -> str:
+        """The group's name, as `tenant/name`."""
+        return self._name
+
+    async def submit(
+        self,
+        command: bytes | str,
+        *,
+        timeout: float | None = None,
+        idempotency_key: str | None = None,
+        session: bool = True,
+        traceparent: str | None = None,
+    ) -> Reply:
+        """Applies a command exactly once, even across retries. Cancelling leaves its outcome unknown.
+
+        Args:
+            command: The payload for the plugin.
+            timeout: The time limit in seconds, including all retries.
+            idempotency_key: Deduplicates across calls and processes, in place of the session. A repeat
+                within the group's `idempotency_retention_ms` gets the first outcome.
+            session: If false, a command without a key is not retried once it may have reached a node.
+            traceparent: The W3C Trace Context header of the caller's span.
+
+        Raises:
+            Rejected: The plugin refused the command.
+            Trapped: The plugin crashed or exceeded a limit.
+            QuorateError: This call did not apply the command, and will not.
+            OutcomeUnknown: The command may have been applied, or may be applied later.
+        """
+        deadline = self._cluster.deadline(timeout)
+        key = "" if idempotency_key is None else _validate.printable("`idempotency_key`", idempotency_key)
+        payload, trace = _validate.payload(command), _validate.traceparent(traceparent)
+        request = Command(self._name, payload, key, trace, repeatable=session or bool(key))
+        if session and not key:
+            response = await self._submitter.submit(request, deadline)
+        else:
+            response = await Call(self._cluster, request, deadline).run()
+        position, repeated = _outcome.position(response.position), response.repeated
+        return Reply(_outcome.unwrap(response.outcome, position, repeated), position, repeated)
+
+    async def query(
+        self,
+        query: bytes | str,
+        *,
+        consistency: Consistency = "linearizable",
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        traceparent: str | None = None,
+    ) -> Answer:
+        """Runs a read-only query. The consistency `bounded` requires `max_staleness`, in seconds.
+
+        Raises:
+            Rejected: The plugin refused the query.
+            Trapped: The plugin crashed or exceeded a limit.
+        """
+        deadline = self._cluster.deadline(timeout)
+        request = self._query(query, consistency, max_staleness, traceparent)
+        response = await Call(self._cluster, request, deadline).run()
+        return Answer(_outcome.unwrap(response.outcome), response.applied)
+
+    async def watch(
+        self,
+        topics: str | Iterable[str] = (),
+        *,
+        after: str | None = None,
+        after_index: int | None = None,
+        from_oldest: bool = False,
+        consumer: str | None = None,
+        progress: bool = False,
+        timeout: float | None = None,
+    ) -> AsyncWatch:
+        """Starts a watch, by default after the newest event. It reconnects and resumes until it is closed.
+
+        If the group retains events, the watch yields each `Event` once, or raises `QuorateError`. Otherwise,
+        it yields a `Gap` wherever events may be missing.
+
+        Args:
+            topics: The topics to receive; by default, all.
+            after: Starts after this cursor.
+            after_index: Starts after this log index, such as `Answer.index`. Requires retention.
+            from_oldest: Starts with the oldest retained event. Requires retention.
+            consumer: Starts after the last event that this consumer acknowledged. Requires retention.
+            progress: Also yields `Progress`, so that a consumer can acknowledge events of other topics.
+            timeout: The time limit for starting, in seconds.
+        """
+        deadline = self._cluster.deadline(timeout)
+        if sum(start is not None for start in (after, after_index, from_oldest or None, consumer)) > 1:
+            raise invalid("pass at most one of `after`, `after_index`, `from_oldest` and `consumer`")
+        start = pb.WatchRequest(
+            after=after,
+            after_index=None if after_index is None else _validate.integer("after_index", after_index),
+            consumer=consumer,
+        )
+        if from_oldest:
+            start.from_oldest = True
+        subscription = self._subscription(topics, start)
+        await subscription.open(deadline)
+        return AsyncWatch(self._cluster, subscription, progress)
+
+    async def follow(
+        self, query: bytes | str, topics: str | Iterable[str] = (), *, timeout: float | None = None
+    ) -> AsyncFollower:
+        """Yields the answer to a linearizable query as a `Snapshot`, and then every later `Event`.
+
+        If events were missed, the follower starts over with a new snapshot, so it needs no retention.
+        `timeout` applies to the first snapshot. The query can raise `Rejected` or `Trapped` at any snapshot.
+        """
+        deadline = self._cluster.deadline(timeout)
+        request, subscription = self._query(query), self._subscription(topics, pb.WatchRequest())
+        first = await take_snapshot(self._cluster, subscription, request, deadline)
+        return AsyncFollower(self._cluster, subscription, request, first)
+
+    async def create_consumer(
+        self, name: str, *, from_oldest: bool = False, timeout: float | None = None
+    ) -> bool:
+        """Creates a consumer, by default after the newest event. Returns false if it already exists.
+
+        The group must retain events, and keeps each one until all its consumers have acknowledged it.
+        """
+        message = consumers_pb2.CreateConsumerRequest(group=self._name, name=name, from_oldest=from_oldest)
+        return (
+            await self._consumers("Create", message, consumers_pb2.CreateConsumerResponse, timeout)
+        ).created
+
+    async def list_consumers(self, *, timeout: float | None = None) -> list[Consumer]:
+        """Returns the group's consumers, sorted by name."""
+        message = consumers_pb2.ListConsumersRequest(group=self._name)
+        response = await self._consumers("List", message, consumers_pb2.ListConsumersResponse, timeout)
+        return [
+            Consumer(
+                consumer.name,
+                consumer.cursor,
+                consumer.pending_events,
+                consumer.pending_bytes,
+                consumer.oldest_pending_ms if consumer.HasField("oldest_pending_ms") else None,
+            )
+            for consumer in response.consumers
+        ]
+
+    async def acknowledge(self, consumer: str, cursor: str, *, timeout: float | None = None) -> None:
+        """Acknowledges all events up to and including `cursor`. An earlier cursor has no effect."""
+        message = consumers_pb2.AcknowledgeRequest(group=self._name, name=consumer, cursor=cursor)
+        await self._consumers("Acknowledge", message, consumers_pb2.AcknowledgeResponse, timeout)
+
+    async def delete_consumer(self, name: str, *, timeout: float | None = None) -> bool:
+        """Deletes a consumer. Returns false if it does not exist."""
+        message = consumers_pb2.DeleteConsumerRequest(group=self._name, name=name)
+        return (
+            await self._consumers("Delete", message, consumers_pb2.DeleteConsumerResponse, timeout)
+        ).deleted
+
+    async def _consumers(self, method: str, message: Message, response: type[M], timeout: float | None) -> M:
+        request = Unary(self._name, f"Consumers/{method}", message, response, leader_only=method != "List")
+        return await Call(self._cluster, request, self._cluster.deadline(timeout)).run()
+
+    def _query(
+        self,
+        query: bytes | str,
+        consistency: Consistency = "linearizable",
+        max_staleness: float | None = None,
+        traceparent: str | None = None,
+    ) -> Query:
+        if consistency not in _CONSISTENCIES:
+            raise invalid(f"unknown consistency {consistency!r}: expected one of {', '.join(_CONSISTENCIES)}")
+        if (consistency == "bounded") != (max_staleness is not None):
+            raise invalid("`max_staleness` and the consistency 'bounded' must be used together")
+        message = pb.QueryRequest(
+            group=self._name, request=_validate.payload(query), consistency=_CONSISTENCIES[consistency]
+        )
+        if max_staleness is not None:
+            message.max_staleness_ms = round(_validate.seconds("max_staleness", max_staleness) * 1000)
+        return Query(message, _validate.traceparent(traceparent))
+
+    def _subscription(self, topics: str | Iterable[str], request: pb.WatchRequest) -> Subscription:
+        request.group = self._name
+        request.topics.extend([topics] if isinstance(topics, str) else topics)
+        request.progress = True
+        return Subscription(self._cluster, request)

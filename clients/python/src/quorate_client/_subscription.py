@@ -1,0 +1,135 @@
+"""The `Watch` stream, resumed on another node whenever it breaks."""
+
+import asyncio
+import math
+from typing import Any, TypeAlias
+
+import grpc
+
+from . import _outcome
+from ._attempt import Attempt
+from ._cluster import Call, Cluster
+from ._connection import Connection
+from ._credentials import Metadata
+from ._errors import closed, local_error
+from ._failure import Failure
+from ._proto import commands_pb2 as pb
+from ._requests import Request
+from ._route import backoff
+from ._types import Event, Gap, Progress
+
+_Stream: TypeAlias = "grpc.aio.UnaryStreamCall[Any, pb.WatchResponse]"
+_Started: TypeAlias = tuple[_Stream, pb.WatchStarted]
+
+
+class _Start(Request[_Started]):
+    def __init__(self, message: pb.WatchRequest) -> None:
+        self.group = message.group
+        self._message = message
+
+    async def send(self, channel: grpc.aio.Channel, metadata: Metadata, timeout: float) -> _Started:
+        stream: _Stream = channel.unary_stream(
+            "/quorate.v1.Commands/Watch", pb.WatchRequest.SerializeToString, pb.WatchResponse.FromString
+        )(self._message, metadata=metadata)
+        started = (await _read(stream, timeout)).started
+        if not started.cursor:
+            stream.cancel()
+            raise local_error("NOT_FINALIZED", "the node does not support resumable watches")
+        return stream, started
+
+
+class _Open(Call[_Started]):
+    """Keeps the stream and connection of the attempt that wins, and cancels the other streams."""
+
+    connection: Connection | None = None
+
+    def _succeed(self, connection: Connection, response: _Started) -> _Started:
+        self.connection = connection
+        connection.hold(response[0])
+        return response
+
+    def _drop(self, connection: Connection) -> Attempt:
+        attempt = super()._drop(connection)
+        if connection is not self.connection and isinstance(attempt.result, tuple):
+            attempt.result[0].cancel()
+        return attempt
+
+
+async def _read(stream: _Stream, timeout: float) -> pb.WatchResponse:
+    async with asyncio.timeout(timeout):
+        response = await stream.read()
+    if not isinstance(response, pb.WatchResponse):
+        raise EOFError("it ended the watch")
+    return response
+
+
+class Subscription:
+    """Reads only on demand, so that gRPC's flow control bounds the memory of a slow reader."""
+
+    _stream: _Stream
+    _connection: Connection
+
+    def __init__(self, cluster: Cluster, request: pb.WatchRequest) -> None:
+        self.cursor = ""
+        self.retained = False
+        self._cluster = cluster
+        self._request = request
+        self._breaks = 0
+
+    async def open(self, deadline: float) -> None:
+        await self._start(_Open(self._cluster, _Start(self._request), deadline))
+
+    def close(self) -> None:
+        self._stream.cancel()
+        self._connection.release(self._stream)
+
+    async def read(self) -> Event | Gap | Progress:
+        while True:
+            try:
+                response = await _read(self._stream, self._cluster.watch_idle_timeout)
+            except (grpc.RpcError, EOFError, TimeoutError) as error:
+                if isinstance(error, TimeoutError):
+                    self._connection.retire_if_silent()
+                failure = self._connection.classify(error, accepted=True)
+            else:
+                self._breaks = 0
+                if item := self._item(response):
+                    return item
+                continue
+            await self._resume(failure)
+
+    def _item(self, response: pb.WatchResponse) -> Event | Gap | Progress | None:
+        match response.WhichOneof("message"):
+            case "event":
+                event = response.event
+                self.cursor = event.cursor
+                return Event(event.topic, event.payload, _outcome.position(event.position), event.cursor)
+            case "progress":
+                self.cursor = response.progress.cursor
+                return Progress(self.cursor)
+            case "missed":
+                return Gap(response.missed.count)
+        return None
+
+    async def _start(self, call: _Open) -> None:
+        self._stream, started = await call.run()
+        assert call.connection is not None
+        self._connection = call.connection
+        self.cursor, self.retained = started.cursor, started.retained
+        if self._cluster.closing:
+            self.close()
+            raise closed()
+
+    async def _resume(self, failure: Failure) -> None:
+        self.close()
+        request = pb.WatchRequest(
+            group=self._request.group, topics=self._request.topics, after=self.cursor, progress=True
+        )
+        call = _Open(self._cluster, _Start(request), math.inf)
+        delay = call.route.retry_delay(self._connection.address, failure)
+        if delay is None:
+            raise failure.error
+        call.route.leave(self._connection.address)
+        await asyncio.sleep(max(delay, backoff(self._breaks)))
+        self._breaks += 1
+        await self._start(call)

@@ -1,0 +1,108 @@
+"""Packaging, forks, event loops and interpreter exit."""
+
+import importlib.metadata
+import re
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+import pytest
+
+from quorate_client import Group
+from quorate_client.testing import DevServer
+
+PRELUDE = """
+import asyncio, os, sys, threading
+from quorate_client import AsyncClient, Client
+address, name = sys.argv[1:]
+"""
+
+
+def run(server: DevServer, group: Group, script: str) -> list[str]:
+    source = PRELUDE + textwrap.dedent(script)
+    command = [
+        sys.executable,
+        "-Iu",
+        "-Wignore::DeprecationWarning",
+        "-c",
+        source,
+        server.address,
+        group.name,
+    ]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert result.returncode == 0, result.stderr
+    assert not re.search("Traceback|Warning|Task was destroyed", result.stderr), result.stderr
+    return result.stdout.split()
+
+
+def test_the_wheel_is_typed_and_does_not_shadow_the_guest_sdk() -> None:
+    files = importlib.metadata.files("quorate-client") or []
+    assert {file.parts[0] for file in files if ".dist-info" not in file.parts[0]} == {"quorate_client"}
+    assert "py.typed" in [file.name for file in files]
+
+
+def test_an_unused_client_works_on_both_sides_of_a_fork(quorate_server: DevServer, counter: Group) -> None:
+    script = """
+        with Client(address) as client:
+            if os.fork():
+                assert os.wait()[1] == 0
+            print(client.group(name).submit("add 1").text)
+    """
+    assert run(quorate_server, counter, script) == ["1", "2"]
+
+
+def test_a_child_cannot_use_or_close_the_parents_client(quorate_server: DevServer, counter: Group) -> None:
+    script = """
+        with Client(address) as client, client.group(name).watch() as watch:
+            client.group(name).submit("add 1")
+            if os.fork():
+                assert os.wait()[1] == 0
+            try:
+                print(client.group(name).submit("add 1").text, next(watch).text, next(watch).text)
+            except RuntimeError as error:
+                print("forked" in str(error))
+    """
+    assert run(quorate_server, counter, script) == ["True", "2", "1", "2"]
+
+
+def test_a_program_exits_without_closing_its_clients(quorate_server: DevServer, counter: Group) -> None:
+    script = """
+        group = Client(address).group(name)
+        watch = group.watch()
+        print(group.submit("add 1").text)
+        group = AsyncClient(address).group(name)
+        print(asyncio.run(group.submit("add 1")).text)
+        try:
+            asyncio.run(group.submit("add 1"))
+        except RuntimeError as error:
+            print("another event loop" in str(error))
+    """
+    assert run(quorate_server, counter, script) == ["1", "2", "True"]
+
+
+def test_both_apis_run_at_the_same_time(quorate_server: DevServer, counter: Group) -> None:
+    script = """
+        async def main():
+            async with AsyncClient(address) as client:
+                for _ in range(300):
+                    await client.group(name).query("get")
+                await client.group(name).submit("add 1")
+        thread = threading.Thread(target=asyncio.run, args=[main()])
+        thread.start()
+        with Client(address) as client:
+            while thread.is_alive():
+                client.group(name).query("get")
+            print(client.group(name).query("get").text)
+    """
+    assert run(quorate_server, counter, script) == ["1"]
+
+
+def test_a_server_that_cannot_start_explains_why(tmp_path: Path) -> None:
+    binary = tmp_path / "quorate"
+    with pytest.raises(FileNotFoundError, match="QUORATE_BINARY"):
+        DevServer(binary)
+    binary.write_text("#!/bin/sh\necho disk full >&2\n")
+    binary.chmod(0o755)
+    with pytest.raises(RuntimeError, match="disk full"):
+        DevServer(binary)
