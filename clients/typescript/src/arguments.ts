@@ -1,0 +1,55 @@
+// Checks the arguments that would otherwise change the meaning of a URL or header. Nodes check the rest.
+
+import { invalid } from "./errors.js";
+import type { Payload } from "./options.js";
+
+/** `setTimeout` fires immediately for longer delays. */
+const DURATION_MS_MAX = 2 ** 31 - 1;
+const KEY_CHARACTERS_MAX = 255;
+const PRINTABLE_ASCII = /^[ -~]+$/;
+
+export function origin(address: string, tls: boolean): string {
+  const text = address.includes("://") ? address.trim() : `${tls ? "https" : "http"}://${address.trim()}`;
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  // The message omits the address, which could contain credentials.
+  if (!url || !["http:", "https:"].includes(url.protocol) || url.href !== `${url.origin}/`) {
+    throw invalid("an address is malformed", "use HOST:PORT, http://HOST:PORT or https://HOST:PORT");
+  }
+  if (tls && url.protocol === "http:") throw invalid(`${url.origin} does not use TLS`, "use https:// for all nodes");
+  return url.origin;
+}
+
+export function duration(name: string, ms: number): number {
+  if (ms > 0 && ms <= DURATION_MS_MAX) return ms;
+  throw invalid(`${name} is ${ms}`, `use 1 to ${DURATION_MS_MAX} milliseconds`);
+}
+
+/** Returns a group or plugin name as two path segments. Excludes `..`, which `fetch` resolves even if it is escaped. */
+export function namePath(name: string): string {
+  if (/^\w[\w-]*\/\w[\w.@+~-]*$/.test(name)) return name;
+  const remedy = "use TENANT/NAME with lowercase letters, digits and hyphens, followed by @VERSION for a plugin";
+  throw invalid(`${JSON.stringify(name)} is not a valid name`, remedy, "INVALID_NAME");
+}
+
+/** The error omits the value, which may be a token. */
+export function headerValue(name: string, value: string): string {
+  if (PRINTABLE_ASCII.test(value)) return value;
+  throw invalid(`the ${name} is empty or has invalid characters`, "use printable ASCII characters");
+}
+
+/** Quotes a key where necessary, because HTTP strips surrounding spaces and the node strips quotes. */
+export function keyHeader(key: string): string {
+  if (headerValue("idempotency key", key).length > KEY_CHARACTERS_MAX) {
+    throw invalid("the idempotency key is too long", `use at most ${KEY_CHARACTERS_MAX} characters`);
+  }
+  return /^[\w-]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`;
+}
+
+/** Copies a payload, so that retries send the same bytes even if the caller reuses its buffer. */
+export function bytes(payload: Payload): Uint8Array<ArrayBuffer> {
+  if (typeof payload === "string") return new TextEncoder().encode(payload);
+  if (!ArrayBuffer.isView(payload)) {
+    throw invalid("the payload is not a string or Uint8Array", "serialize it, for example with JSON.stringify");
+  }
+  return new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice();
+}

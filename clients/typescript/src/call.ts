@@ -1,0 +1,53 @@
+import { duration, headerValue } from "./arguments.js";
+import { timedOut } from "./errors.js";
+import type { CallOptions } from "./options.js";
+import { link } from "./waiting.js";
+
+/** With less time left, a retry would only turn a definite error into an unknown outcome. */
+const RETRY_MS_MIN = 100;
+
+/** The deadline and cancellation that all requests of one library call share. */
+export class Call {
+  readonly timeoutMs: number;
+  readonly headers: Record<string, string> = {};
+  /** Whether the call ran out of time, as opposed to failing permanently. */
+  expired = false;
+  readonly #controller = new AbortController();
+  readonly #deadline: number;
+  readonly #signals: (AbortSignal | undefined)[];
+
+  constructor(options: CallOptions, defaultTimeoutMs: number, closed?: AbortSignal) {
+    this.timeoutMs = duration("timeoutMs", options.timeoutMs ?? defaultTimeoutMs);
+    if (options.traceparent) this.headers.traceparent = headerValue("traceparent", options.traceparent);
+    this.#deadline = performance.now() + this.timeoutMs;
+    this.#signals = [closed, options.signal];
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  get remainingMs(): number {
+    return Math.max(0, Math.ceil(this.#deadline - performance.now()));
+  }
+
+  get canRetry(): boolean {
+    return this.remainingMs >= RETRY_MS_MIN;
+  }
+
+  /** Runs `work`, during which the deadline or a cancellation aborts `signal`. */
+  async run<T>(work: (call: Call) => Promise<T>): Promise<T> {
+    const unlink = link(this.#controller, this.#signals);
+    const timer = setTimeout(() => {
+      this.expired = true;
+      this.#controller.abort(timedOut(this.timeoutMs));
+    }, this.remainingMs);
+    try {
+      this.signal.throwIfAborted();
+      return await work(this);
+    } finally {
+      clearTimeout(timer);
+      unlink();
+    }
+  }
+}

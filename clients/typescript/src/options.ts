@@ -1,0 +1,77 @@
+/** A bearer token, or a function that supplies one: first on demand, and again whenever a node refuses the last one. */
+export type TokenSource = string | (() => string | Promise<string>);
+
+/** A command or query. Strings are sent as UTF-8. */
+export type Payload = string | Uint8Array;
+
+/** Settings of a client. */
+export interface ClientOptions {
+  /** The token for a cluster that requires authentication. Surrounding whitespace is ignored. */
+  token?: TokenSource | undefined;
+  /** Requires TLS for all addresses. `ca` holds PEM certificates that replace the default CAs, in Node.js only. */
+  tls?: boolean | { ca: string | Uint8Array } | undefined;
+  /** The time limit of a call, including retries. The default is 10 seconds. */
+  timeoutMs?: number | undefined;
+  /** The silence after which a watch reconnects: 15 seconds by default. A node sends a message every 5 seconds. */
+  watchIdleMs?: number | undefined;
+}
+
+/** Settings of any call. */
+export interface CallOptions {
+  /** Overrides the client's time limit. For a watch, it applies only to opening. */
+  timeoutMs?: number | undefined;
+  /** Cancels the call, which throws the signal's reason. A command that was sent throws `OutcomeUnknownError`. */
+  signal?: AbortSignal | undefined;
+  /** The W3C Trace Context header of the caller's trace. */
+  traceparent?: string | undefined;
+}
+
+/** Settings of a command. */
+export interface SubmitOptions extends CallOptions {
+  /** Deduplicates the command across calls and clients, instead of a session: 1 to 255 printable ASCII characters. */
+  idempotencyKey?: string | undefined;
+  /** Uses no session, and does not retry after a lost response. Node.js only, because browsers resend requests. */
+  atMostOnce?: boolean | undefined;
+}
+
+/** Settings of a query. */
+export interface QueryOptions extends CallOptions {
+  /** How recent the queried state must be. The default is `linearizable`. */
+  consistency?: "linearizable" | "lease" | "bounded" | "local" | undefined;
+  /** The maximum age of the state. Required for `bounded`, and invalid otherwise. */
+  maxStalenessMs?: number | undefined;
+}
+
+/** Settings of `Group.follow`. */
+export interface FollowOptions extends CallOptions {
+  /** Up to 64 topics to receive. The default is all topics. */
+  topics?: readonly string[] | undefined;
+}
+
+/** Settings of a watch. Set at most one starting point; the default is after the newest event. */
+export interface WatchOptions extends FollowOptions {
+  /** Starts after this cursor. */
+  after?: string | undefined;
+  /** Starts after this log index, such as that of a query's answer. Requires retention. */
+  afterIndex?: bigint | undefined;
+  /** Starts with the oldest retained event. Requires retention. */
+  fromOldest?: boolean | undefined;
+  /** Starts after the last event that this consumer acknowledged. */
+  consumer?: string | undefined;
+  /** Also yields `progress` items, so that a consumer can acknowledge events that its topic filter skipped. */
+  progress?: boolean | undefined;
+}
+
+/** Settings of a new consumer. */
+export interface CreateConsumerOptions extends CallOptions {
+  /** Starts with the oldest retained event, instead of after the newest. */
+  fromOldest?: boolean | undefined;
+}
+
+/** Settings of a new group. */
+export interface CreateGroupOptions extends CallOptions {
+  /** The number of replicas, from 1 to 7. The default is 3, or the number of nodes if that is smaller. */
+  replicas?: number | undefined;
+  /** Limits by their names in the manual, such as `{ event_retention_ms: 60_000 }`. An unknown name is an error. */
+  limits?: Readonly<Record<string, number | bigint>> | undefined;
+}

@@ -1,0 +1,83 @@
+// Decides what follows a failed attempt. Does no I/O.
+
+import { QuorateError, reasonOf, RejectionError, TrapError } from "./errors.js";
+import { backoffMs } from "./waiting.js";
+
+/** The node is healthy, but asks the client to wait. */
+const BUSY = new Set(["OVERLOADED", "SESSION_WINDOW_FULL"]);
+/** The request may have been executed, if it was sent. */
+const LOST = new Set(["OUTCOME_UNKNOWN", "UNREACHABLE"]);
+/** Waiting or another node may help. */
+const UNAVAILABLE = new Set([
+  "GROUP_NOT_READY",
+  "NOT_FOUNDED",
+  "NOT_LEADER",
+  "NO_QUORUM",
+  "RIGHTS_OUTDATED",
+  "SHUTTING_DOWN",
+  "STORAGE_STALLED",
+]);
+/** Only another node can help. */
+const NODE_FAILED = new Set([
+  "FOLDER_LOST",
+  "FOLDER_RUNS_TWICE",
+  "NODE_REMOVED",
+  "QUERY_FAILED",
+  "REPLICA_FAILED",
+  "STORAGE_FAILED",
+  "STORAGE_FULL",
+]);
+
+/** Refusals with `SESSION_WINDOW_FULL` after which a command gives up its sequence number. */
+const WINDOW_REFUSALS_MAX = 3;
+
+/** Whether the plugin ran. The trap `entry_full` means that it did not. */
+export function isOutcome(error: unknown): boolean {
+  return error instanceof RejectionError || (error instanceof TrapError && error.kind !== "entry_full");
+}
+
+export function isLost(error: unknown): boolean {
+  return LOST.has(reasonOf(error));
+}
+
+/** Whether the same request may succeed at another time or on another node. */
+export function isTransient(error: unknown): boolean {
+  if (error instanceof TrapError) return !isOutcome(error);
+  const reason = reasonOf(error);
+  return reason === "DEADLINE_EXCEEDED" || [BUSY, LOST, UNAVAILABLE, NODE_FAILED].some((set) => set.has(reason));
+}
+
+/** The retry state of one operation. */
+export class Retries {
+  /** The most informative failure so far, to report at the deadline. */
+  last: unknown;
+  readonly #nodes: number;
+  readonly #failedNodes = new Set<string>();
+  #failures = 0;
+  #windowRefusals = 0;
+  #tokenRefused = false;
+
+  constructor(nodes: number) {
+    this.#nodes = nodes;
+  }
+
+  /** Returns when and where to retry, or `undefined` if the failure is permanent. */
+  after(error: unknown, origin: string, ambiguous: boolean): { delayMs: number; sameNode: boolean } | undefined {
+    const reason = reasonOf(error);
+    if (reason !== "UNREACHABLE" || reasonOf(this.last) !== "NO_QUORUM") this.last = error;
+    if (reason === "TOKEN_INVALID" && !this.#tokenRefused) {
+      this.#tokenRefused = true;
+      return { delayMs: 0, sameNode: true };
+    }
+    if (!isTransient(error) || reason === "DEADLINE_EXCEEDED") return undefined;
+    if (NODE_FAILED.has(reason) && this.#failedNodes.add(origin).size === this.#nodes) return undefined;
+    // The lowest sequence number keeps the group from discarding later replies, so waiting alone may never help.
+    if (reason === "SESSION_WINDOW_FULL" && !ambiguous && ++this.#windowRefusals >= WINDOW_REFUSALS_MAX)
+      return undefined;
+    const requestedMs = error instanceof QuorateError ? Number(error.metadata.retry_after_ms) || 0 : 0;
+    return {
+      delayMs: Math.max(backoffMs(this.#failures++), requestedMs),
+      sameNode: BUSY.has(reason) || error instanceof TrapError,
+    };
+  }
+}

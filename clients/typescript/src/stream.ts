@@ -1,0 +1,85 @@
+import { createParser, type EventSourceMessage } from "eventsource-parser";
+import type { WatchItem } from "./results.js";
+import { parseError, unexpected, withContent } from "./wire.js";
+
+/** Exceeds the largest event in base64. */
+const MESSAGE_CHARACTERS_MAX = 32 * 2 ** 20;
+
+/** The fields of all watch messages, in the protobuf JSON mapping. */
+interface Data {
+  cursor?: string;
+  retained?: boolean;
+  count?: string;
+  topic?: string;
+  payload?: string;
+  position?: { index?: string; ordinal?: number; timeMs?: string };
+}
+
+type Message = WatchItem | { type: "started"; cursor: string; retained: boolean };
+
+/** Returns `undefined` for kinds of message that later releases may add. */
+function decode({ event = "message", data }: EventSourceMessage): Message | undefined {
+  if (event === "ended") throw parseError(data);
+  const { cursor = "", retained = false, count = 0, topic = "", payload = "", position } = JSON.parse(data) as Data;
+  switch (event) {
+    case "started":
+      return { type: "started", cursor, retained };
+    case "progress":
+      return { type: "progress", cursor };
+    case "missed":
+      return { type: "gap", count: BigInt(count) };
+    case "message": {
+      const { index = 0, ordinal = 0, timeMs = 0 } = position ?? {};
+      const bytes = Uint8Array.from(atob(payload), (character) => character.charCodeAt(0));
+      return withContent(bytes, {
+        type: "event",
+        topic,
+        cursor,
+        index: BigInt(index),
+        ordinal,
+        timeMs: Number(timeMs),
+      });
+    }
+    default:
+      return undefined;
+  }
+}
+
+async function* messages(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Message, never> {
+  const decoder = new TextDecoder();
+  const parsed: EventSourceMessage[] = [];
+  const parser = createParser({ onEvent: (event) => parsed.push(event), maxBufferSize: MESSAGE_CHARACTERS_MAX });
+  for (;;) {
+    const { done, value } = await reader.read();
+    if (done) throw new Error("the event stream ended");
+    parser.feed(decoder.decode(value, { stream: true }));
+    for (const event of parsed.splice(0)) {
+      const message = decode(event);
+      if (message) yield message;
+    }
+  }
+}
+
+/** One connection of a watch. It reads only on demand, so a slow reader applies backpressure. */
+export interface Stream {
+  readonly origin: string;
+  /** The cursor at which the stream started. */
+  readonly cursor: string;
+  readonly retained: boolean;
+  /** Throws when the stream ends. */
+  next(): Promise<Message>;
+  close(): void;
+}
+
+/** Reads a response of server-sent events up to its `started` message. */
+export async function readStream(response: Response, origin: string): Promise<Stream> {
+  if (!response.ok || !response.body) throw unexpected(response);
+  const reader = response.body.getReader();
+  const iterator = messages(reader);
+  const next = async () => (await iterator.next()).value;
+  const first = await next();
+  if (first.type !== "started") throw unexpected(response);
+  // Cancelling fails if the connection is already broken.
+  const close = () => void reader.cancel().catch(() => undefined);
+  return { origin, cursor: first.cursor, retained: first.retained, next, close };
+}

@@ -1,0 +1,111 @@
+import assert from "node:assert/strict";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { build } from "esbuild";
+import { chromium } from "playwright-core";
+import type * as library from "quorate-client";
+import { startDevNode } from "quorate-client/testing";
+import { COUNTER, listen, RETAINED, startProxy } from "./support.js";
+
+/** The bundled package, which is a global variable of the page. */
+declare const quorate: typeof library;
+
+const executablePath = process.env.QUORATE_CHROMIUM ?? "";
+/** Playwright disables background networking. The resolver rule keeps any remaining traffic on this machine. */
+const FLAGS = [
+  "--disable-gpu",
+  "--disable-quic",
+  "--no-proxy-server",
+  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+];
+
+await test("in Chromium", { skip: !executablePath && "QUORATE_CHROMIUM is not set", timeout: 180_000 }, async (t) => {
+  const stdin = { contents: 'export * from "quorate-client"', resolveDir: process.cwd() };
+  const bundle = await build({ stdin, bundle: true, globalName: "quorate", write: false });
+  const site = createServer((_, response) => {
+    response.setHeader("content-type", "text/html").end(`<script>${bundle.outputFiles[0]?.text ?? ""}</script>`);
+  });
+  const origin = `http://${await listen(t, site)}`;
+  const node = await startDevNode(t, { origins: [origin] });
+  const browser = await chromium.launch({ executablePath, args: FLAGS });
+  t.after(() => browser.close());
+  const page = await browser.newPage();
+  await page.goto(origin);
+
+  /** Creates a group, and a handle to it in the page that connects through a proxy. */
+  async function deploy(name: string, options = {}) {
+    const direct = await node.deploy(name, COUNTER, options);
+    const proxy = await startProxy(t, node.address);
+    const target = { address: proxy.address, name };
+    const group = await page.evaluateHandle(({ address, name }) => new quorate.Client(address).group(name), target);
+    return { direct, proxy, group };
+  }
+
+  await t.test("a command whose connection is reset is applied once", async () => {
+    const { proxy, group } = await deploy("web/commands");
+    for (const [text, options] of Object.entries({ 1: {}, 2: { idempotencyKey: "order 7" } })) {
+      proxy.loseNext = "quorate-outcome: reply";
+      const reply = await group.evaluate((group, options) => group.submit("add 1", options), options);
+      assert.deepEqual([reply.text, reply.repeated], [text, true]);
+      assert(reply.index > 0n && reply.timeMs > 0);
+    }
+    assert.match(await group.evaluate((group) => group.submit("subtract 9").then(() => "", String)), /^RejectionError/);
+    await assert.rejects(
+      group.evaluate((group) => group.submit("add 1", { atMostOnce: true })),
+      /browsers resend/,
+    );
+  });
+
+  await t.test("a refusal of the browser's own retry is an unknown outcome", async () => {
+    const { direct, proxy, group } = await deploy("web/resend");
+    const headers = [
+      "access-control-allow-origin: *",
+      "access-control-expose-headers: *",
+      "quorate-reason: STORAGE_FULL",
+    ];
+    proxy.loseNext = "quorate-outcome: reply";
+    proxy.onLoss = () =>
+      (proxy.refusal = ["HTTP/1.0 429 Full", ...headers, "", '{"reason":"STORAGE_FULL"}'].join("\r\n"));
+    const result = await group.evaluate((group) => group.submit("add 1").then(() => "", String));
+    assert.match(result, /^OutcomeUnknownError.*STORAGE_FULL/);
+    assert.equal((await direct.query("get")).text, "1");
+  });
+
+  await t.test("a watch and a follower resume without losing an event", async () => {
+    const { direct, proxy, group } = await deploy("web/events", RETAINED);
+    let value = 0;
+    for (const follow of [false, true]) {
+      const items = await group.evaluateHandle(
+        async (group, follow) => (follow ? group.follow("get") : group.watch()),
+        follow,
+      );
+      const next = () =>
+        items.evaluate(async (items) => {
+          const { value } = await items.next();
+          return value && "text" in value && `${value.type} ${value.text}`;
+        });
+      if (follow) assert.equal(await next(), `snapshot ${value}`);
+      for (const loseNext of ["event: message", undefined, "event: message"]) {
+        proxy.loseNext = loseNext;
+        await direct.submit("add 1");
+        assert.equal(await next(), `event ${++value}`);
+        assert.equal(proxy.loseNext, undefined);
+      }
+      await items.evaluate(async (items) => items.return(undefined));
+    }
+  });
+
+  await t.test("watches leave a connection for commands", async () => {
+    const { group } = await deploy("web/connections");
+    const { sixth, total } = await group.evaluate(async (group) => {
+      const watches = await Promise.all(Array.from({ length: 5 }, () => group.watch()));
+      const sixth = await group.watch().then(() => "", String);
+      watches[0]?.close();
+      watches[0] = await group.watch();
+      await Promise.all(Array.from({ length: 10 }, () => group.submit("add 1")));
+      return { sixth, total: (await group.query("get")).text };
+    });
+    assert.match(sixth, /HTTP\/1 connections/);
+    assert.equal(total, "10");
+  });
+});

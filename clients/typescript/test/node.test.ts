@@ -1,0 +1,172 @@
+import assert from "node:assert/strict";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import {
+  Client,
+  type FollowItem,
+  OutcomeUnknownError,
+  RejectionError,
+  TrapError,
+  type WatchItem,
+} from "quorate-client";
+import { startDevNode } from "quorate-client/testing";
+import { COUNTER, listen, RETAINED, startProxy } from "./support.js";
+
+const INVALID = { name: "QuorateError", reason: "INVALID_ARGUMENT" };
+
+async function next(items: AsyncIterator<WatchItem | FollowItem, undefined>): Promise<string> {
+  const { value } = await items.next();
+  return value && "text" in value ? `${value.type} ${value.text}` : (value?.type ?? "end");
+}
+
+await test("in Node.js", { timeout: 120_000 }, async (t) => {
+  const node = await startDevNode(t);
+  const proxy = await startProxy(t, node.address);
+  const proxied = new Client(proxy.address);
+  t.after(() => proxied.close());
+
+  await t.test("each result has its own type", async () => {
+    const group = await node.deploy("test/results", COUNTER);
+    assert.equal((await group.submit("add 2")).text, "2");
+    await assert.rejects(group.submit("subtract 3"), RejectionError);
+    await assert.rejects(group.submit("trap"), TrapError);
+    await assert.rejects(node.client.group("test/none").submit(""), { reason: "GROUP_NOT_FOUND", remedy: /./ });
+    proxy.loseNext = "quorate-outcome";
+    await assert.rejects(proxied.group(group.name).submit("add 1", { atMostOnce: true }), OutcomeUnknownError);
+    assert.equal((await group.query("get")).text, "3");
+  });
+
+  await t.test("a retry sends the original bytes and is applied once", async () => {
+    const { name } = await node.deploy("test/retry", COUNTER);
+    const buffer = Buffer.from("add 1");
+    proxy.loseNext = "quorate-outcome";
+    const pending = proxied.group(name).submit(buffer);
+    buffer.write("add 9");
+    const { text, repeated } = await pending;
+    assert.deepEqual([text, repeated], ["1", true]);
+  });
+
+  await t.test("cancelled callers neither block nor fail others", async () => {
+    const group = await node.deploy("test/window", COUNTER, { limits: { session_commands_max: 2, sessions_max: 1 } });
+    // The first round cancels the caller that opens the session, and the second those in and behind the window.
+    for (const total of ["20", "40"]) {
+      const controller = new AbortController();
+      const cancelled = Array.from({ length: 20 }, () => group.submit("add 100", { signal: controller.signal }));
+      const others = Array.from({ length: 20 }, () => group.submit("add 1"));
+      controller.abort();
+      await Promise.all([...others, ...cancelled.map((call) => assert.rejects(call, { name: "AbortError" }))]);
+      assert.equal((await group.query("get")).text, total);
+    }
+  });
+
+  await t.test("keys that differ only in spaces or quotes are distinct", async () => {
+    const group = await node.deploy("test/keys", COUNTER);
+    for (const repeated of [false, true]) {
+      for (const idempotencyKey of ["a", " a", '"a"', "a\\", '"'.repeat(255)]) {
+        assert.equal((await group.submit("add 1", { idempotencyKey })).repeated, repeated);
+      }
+    }
+    await assert.rejects(group.submit("add 2", { idempotencyKey: "a" }), { reason: "IDEMPOTENCY_KEY_REUSED" });
+  });
+
+  await t.test("an event has the position of its command", async () => {
+    const group = await node.deploy("test/position", COUNTER);
+    const watch = await group.watch();
+    const reply = await group.submit("add 1");
+    const { value: event } = await watch.next();
+    assert(event?.type === "event");
+    assert.deepEqual([event.index, event.ordinal, event.timeMs], [reply.index, reply.ordinal, reply.timeMs]);
+    assert.equal(watch.cursor, event.cursor);
+  });
+
+  await t.test("a consumer acknowledges events that its filter skips", async () => {
+    const group = await node.deploy("test/consumer", COUNTER, RETAINED);
+    assert(await group.createConsumer("billing"));
+    await group.submit("add 1");
+    assert.equal((await group.listConsumers())[0]?.pendingEvents, 1);
+    const watch = await group.watch({ consumer: "billing", topics: ["a&topic=changed"], progress: true });
+    assert.equal(await next(watch), "progress");
+    await group.acknowledge("billing", watch.cursor);
+    assert.equal((await group.listConsumers())[0]?.pendingEvents, 0);
+    assert(await group.deleteConsumer("billing"));
+  });
+
+  await t.test("closing ends a pending read, and aborting throws", async () => {
+    const client = new Client(node.address);
+    const group = client.group((await node.deploy("test/close", COUNTER)).name);
+    const controller = new AbortController();
+    const [closed, aborted] = await Promise.all([group.watch(), group.watch({ signal: controller.signal })]);
+    const follower = group.follow("get");
+    assert.equal(await next(follower), "snapshot 0");
+    const reads = [next(closed), next(aborted), next(follower)] as const;
+    closed.close();
+    assert.equal(await reads[0], "end");
+    controller.abort();
+    await assert.rejects(reads[1], { name: "AbortError" });
+    await client.close();
+    assert.equal(await reads[2], "end");
+    await assert.rejects(group.query("get"), /the client is closed/);
+  });
+
+  await t.test("invalid arguments are refused", async () => {
+    for (const addresses of [[], "", `ftp://${node.address}`, `${node.address}/path`, `user:pw@${node.address}`]) {
+      assert.throws(() => new Client(addresses), INVALID);
+    }
+    assert.throws(() => new Client(`http://${node.address}`, { tls: true }), INVALID);
+    assert.throws(() => new Client(node.address, { tls: { ca: "ca.pem" } }), INVALID);
+    for (const name of ["a", "a/..", "a/b/c", "a/b?c"]) {
+      assert.throws(() => node.client.group(name), { reason: "INVALID_NAME" });
+    }
+    const group = await node.deploy("test/invalid", COUNTER);
+    for (const options of [
+      { timeoutMs: NaN },
+      { idempotencyKey: "" },
+      { idempotencyKey: "é" },
+      { traceparent: "\n" },
+    ]) {
+      await assert.rejects(group.submit("add 1", options), INVALID);
+    }
+    await assert.rejects(group.submit({} as string), INVALID);
+    await assert.rejects(group.query("get", { maxStalenessMs: 5 }), INVALID);
+    await assert.rejects(group.watch({ afterIndex: 0n, fromOldest: true }), INVALID);
+    for (const limits of [{ misspelled: 1 }, { event_retention_ms: Infinity }]) {
+      await assert.rejects(node.client.createGroup("test/limits", "test/invalid@1", { limits }), INVALID);
+    }
+  });
+
+  await t.test("a token appears in no output", async () => {
+    const client = new Client(node.address, { token: "secret\nsecret" });
+    await assert.rejects(client.group("test/none").query("get"), (error) => {
+      assert.match(String(error), /the token/);
+      return !inspect([error, client], { depth: null, showHidden: true }).includes("secret");
+    });
+  });
+});
+
+await test("a sent command that is cancelled with a rejection has an unknown outcome", async (t) => {
+  const controller = new AbortController();
+  const server = createServer(() => controller.abort(new RejectionError(new Uint8Array(), 1n, false)));
+  const client = new Client(await listen(t, server));
+  t.after(() => client.close());
+  const options = { atMostOnce: true, signal: controller.signal };
+  await assert.rejects(client.group("test/any").submit("add 1", options), OutcomeUnknownError);
+});
+
+await test("a watch resumes after a failure of all replicas", async (t) => {
+  const reason = "REPLICA_FAILED";
+  const started = 'event: started\ndata: {"cursor":"a"}\n\n';
+  let requests = 0;
+  const server = createServer((_, response) => {
+    if (++requests === 1) response.end(started);
+    else if (requests === 2) response.writeHead(503, { "quorate-reason": reason }).end(JSON.stringify({ reason }));
+    else response.end(`${started}data: {"cursor":"b","payload":"${btoa("1")}"}\n\n`);
+  });
+  const client = new Client(await listen(t, server));
+  t.after(() => client.close());
+  assert.equal(await next(await client.group("test/any").watch()), "event 1");
+});
+
+await test("the fixture explains a missing binary", async (t) => {
+  await assert.rejects(startDevNode(t, { binary: "/nonexistent/quorate" }), /QUORATE_BINARY/);
+});
