@@ -1,0 +1,174 @@
+package quorate
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "quorate/client/quoratev1"
+)
+
+// A Group is a handle to one replicated state machine. It is safe for concurrent use.
+type Group struct {
+	client  *Client
+	name    string
+	leader  atomic.Pointer[node]
+	session atomic.Pointer[session]
+	opening chan struct{} // a semaphore, held while opening the session
+}
+
+// A Position locates a command in its group's log. For a query, only Index is set:
+// the last log entry that the result reflects.
+type Position struct {
+	Index   uint64    // of the log entry
+	Ordinal uint32    // of the command within the entry, from 0
+	Time    time.Time // assigned by the leader; never decreases along the log
+}
+
+// A Reply is the plugin's response to a successful command or query.
+type Reply struct {
+	Position
+	Payload  []byte
+	Fuel     uint64 // consumed by the plugin
+	Repeated bool   // an earlier attempt was applied, and this is its stored result
+}
+
+type command struct {
+	payload     []byte
+	deadline    time.Time
+	trace       trace
+	key         string
+	keyed       bool
+	sessionless bool
+}
+
+// Name returns the group's name, as TENANT/NAME.
+func (g *Group) Name() string { return g.name }
+
+// Submit applies a command and returns the plugin's reply. By default, it uses a session, so the
+// command is applied once even if it has to be retried. Concurrent commands are applied in any order.
+//
+// After a [*RejectionError], [*TrapError] or [*Error], the state is unchanged. If the context ends
+// after the command was sent, or a lost response cannot be recovered, the error is an
+// [*UnknownOutcomeError].
+func (g *Group) Submit(ctx context.Context, payload []byte, options ...SubmitOption) (Reply, error) {
+	// An abandoned attempt may still read the payload after Submit returns.
+	cmd := &command{payload: bytes.Clone(payload), deadline: deadlineOr(ctx, g.client.config.Timeout)}
+	cmd.trace, _ = ctx.Value(traceKey{}).(trace)
+	for _, option := range options {
+		option(cmd)
+	}
+	if err := g.validate(cmd.trace); err != nil {
+		return Reply{}, err
+	}
+	if cmd.keyed && (cmd.key == "" || len(cmd.key) > maxKeyBytes || !printable(cmd.key)) {
+		return Reply{}, invalid("an idempotency key must have 1 to %d printable ASCII characters", maxKeyBytes)
+	}
+	if cmd.keyed || cmd.sessionless {
+		return g.submit(ctx, cmd, nil, 0)
+	}
+	return g.submitInSession(ctx, cmd)
+}
+
+// submit sends a command, with a ticket unless s is nil.
+func (g *Group) submit(ctx context.Context, cmd *command, s *session, sequence uint64) (Reply, error) {
+	c := g.client.newCall(g, cmd.deadline)
+	c.command, c.atMostOnce, c.check = true, s == nil && !cmd.keyed, checkOutcome[*pb.SubmitResponse]
+	c.start = func(a *attempt) {
+		var ticket *pb.Ticket
+		if s != nil {
+			ticket = s.ticket(sequence)
+		}
+		a.probe = cmd.keyed && !g.client.acceptsKeys.Load()
+		if a.probe || !a.node.batches(cmd.payload) {
+			a.unary(cmd.trace.outgoing(ctx), pb.Commands_Submit_FullMethodName, new(pb.SubmitResponse),
+				&pb.SubmitRequest{Group: g.name, Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key})
+			return
+		}
+		size := len(cmd.payload) + len(cmd.key) + cmd.trace.size()
+		a.node.enqueue(operation{attempt: a, group: g.name, size: size, command: &pb.BatchedCommand{
+			Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key,
+			Traceparent: cmd.trace.parent, Tracestate: cmd.trace.state,
+		}})
+	}
+	response, err := c.run(ctx)
+	if err != nil {
+		return Reply{}, err
+	}
+	if cmd.keyed {
+		g.client.acceptsKeys.Store(true)
+	}
+	applied := response.(*pb.SubmitResponse)
+	return result(applied.Outcome, position(applied.Position), applied.Repeated)
+}
+
+// Query runs a read-only query. By default, it is linearizable: it reflects every command that
+// completed before the call. It fails with a [*RejectionError], [*TrapError] or [*Error].
+func (g *Group) Query(ctx context.Context, payload []byte, options ...QueryOption) (Reply, error) {
+	t, _ := ctx.Value(traceKey{}).(trace)
+	if err := g.validate(t); err != nil {
+		return Reply{}, err
+	}
+	request := &pb.QueryRequest{
+		Group: g.name, Request: bytes.Clone(payload), Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE,
+	}
+	for _, option := range options {
+		option(request)
+	}
+	c := g.newCall(ctx)
+	c.check = checkOutcome[*pb.QueryResponse]
+	c.start = func(a *attempt) {
+		if !a.node.batches(request.Request) {
+			a.unary(t.outgoing(ctx), pb.Commands_Query_FullMethodName, new(pb.QueryResponse), request)
+			return
+		}
+		a.node.enqueue(operation{attempt: a, group: g.name, size: len(payload) + t.size(), query: &pb.BatchedQuery{
+			Request: request.Request, Consistency: request.Consistency, MaxStalenessMs: request.MaxStalenessMs,
+			Traceparent: t.parent, Tracestate: t.state,
+		}})
+	}
+	response, err := c.run(ctx)
+	if err != nil {
+		return Reply{}, err
+	}
+	queried := response.(*pb.QueryResponse)
+	return result(queried.Outcome, Position{Index: queried.Applied}, false)
+}
+
+func (g *Group) newCall(ctx context.Context) call {
+	return g.client.newCall(g, deadlineOr(ctx, g.client.config.Timeout))
+}
+
+// checkOutcome fails a response unless it has type R and the plugin has run.
+func checkOutcome[R interface{ GetOutcome() *pb.Outcome }](response any) *failure {
+	typed, _ := response.(R)
+	switch outcome := typed.GetOutcome(); {
+	case outcome.GetResult() == nil:
+		return &failure{unexpected("the response contains no outcome"), lost}
+	case outcome.GetTrapped().GetKind() == pb.TrapKind_TRAP_KIND_ENTRY_FULL:
+		return &failure{&Error{
+			Reason:  "OVERLOADED",
+			Message: "the command was not run, because its log entry was full",
+			Cause:   "other commands used up the group's entry_output_bytes_max",
+			Remedy:  "retry, or raise that limit",
+		}, refused}
+	}
+	return nil
+}
+
+func result(outcome *pb.Outcome, at Position, repeated bool) (Reply, error) {
+	switch r := outcome.Result.(type) {
+	case *pb.Outcome_Rejection:
+		return Reply{}, &RejectionError{Position: at, Payload: r.Rejection, Fuel: outcome.Fuel, Repeated: repeated}
+	case *pb.Outcome_Trapped:
+		kind := strings.ToLower(strings.TrimPrefix(r.Trapped.Kind.String(), "TRAP_KIND_"))
+		return Reply{}, &TrapError{Position: at, Kind: kind, Message: r.Trapped.Message, Repeated: repeated}
+	}
+	return Reply{Position: at, Payload: outcome.GetReply(), Fuel: outcome.Fuel, Repeated: repeated}, nil
+}
+
+func position(p *pb.Position) Position {
+	return Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal(), Time: time.UnixMilli(int64(p.GetTimeMs()))}
+}

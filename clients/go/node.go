@@ -1,0 +1,159 @@
+package quorate
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	maxResponseBytes  = 64 << 20
+	windowBytes       = 4 << 20 // bounds the data buffered for a slow watcher
+	connectTimeout    = 5 * time.Second
+	keepAliveInterval = 10 * time.Second // the shortest that gRPC allows
+	keepAliveTimeout  = 5 * time.Second
+)
+
+// A node is the connection to one address.
+type node struct {
+	address string
+	config  *Config
+	conn    *grpc.ClientConn
+	noBatch atomic.Bool
+
+	mu    sync.Mutex // also guards the fields of this node's batch streams
+	batch *batchStream
+}
+
+func newNode(address string, config *Config) (*node, *Error) {
+	if strings.ContainsAny(address, "@?") {
+		// The message omits the address, which may contain credentials.
+		return nil, invalid("invalid node address: expected HOST:PORT, without a user or parameters")
+	}
+	host, port, err := net.SplitHostPort(address)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	if err != nil || portErr != nil || number == 0 || host == "" || !printable(host) || strings.ContainsAny(host, " /,#") {
+		return nil, invalid("invalid node address %.200q: expected HOST:PORT", address)
+	}
+	transport := insecure.NewCredentials()
+	if config.TLS != nil {
+		transport = credentials.NewTLS(config.TLS)
+	}
+	// With passthrough, every connection attempt resolves the name again.
+	conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(address),
+		grpc.WithTransportCredentials(transport),
+		grpc.WithUserAgent("quorate-go/"+Version),
+		grpc.WithDisableRetry(),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
+		grpc.WithStaticStreamWindowSize(windowBytes),
+		grpc.WithStaticConnWindowSize(windowBytes),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepAliveInterval, Timeout: keepAliveTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           grpcbackoff.Config{BaseDelay: minBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxBackoff},
+			MinConnectTimeout: connectTimeout,
+		}),
+	)
+	if err != nil {
+		return nil, invalid("invalid node address %.200q: %v", address, err)
+	}
+	n := &node{address: address, config: config, conn: conn}
+	n.noBatch.Store(config.DisableBatch)
+	return n, nil
+}
+
+// A failure is the error of one attempt, and what is known about its delivery.
+type failure struct {
+	err  *Error
+	kind failureKind
+}
+
+type failureKind int
+
+const (
+	refused   failureKind = iota // the reason decides what happens next
+	unsent                       // the request did not leave this process
+	lost                         // the node may have executed the request
+	unbatched                    // the node does not implement Batch, and executed nothing
+)
+
+// open starts a gRPC call without sending a message. Unary calls use it too, because it separates
+// a failure to connect, which is safe to retry, from the loss of a response.
+func (n *node) open(ctx context.Context, method string, streaming bool) (grpc.ClientStream, *failure) {
+	if n.config.Token != nil {
+		token, err := n.token(ctx)
+		if err != nil {
+			return nil, &failure{err, refused}
+		}
+		if token != "" {
+			ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
+		}
+	}
+	stream, err := n.conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: streaming}, method)
+	if err != nil {
+		return nil, &failure{unreachable(n.address, status.Convert(err).Message()), unsent}
+	}
+	return stream, nil
+}
+
+func (n *node) token(ctx context.Context) (string, *Error) {
+	ctx, cancel := context.WithTimeout(ctx, n.config.Timeout)
+	defer cancel()
+	token, err := n.config.Token(ctx)
+	if err != nil {
+		return "", &Error{
+			Reason:  "TOKEN_MISSING",
+			Message: "cannot get a token: " + err.Error(),
+			Cause:   "the token callback returned an error",
+			Remedy:  "check the source of the token",
+			wrapped: err,
+		}
+	}
+	token = strings.TrimSpace(strings.TrimPrefix(token, byteOrderMark))
+	if !printable(token) {
+		return "", invalid("the token must be one line of printable ASCII characters")
+	}
+	return token, nil
+}
+
+// classify converts the error that ended a gRPC call.
+func (n *node) classify(err error) *failure {
+	s := status.Convert(err)
+	for _, detail := range s.Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.Domain == "quorate" {
+			return refusal(info.Reason, s.Message(), info.Metadata)
+		}
+	}
+	switch s.Code() {
+	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:
+		// gRPC and proxies return these before a node sees the request.
+		return &failure{unexpected(err.Error()), refused}
+	}
+	return &failure{unreachable(n.address, s.Message()), lost}
+}
+
+func refusal(reason, message string, details map[string]string) *failure {
+	f := &failure{nodeError(reason, message, details), refused}
+	if reason == "OUTCOME_UNKNOWN" || reason == "" {
+		f.kind = lost
+	}
+	return f
+}
+
+func printable(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
+}
