@@ -1,0 +1,29 @@
+package io.quorate.client;
+
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+
+/** Exponential retry delays with jitter. */
+final class Backoff {
+    private static final long MIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+    private static final long MAX_NANOS = TimeUnit.SECONDS.toNanos(1);
+    /** Elections are short, so a longer delay would only add to the failover time. */
+    private static final long ELECTION_MAX_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+
+    private long ceiling = MIN_NANOS;
+
+    long nextNanos() {
+        long delay = ThreadLocalRandom.current().nextLong(ceiling / 2, ceiling);
+        ceiling = Math.min(2 * ceiling, MAX_NANOS);
+        return delay;
+    }
+
+    long electionNanos() {
+        ceiling = Math.min(ceiling, ELECTION_MAX_NANOS);
+        return nextNanos();
+    }
+
+    void reset() {
+        ceiling = MIN_NANOS;
+    }
+}

@@ -1,0 +1,75 @@
+package io.quorate.client;
+
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.Status;
+
+/**
+ * A gRPC call that writes only after the transport reports an open stream. A request that was not yet written has
+ * therefore certainly not reached the node, whatever status ends the call.
+ */
+abstract class Rpc<Q, R> extends ClientCall.Listener<R> {
+    private static final Metadata.Key<String> TRACEPARENT =
+            Metadata.Key.of("traceparent", Metadata.ASCII_STRING_MARSHALLER);
+
+    final Connection connection;
+    final ClientCall<Q, R> call;
+    private boolean ended;
+
+    Rpc(Connection connection, MethodDescriptor<Q, R> method, CallOptions options) {
+        this.connection = connection;
+        // gRPC reports readiness only for streaming methods. The wire format is the same.
+        var streaming = method.toBuilder().setType(MethodDescriptor.MethodType.BIDI_STREAMING);
+        call = connection.channel.newCall(streaming.build(), options);
+    }
+
+    /** Writes the next message, or returns false if there is none. */
+    abstract boolean write();
+
+    abstract void received(R response);
+
+    abstract void closed(Status status, Metadata trailers);
+
+    final void start(String traceparent, int responses) {
+        var headers = new Metadata();
+        if (!traceparent.isEmpty()) {
+            headers.put(TRACEPARENT, traceparent);
+        }
+        call.start(this, headers);
+        call.request(responses);
+    }
+
+    /** Ends the call without further callbacks. */
+    final void cancel() {
+        if (!ended) {
+            ended = true;
+            call.cancel("no longer needed", null);
+        }
+    }
+
+    @Override
+    public final void onReady() {
+        boolean more = true;
+        while (more && !ended && call.isReady()) {
+            more = write();
+        }
+    }
+
+    @Override
+    public final void onMessage(R response) {
+        connection.lastMessageNanos = System.nanoTime();
+        if (!ended) {
+            received(response);
+        }
+    }
+
+    @Override
+    public final void onClose(Status status, Metadata trailers) {
+        if (!ended) {
+            ended = true;
+            closed(status, trailers);
+        }
+    }
+}

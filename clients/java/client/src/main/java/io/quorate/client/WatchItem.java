@@ -1,0 +1,26 @@
+package io.quorate.client;
+
+import com.google.protobuf.ByteString;
+
+/** An item of a {@link Watch}. Cursors are opaque: store them and pass them back, but never parse or compare them. */
+public sealed interface WatchItem {
+    /** An event that the command at {@code position} emitted. Use {@code cursor} to resume or to acknowledge. */
+    record Event(String topic, ByteString payload, Position position, String cursor) implements WatchItem {
+        /** Returns the payload, decoded as UTF-8. */
+        public String text() {
+            return payload.toStringUtf8();
+        }
+    }
+
+    /** At least {@code count} events were skipped; 0 if the number is unknown. Occurs only without retention. */
+    record Gap(long count) implements WatchItem {}
+
+    /** All matching events up to {@code cursor} were delivered. See {@link WatchOptions#withProgress()}. */
+    record Progress(String cursor) implements WatchItem {}
+
+    /** The state of a followed group, which replaces everything that was delivered before. */
+    record Snapshot(QueryReply reply) implements WatchItem {}
+
+    /** The watch or its client was closed. */
+    record End() implements WatchItem {}
+}
