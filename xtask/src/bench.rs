@@ -2,6 +2,7 @@
 
 use crate::{
     cargo::{self, cargo},
+    clients::Libraries,
     place, plugins, release, setup, unpacked,
 };
 use anyhow::Result;
@@ -37,9 +38,18 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     } else {
         (Vec::new(), place::binary()?, place::benchmarks()?)
     };
-    cargo::run(cargo("build", &BUILT)?.args(profile))?;
+    let needs_drivers = arguments.first().is_some_and(|first| first == "clients");
+    let mut build = cargo("build", &BUILT)?;
+    if needs_drivers {
+        build.args(["--package", "quorate-client-conformance", "--example", "quorate-rust-driver"]);
+    }
+    cargo::run(build.args(profile))?;
     let mut program = Command::new(program);
     program.args(arguments).env("QUORATE_BINARY", binary).env("QUORATE_PLUGINS", components);
+    if needs_drivers {
+        let rust = serde_json::to_string(&[place::released_binary("examples/quorate-rust-driver")?])?;
+        program.env("QUORATE_DRIVER_RUST", rust).envs(Libraries::all().install()?);
+    }
     if !is_measured {
         unpacked::PROMETHEUS.provide(&mut program)?;
     }

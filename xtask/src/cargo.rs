@@ -77,7 +77,8 @@ pub(crate) fn say(line: &str) {
     eprintln!("xtask: {line}");
 }
 
-struct Shown<'a>(&'a Command);
+/// Displays a command line.
+pub(crate) struct Shown<'a>(pub(crate) &'a Command);
 
 impl std::fmt::Display for Shown<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -2,6 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
+    clients::Libraries,
     components, place, setup, tools,
     workspaces::{self, cargo_on},
 };
@@ -25,7 +26,8 @@ pub(crate) fn run() -> Result<()> {
         documentation()?;
         deny.join().expect("installing does not panic")
     })?;
-    dependencies(&deny)
+    dependencies(&deny)?;
+    Libraries::all().check()
 }
 
 fn documentation() -> Result<()> {

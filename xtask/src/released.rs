@@ -30,7 +30,7 @@ pub(crate) fn test() -> Result<()> {
 
 /// The rolling upgrade from the previous release, with its output.
 pub(crate) fn demo() -> Result<()> {
-    run(&PREVIOUS, &["--", "--nocapture"])
+    run(&PREVIOUS, &["--", "--nocapture", "--skip", "retention_and_keys"])
 }
 
 /// Gives `tests` the previous release if it is in the cache. Building it would take too long for every run.

@@ -2,6 +2,7 @@
 
 use crate::{
     cargo::{self, cargo, say},
+    clients::{Libraries, Server},
     failed_tests, place, plugins, released, seaweedfs, setup, sim, unpacked,
     workspaces::{self, cargo_on},
 };
@@ -24,7 +25,9 @@ pub(crate) fn run() -> Result<()> {
     build()?;
     // The end-to-end tests start real processes of this binary and upload these components.
     let mut tests = cargo("test", &["--locked", "--workspace", "--no-fail-fast"])?;
-    tests.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components);
+    let server = Server { binary: place::binary()?, plugins: components };
+    let mut libraries = Libraries::all();
+    server.provide(&mut tests).envs(libraries.install()?);
     // Hundreds of nodes run the same few plugins.
     tests.env("QUORATE_COMPILED", place::cache()?.join("compiled"));
     if env::var_os(THREADS_VARIABLE).is_none() {
@@ -40,7 +43,9 @@ pub(crate) fn run() -> Result<()> {
     seaweedfs::provide_or_skip(&mut tests);
     released::give_if_built(&mut tests)?;
     failed_tests::run(tests)?;
+    libraries.test(&server)?;
     sim::test()?;
+    libraries.report_skipped();
     plugins::say_what_was_skipped();
     Ok(())
 }

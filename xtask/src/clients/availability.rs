@@ -1,0 +1,112 @@
+//! Distinguishes a missing toolchain or an unreachable registry, which skip a language, from failures.
+
+use crate::cargo::{Shown, say};
+use anyhow::{Context, Error, Result, bail};
+use std::{fmt, process::Command};
+
+/// What pip, npm, Go and Maven print, in lower case, when they cannot reach a registry.
+const NETWORK_ERRORS: [&str; 17] = [
+    "connect timed out",
+    "connection refused",
+    "connection timed out",
+    "connecttimeouterror",
+    "dial tcp",
+    "disabled by goproxy=off",
+    "eai_again",
+    "econnrefused",
+    "enetunreach",
+    "code enotfound",
+    "etimedout",
+    "name or service not known",
+    "network is unreachable",
+    "no address associated with hostname",
+    "no route to host",
+    "temporary failure in name resolution",
+    "unknown host",
+];
+
+/// The only error that skips a language.
+#[derive(Debug)]
+pub(super) struct Unavailable(String);
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unavailable {}
+
+/// An error that skips the language. `why` names what is missing.
+pub(super) fn unavailable(why: impl Into<String>) -> Error {
+    Unavailable(why.into()).into()
+}
+
+/// Runs a command that prints the version of `tool`, and skips the language if it fails or is below `minimum`.
+pub(super) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) -> Result<()> {
+    let needed = format!("{tool} {}.{} or later is required", minimum.0, minimum.1);
+    let Some(output) = command.output().ok().filter(|output| output.status.success()) else {
+        return Err(unavailable(format!("{needed}, but it is not installed")));
+    };
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let found = version(&text).with_context(|| format!("{} printed no version: {text}", Shown(command)))?;
+    if found < minimum {
+        return Err(unavailable(format!("{needed}, but {}.{} is installed", found.0, found.1)));
+    }
+    Ok(())
+}
+
+/// The major and minor version in the first line that has a number.
+fn version(text: &str) -> Option<(u32, u32)> {
+    let line = text.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()))?;
+    let numbers = || line.split(|c: char| !c.is_ascii_digit() && c != '.').filter(|word| !word.is_empty());
+    // Terminal color codes are numbers too, so prefer one with a dot.
+    let mut parts = numbers().find(|word| word.contains('.')).or_else(|| numbers().next())?.split('.');
+    Some((parts.next()?.parse().ok()?, parts.next().map_or(Ok(0), str::parse).ok()?))
+}
+
+/// Runs a command that downloads dependencies, and skips the language if the registry is unreachable. A wrong version
+/// or checksum is a failure. The command must not run tests, whose output could contain network errors of their own.
+pub(super) fn download(command: &mut Command) -> Result<()> {
+    say(&Shown(command).to_string());
+    let output = command.output().with_context(|| format!("cannot start {}", Shown(command)))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    match text.lines().find(|line| NETWORK_ERRORS.iter().any(|error| line.to_lowercase().contains(error))) {
+        Some(line) => Err(unavailable(format!("the package registry is unreachable: {}", line.trim()))),
+        None => bail!("{} failed with {}:\n{text}", Shown(command), output.status),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_or_old_tool_is_skipped() {
+        for (text, (major, minor)) in [
+            ("go version go1.19.8 linux/amd64", (1, 19)),
+            ("v20.20.2", (20, 20)),
+            ("javac 21", (21, 0)),
+            ("\x1b[1mApache Maven 3.8.7\x1b[m", (3, 8)),
+        ] {
+            let check = |minimum| require("tool", Command::new("echo").arg(text), minimum);
+            check((major, minor)).unwrap();
+            assert!(check((major, minor + 1)).unwrap_err().is::<Unavailable>());
+        }
+        assert!(require("tool", &mut Command::new("/nonexistent"), (1, 0)).unwrap_err().is::<Unavailable>());
+    }
+
+    #[test]
+    fn only_a_network_error_skips_a_download() {
+        let skips = |text| {
+            let result = download(Command::new("sh").args(["-c", "echo \"$0\" >&2; exit 1", text]));
+            result.unwrap_err().is::<Unavailable>()
+        };
+        assert!(skips("npm error code ENOTFOUND"));
+        assert!(!skips("ModuleNotFoundError: No module named 'grpc'"));
+        assert!(!skips("verifying module: checksum mismatch"));
+    }
+}

@@ -1,0 +1,116 @@
+//! The Go client library.
+
+use super::{
+    Client, Language, Server,
+    availability::{download, require},
+    workspace::{self, Workspace},
+};
+use crate::cargo::run;
+use anyhow::{Context, Result, ensure};
+use std::{
+    env,
+    ffi::OsStr,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+pub(super) const LANGUAGE: Language =
+    Language { name: "go", ready, check, install, test, generate: Some(generate) };
+
+/// The `go` directive of the module.
+const VERSION_MIN: (u32, u32) = (1, 26);
+/// The package of the generated code.
+const GENERATED: &str = "quoratev1";
+const PROTOS: [&str; 5] = ["commands", "consumers", "groups", "plugins", "quorate"];
+
+/// A command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
+fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
+    let mut command = Command::new(name);
+    let path = env::var_os("PATH").unwrap_or_default();
+    if let Ok(path) = env::join_paths(crate::go::programs().into_iter().chain(env::split_paths(&path))) {
+        command.env("PATH", path);
+    }
+    // Without cgo, the first build is faster and needs no C compiler.
+    command.current_dir(directory).envs([("GOTOOLCHAIN", "local"), ("GOWORK", "off"), ("CGO_ENABLED", "0")]);
+    command
+}
+
+fn go(directory: &Path, arguments: &[&str]) -> Command {
+    let mut command = program("go", directory);
+    command.args(arguments);
+    command
+}
+
+fn ready() -> Result<()> {
+    require("Go", &mut go(Path::new("/"), &["version"]), VERSION_MIN)
+}
+
+fn check(workspace: &Workspace) -> Result<()> {
+    let source = workspace.copy_sources()?;
+    let format = program("gofmt", &source).args(["-s", "-d", "."]).output().context("cannot start gofmt")?;
+    ensure!(
+        format.status.success() && format.stdout.is_empty(),
+        "run `gofmt -s -w clients/go`:\n{}",
+        String::from_utf8_lossy(&[format.stdout, format.stderr].concat())
+    );
+    download(&mut go(&source, &["mod", "download"]))?;
+    let tools = build_tools(workspace)?;
+    workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED))?;
+    for module in [source.join("tools"), source] {
+        run(&mut go(&module, &["vet", "./..."]))?;
+        run(program(tools.join("staticcheck"), &module).arg("./..."))?;
+    }
+    Ok(())
+}
+
+/// Builds the tools that `tools/go.mod` pins, and returns their directory.
+fn build_tools(workspace: &Workspace) -> Result<PathBuf> {
+    let module = workspace.copy_sources()?.join("tools");
+    let tools = workspace.cache.join("tools");
+    download(&mut go(&module, &["mod", "download"]))?;
+    run(go(&module, &["install", "-buildvcs=false", "tool"]).env("GOBIN", &tools))?;
+    Ok(tools)
+}
+
+/// Generates the code into the cache, and returns its directory.
+fn run_generator(workspace: &Workspace, tools: &Path) -> Result<PathBuf> {
+    let output = workspace.cache.join("generated");
+    workspace::recreate(&output)?;
+    run(Command::new(tools.join("generate"))
+        .args([tools, &workspace::protos(), &output])
+        .args(PROTOS.map(|name| format!("quorate/v1/{name}.proto"))))?;
+    Ok(output)
+}
+
+fn generate(workspace: &Workspace) -> Result<()> {
+    let generated = run_generator(workspace, &build_tools(workspace)?)?;
+    workspace::mirror(&generated, &workspace.source.join(GENERATED))
+}
+
+/// Builds the driver and the quickstart in a new module that depends on the library, as the README describes.
+fn install(workspace: &Workspace) -> Result<Vec<Client>> {
+    let source = workspace.copy_sources()?;
+    let (module, bin) = (workspace.cache.join("application"), workspace.cache.join("bin"));
+    download(&mut go(&source, &["mod", "download"]))?;
+    workspace.if_changed("install", &["."], || {
+        workspace::recreate(&module)?;
+        workspace::mirror(&source.join("internal/driver"), &module.join("driver"))?;
+        workspace::mirror(&source.join("examples/quickstart"), &module.join("quickstart"))?;
+        // With these checksums, Go does not need to reach the checksum database.
+        fs::copy(source.join("go.sum"), module.join("go.sum")).context("cannot copy go.sum")?;
+        run(&mut go(&module, &["mod", "init", "application"]))?;
+        let dependency = ["-require=quorate/client@v0.3.0", "-replace=quorate/client=../source"];
+        run(go(&module, &["mod", "edit"]).args(dependency))?;
+        download(&mut go(&module, &["mod", "tidy"]))?;
+        run(go(&module, &["install", "-buildvcs=false", "./..."]).env("GOBIN", &bin))
+    })?;
+    let line = |name| vec![bin.join(name).into()];
+    Ok(vec![Client { name: "go", driver: line("driver"), quickstart: line("quickstart") }])
+}
+
+fn test(workspace: &Workspace, server: &Server) -> Result<()> {
+    // Go's test cache does not notice a new server binary.
+    let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off", "quorate/client/..."];
+    run(server.provide(&mut go(&workspace.cache.join("application"), &arguments)))
+}

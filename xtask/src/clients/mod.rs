@@ -1,0 +1,199 @@
+//! `cargo xtask clients`: checks, installs and tests the client libraries in `clients/`.
+
+mod availability;
+mod go;
+mod java;
+mod python;
+mod typescript;
+mod workspace;
+
+use crate::{
+    cargo::{self, say},
+    place, plugins, setup,
+};
+use anyhow::{Context, Result, ensure};
+use availability::Unavailable;
+use clap::{Args, ValueEnum};
+use std::{
+    env,
+    ffi::OsString,
+    path::{self, PathBuf},
+    process::Command,
+};
+use workspace::Workspace;
+
+const LANGUAGES: [Language; 4] = [python::LANGUAGE, typescript::LANGUAGE, go::LANGUAGE, java::LANGUAGE];
+
+/// The tasks of one client library. Each may return [`Unavailable`] to skip the language.
+struct Language {
+    /// The directory in `clients/`, and the module that defines these tasks.
+    name: &'static str,
+    /// Verifies the toolchain. Runs before any other task.
+    ready: fn() -> Result<()>,
+    /// Checks formatting, lints, types and generated code.
+    check: fn(&Workspace) -> Result<()>,
+    /// Builds the package, and installs it outside the checkout.
+    install: fn(&Workspace) -> Result<Vec<Client>>,
+    /// Runs the library's own tests, after `install`.
+    test: fn(&Workspace, &Server) -> Result<()>,
+    /// Rewrites the generated code in the checkout, if there is any.
+    generate: Option<fn(&Workspace) -> Result<()>>,
+}
+
+/// An installed library, or one of its variants. The command lines work in any directory.
+struct Client {
+    /// The name in the conformance suite, such as `python-asyncio`.
+    name: &'static str,
+    driver: Vec<OsString>,
+    /// Empty for a variant without a quickstart of its own.
+    quickstart: Vec<OsString>,
+}
+
+/// What tests need to start a node.
+pub(crate) struct Server {
+    /// The `quorate` binary.
+    pub(crate) binary: PathBuf,
+    /// The directory of the built plugins.
+    pub(crate) plugins: PathBuf,
+}
+
+impl Server {
+    /// Builds whatever the environment does not provide.
+    fn find_or_build() -> Result<Self> {
+        let given = |name| env::var_os(name).filter(|value| !value.is_empty()).map(path::absolute);
+        let binary = match given("QUORATE_BINARY") {
+            Some(binary) => binary?,
+            None => {
+                setup::ready_for_server()?;
+                cargo::build_server()?;
+                place::binary()?
+            }
+        };
+        let plugins = match given("QUORATE_PLUGINS") {
+            Some(plugins) => plugins?,
+            None => {
+                setup::ready()?;
+                plugins::build()?
+            }
+        };
+        ensure!(binary.is_file(), "QUORATE_BINARY is not a file: {}", binary.display());
+        ensure!(plugins.is_dir(), "QUORATE_PLUGINS is not a directory: {}", plugins.display());
+        Ok(Self { binary, plugins })
+    }
+
+    pub(crate) fn provide<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        command.env("QUORATE_BINARY", &self.binary).env("QUORATE_PLUGINS", &self.plugins)
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct Arguments {
+    /// The task to run [default: check, then test]
+    task: Option<Task>,
+    /// The libraries to run it on [default: all]
+    #[arg(value_parser = LANGUAGES.map(|language| language.name))]
+    languages: Vec<String>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Task {
+    /// Check formatting, lints, types and generated code
+    Check,
+    /// Install the packages in the cache, and print the variables that the conformance suite needs
+    Install,
+    /// Run each library's own tests; builds no Rust code if QUORATE_BINARY and QUORATE_PLUGINS are set
+    Test,
+    /// Regenerate the committed code from the .proto files
+    Generate,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    let mut libraries = Libraries::all();
+    if !arguments.languages.is_empty() {
+        libraries.available.retain(|language| arguments.languages.iter().any(|name| name == language.name));
+    }
+    match arguments.task {
+        None => libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)),
+        Some(Task::Check) => libraries.check(),
+        Some(Task::Install) => libraries.install().map(|variables| print_exports(&variables)),
+        Some(Task::Test) => libraries.test(&Server::find_or_build()?),
+        Some(Task::Generate) => libraries
+            .for_each(|language, workspace| language.generate.map_or(Ok(()), |generate| generate(workspace))),
+    }
+}
+
+#[expect(clippy::print_stdout, reason = "the variables are the command's output")]
+fn print_exports(variables: &[(String, String)]) {
+    for (name, value) in variables {
+        println!("export {name}='{}'", value.replace('\'', r"'\''"));
+    }
+}
+
+/// The libraries that a command works on. Once skipped, a language is left out of later tasks.
+pub(crate) struct Libraries {
+    available: Vec<Language>,
+    skipped: Vec<String>,
+}
+
+impl Libraries {
+    pub(crate) fn all() -> Self {
+        Self { available: LANGUAGES.into(), skipped: Vec::new() }
+    }
+
+    pub(crate) fn check(&mut self) -> Result<()> {
+        self.for_each(|language, workspace| (language.check)(workspace))
+    }
+
+    /// Installs the libraries, and returns the environment variables that `tests/clients/README.md` describes.
+    pub(crate) fn install(&mut self) -> Result<Vec<(String, String)>> {
+        let mut variables = Vec::new();
+        self.for_each(|language, workspace| {
+            for client in (language.install)(workspace)? {
+                let name = client.name.to_uppercase().replace('-', "_");
+                for (kind, line) in [("DRIVER", client.driver), ("QUICKSTART", client.quickstart)] {
+                    let words: Option<Vec<_>> = line.iter().map(|word| word.to_str()).collect();
+                    let words = words.context("the path of the cache directory is not valid UTF-8")?;
+                    if !words.is_empty() {
+                        variables.push((format!("QUORATE_{kind}_{name}"), serde_json::to_string(&words)?));
+                    }
+                }
+            }
+            Ok(())
+        })?;
+        Ok(variables)
+    }
+
+    pub(crate) fn test(&mut self, server: &Server) -> Result<()> {
+        self.for_each(|language, workspace| {
+            (language.install)(workspace)?;
+            (language.test)(workspace, server)
+        })
+    }
+
+    /// Repeats the skipped languages, for the end of a long log.
+    pub(crate) fn report_skipped(&self) {
+        for line in &self.skipped {
+            say(line);
+        }
+    }
+
+    /// Runs a task on every library, and then reports all failures together.
+    fn for_each(&mut self, mut task: impl FnMut(&Language, &Workspace) -> Result<()>) -> Result<()> {
+        let mut failures = Vec::new();
+        self.available.retain(|language| {
+            let result = (language.ready)().and_then(|()| task(language, &Workspace::new(language.name)?));
+            let Err(error) = result else { return true };
+            let line = format!("clients/{}: {error:#}", language.name);
+            if error.is::<Unavailable>() {
+                let line = format!("SKIPPED: {line}");
+                say(&line);
+                self.skipped.push(line);
+            } else {
+                failures.push(line);
+            }
+            false
+        });
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
+    }
+}

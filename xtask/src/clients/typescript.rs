@@ -1,0 +1,117 @@
+//! The TypeScript client: an npm package, tested in Node.js and in Chromium.
+
+use super::{
+    Client, Language, Server,
+    availability::{download, require},
+    workspace::{self, Workspace},
+};
+use crate::{
+    cargo::{self, say},
+    setup,
+};
+use anyhow::{Context, Result};
+use std::{
+    env, fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+pub(super) const LANGUAGE: Language =
+    Language { name: "typescript", ready, check, install, test, generate: None };
+
+/// The environment variable with the path of the browser.
+const CHROMIUM: &str = "QUORATE_CHROMIUM";
+/// The application in the cache that depends on the packed library.
+const APPLICATION: &str = "application";
+/// The development dependencies that the tests import.
+const TEST_TOOLS: [&str; 2] = ["esbuild", "playwright-core"];
+
+fn ready() -> Result<()> {
+    // ESLint needs a later version than the library does.
+    require("Node.js", Command::new("node").arg("--version"), (20, 19))?;
+    require("npm", Command::new("npm").arg("--version"), (10, 0))
+}
+
+fn npm(directory: &Path, arguments: &[&str]) -> Command {
+    let mut command = Command::new("npm");
+    command.current_dir(directory).args(arguments).arg("--ignore-scripts");
+    command.args(["--no-audit", "--no-fund", "--no-update-notifier", "--prefer-offline", "--loglevel=error"]);
+    command
+}
+
+/// Type-checks and compiles a copy of the sources, and returns its directory.
+fn build(workspace: &Workspace) -> Result<PathBuf> {
+    let source = workspace.copy_sources()?;
+    workspace.if_changed("tools", &["package.json", "package-lock.json"], || {
+        download(&mut npm(&source, &["ci"]))
+    })?;
+    workspace.if_changed("build", &["."], || {
+        // tsc does not remove the output of deleted sources.
+        workspace::recreate(&source.join("dist"))?;
+        workspace::recreate(&source.join("build"))?;
+        cargo::run(&mut npm(&source, &["run", "build"]))
+    })?;
+    Ok(source)
+}
+
+fn check(workspace: &Workspace) -> Result<()> {
+    let source = build(workspace)?;
+    workspace.if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))
+}
+
+fn install(workspace: &Workspace) -> Result<Vec<Client>> {
+    let source = build(workspace)?;
+    let application = workspace.cache.join(APPLICATION);
+    workspace.if_changed("install", &["."], || {
+        let packed = workspace.cache.join("packed");
+        workspace::recreate(&packed)?;
+        cargo::run(npm(&source, &["pack"]).arg("--pack-destination").arg(&packed))?;
+        let tarball = fs::read_dir(&packed)?.next().context("npm pack wrote no file")??.path();
+
+        workspace::recreate(&application)?;
+        workspace::mirror(&source.join("build"), &application)?;
+        workspace::write(&application.join("package.json"), r#"{"private": true, "type": "module"}"#)?;
+        download(npm(&application, &["install"]).arg(tarball))?;
+
+        // Only the tests can resolve these, so the library must declare all its dependencies.
+        let tools = application.join("test/node_modules");
+        workspace::recreate(&tools)?;
+        TEST_TOOLS.iter().try_for_each(|tool| {
+            symlink(source.join("node_modules").join(tool), tools.join(tool))
+                .with_context(|| format!("cannot link {tool}"))
+        })
+    })?;
+    let node = |script: &str| vec!["node".into(), application.join(script).into_os_string()];
+    Ok(vec![Client {
+        name: "typescript",
+        driver: node("conformance/driver.js"),
+        quickstart: node("examples/quickstart.js"),
+    }])
+}
+
+fn test(workspace: &Workspace, server: &Server) -> Result<()> {
+    let mut tests = Command::new("node");
+    tests.current_dir(workspace.cache.join(APPLICATION));
+    tests.args(["--test", "--test-reporter=spec", "test/node.test.js", "test/browser.test.js"]);
+    match chromium() {
+        Ok(path) => {
+            tests.env(CHROMIUM, path);
+        }
+        Err(why) => say(&format!("SKIPPED: the TypeScript client in a browser: {why:#}")),
+    }
+    cargo::run(server.provide(&mut tests))
+}
+
+/// Finds Chromium, and installs Debian's package if there is none.
+fn chromium() -> Result<PathBuf> {
+    let on_path = || {
+        let directories = env::var_os("PATH")?;
+        env::split_paths(&directories).map(|directory| directory.join("chromium")).find(|path| path.is_file())
+    };
+    if let Some(path) = env::var_os(CHROMIUM).map(PathBuf::from).or_else(on_path) {
+        return Ok(path);
+    }
+    setup::ensure_installed(&["chromium"])?;
+    on_path().with_context(|| format!("chromium is not on PATH; set {CHROMIUM}"))
+}

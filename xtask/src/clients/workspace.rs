@@ -1,0 +1,185 @@
+//! The directories in which a client library is built, so that the checkout stays free of build output.
+
+use crate::place;
+use anyhow::{Context, Result, ensure};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Output that tools leave among the sources when a developer runs them directly.
+const IGNORED: [&str; 9] = [
+    ".mypy_cache",
+    ".pytest_cache",
+    ".ruff_cache",
+    ".venv",
+    "__pycache__",
+    "build",
+    "dist",
+    "node_modules",
+    "target",
+];
+
+/// The directories of one language.
+pub(super) struct Workspace {
+    /// `clients/LANGUAGE` in the checkout. Only `generate` writes to it.
+    pub(super) source: PathBuf,
+    /// An existing directory outside the checkout, for tools, builds and installations.
+    pub(super) cache: PathBuf,
+}
+
+impl Workspace {
+    pub(super) fn new(language: &str) -> Result<Self> {
+        let cache = place::cache()?.join("clients").join(language);
+        fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
+        Ok(Self { source: place::checkout().join("clients").join(language), cache })
+    }
+
+    /// Updates the copy of the sources in the cache, and returns its directory.
+    pub(super) fn copy_sources(&self) -> Result<PathBuf> {
+        let copy = self.cache.join("source");
+        mirror(&self.source, &copy)?;
+        Ok(copy)
+    }
+
+    /// Runs `work`, unless `step` last succeeded with the same content of `inputs`.
+    ///
+    /// Inputs are files or directories, absolute or relative to [`Self::source`]. The code of these tasks is always an
+    /// input, because it pins tool versions and flags.
+    pub(super) fn if_changed(
+        &self,
+        step: &str,
+        inputs: &[impl AsRef<Path>],
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let name = self.source.file_name().unwrap_or_default();
+        let tasks = place::checkout().join("xtask/src/clients").join(name).with_extension("rs");
+        let mut digest = Sha256::new();
+        for input in inputs.iter().map(|input| self.source.join(input)).chain([tasks]) {
+            for (path, content) in read_tree(&input)? {
+                digest.update(format!("{}\0{}\0", path.display(), content.len()));
+                digest.update(content);
+            }
+        }
+        let digest = digest.finalize().to_vec();
+        let stamp = self.cache.join(format!("{step}.stamp"));
+        if fs::read(&stamp).is_ok_and(|stored| stored == digest) {
+            return Ok(());
+        }
+        // A step that fails halfway has invalidated its previous output.
+        write(&stamp, "")?;
+        work()?;
+        write(&stamp, digest)
+    }
+}
+
+/// The import root of the API's `.proto` files.
+pub(super) fn protos() -> PathBuf {
+    place::checkout().join("proto/proto")
+}
+
+/// Gives the directory `to` the same files as `from`. Unchanged files and [`IGNORED`] directories are left alone, so
+/// builds in `to` stay incremental.
+pub(super) fn mirror(from: &Path, to: &Path) -> Result<()> {
+    let mut old = if to.exists() { read_tree(to)? } else { BTreeMap::new() };
+    for (path, content) in read_tree(from)? {
+        if old.remove(&path).as_ref() != Some(&content) {
+            write(&to.join(path), content)?;
+        }
+    }
+    old.into_keys().map(|path| to.join(path)).try_for_each(|path| {
+        fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))
+    })
+}
+
+/// Fails unless the `committed` file or directory has the same content as the freshly `generated` one.
+pub(super) fn ensure_fresh(generated: &Path, committed: &Path) -> Result<()> {
+    ensure!(
+        read_tree(generated)? == read_tree(committed)?,
+        "{} is out of date; run `cargo xtask clients generate`",
+        committed.display()
+    );
+    Ok(())
+}
+
+/// Creates an empty directory, replacing any existing one.
+pub(super) fn recreate(directory: &Path) -> Result<()> {
+    if directory.exists() {
+        fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
+    }
+    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))
+}
+
+/// Writes a file, and creates its parent directories.
+pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(path, content))
+        .with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Reads the files at or below `root`, keyed by relative path.
+fn read_tree(root: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    let mut pending = vec![root.to_owned()];
+    while let Some(path) = pending.pop() {
+        let failed = || format!("cannot read {}", path.display());
+        if !path.is_dir() {
+            files.insert(path.strip_prefix(root)?.to_owned(), fs::read(&path).with_context(failed)?);
+            continue;
+        }
+        for entry in fs::read_dir(&path).with_context(failed)? {
+            let entry = entry.with_context(failed)?;
+            if !IGNORED.iter().any(|name| entry.file_name() == *name) {
+                pending.push(entry.path());
+            }
+        }
+    }
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn workspace(root: &Path) -> Workspace {
+        Workspace { source: root.join("go"), cache: root.join("cache") }
+    }
+
+    #[test]
+    fn a_copy_drops_deleted_sources_and_keeps_build_output() {
+        let root = tempfile::tempdir().unwrap();
+        let workspace = workspace(root.path());
+        write(&workspace.source.join("src/old"), "1").unwrap();
+        let copy = workspace.copy_sources().unwrap();
+        write(&copy.join("target/output"), "2").unwrap();
+        fs::rename(workspace.source.join("src/old"), workspace.source.join("src/new")).unwrap();
+        assert!(ensure_fresh(&workspace.source, &copy).is_err());
+
+        workspace.copy_sources().unwrap();
+        ensure_fresh(&workspace.source, &copy).unwrap();
+        assert!(copy.join("target/output").exists());
+    }
+
+    #[test]
+    fn a_step_runs_again_after_a_change_or_a_failure() {
+        let root = tempfile::tempdir().unwrap();
+        let workspace = workspace(root.path());
+        let runs = |content: &str, succeeds: bool| {
+            write(&workspace.source.join("file"), content).unwrap();
+            let mut ran = false;
+            let result = workspace.if_changed("step", &["."], || {
+                ran = true;
+                succeeds.then_some(()).context("failed")
+            });
+            assert_eq!(result.is_ok(), succeeds);
+            ran
+        };
+        assert!(runs("a", true));
+        assert!(!runs("a", true));
+        assert!(runs("b", false));
+        assert!(runs("a", true));
+    }
+}
