@@ -140,7 +140,11 @@ async fn sessions_and_watches_end(fixture: &Fixture) {
         let item = timeout(wait::PATIENCE, watch.next()).await;
         assert!(matches!(item, Ok(Some(Err(_)))), "{item:?}");
     }
-    assert_eq!(command.finish().await.code, 1);
+    wait::until("the command line resumes and reports the gap", async || {
+        if command.log().contains("missed") { Ok(()) } else { Err(command.log()) }
+    })
+    .await;
+    command.terminate().await;
 }
 
 #[tokio::test]
