@@ -52,7 +52,11 @@ def test_an_unused_client_works_on_both_sides_of_a_fork(quorate_server: DevServe
     assert run(quorate_server, counter, script) == ["1", "2"]
 
 
-def test_a_child_cannot_use_or_close_the_parents_client(quorate_server: DevServer, counter: Group) -> None:
+def test_a_child_cannot_use_or_close_the_parents_client(
+    quorate_server: DevServer, counter: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # gRPC's own fork handlers can abort the child while a call is active.
+    monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")
     script = """
         with Client(address) as client, client.group(name).watch() as watch:
             client.group(name).submit("add 1")
@@ -62,6 +66,7 @@ def test_a_child_cannot_use_or_close_the_parents_client(quorate_server: DevServe
                 print(client.group(name).submit("add 1").text, next(watch).text, next(watch).text)
             except RuntimeError as error:
                 print("forked" in str(error))
+        os._exit(0)  # skips gRPC's finalizers, as multiprocessing does
     """
     assert run(quorate_server, counter, script) == ["True", "2", "1", "2"]
 
