@@ -92,11 +92,23 @@ async fn a_machine_that_wakes_on_a_full_node_waits_until_another_one_goes() {
         replica.shared.meter.exceeds_memory().then_some(())
     })
     .await;
-    cluster.rest(1, sleeper);
-    let only_others = || async { (cluster.instances(1) == 2 * 6).then_some(()) };
-    until("the others hold two instances each", only_others).await;
-    assert_eq!(counted(&node, sleeper, Consistency::Local).await.0, 1, "it is answered all the same");
-    until("the instance of the query is gone", only_others).await;
+    // The quota also causes checkpoints, which wake the machine. An attempt counts only if no entry interrupts it.
+    let applied = || cluster.registry(1).get(sleeper).expect("its replica").shared.progress().applied.index;
+    until("an attempt is not interrupted", || async {
+        let before = applied();
+        let only_others = || async {
+            if applied() == before {
+                (cluster.instances(1) == 2 * 6).then_some(Ok(()))
+            } else {
+                Some(Err(()))
+            }
+        };
+        cluster.rest(1, sleeper);
+        until("the others hold two instances each", only_others).await.ok()?;
+        assert_eq!(counted(&node, sleeper, Consistency::Local).await.0, 1, "it is answered all the same");
+        until("the instance of the query is gone", only_others).await.ok()
+    })
+    .await;
     drop(node);
     cluster.stop_all().await;
 }
@@ -122,8 +134,11 @@ async fn groups_that_find_no_room_wait_for_it_and_then_go_on() {
     count_everywhere(&cluster, &groups, 2).await;
     // Queries as well, of groups that sleep and of groups that are awake.
     for group in &groups {
-        let queried =
-            node.requests.query(*group, command(""), Consistency::Local, soon()).await.expect("an answer");
+        let queried = node
+            .requests
+            .query(*group, command(""), None, Consistency::Local, soon())
+            .await
+            .expect("an answer");
         assert_eq!(count(queried.outcome), 2);
     }
     // And a restart, after which all of them want to be opened at once.
