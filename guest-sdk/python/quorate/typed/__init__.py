@@ -1,0 +1,41 @@
+"""Write a replicated state machine as a class with typed methods.
+
+    class Guests(Machine):
+        visits = Table[str, int]("visits")
+
+        @command
+        def visit(self, ctx: Context, name: str) -> int:
+            count = (self.visits.get(ctx, name) or 0) + 1
+            self.visits.put(ctx, name, count)
+            return count
+
+Set `kind = "typed"` in quorate.toml. `quorate.typed.testing` runs a machine in unit tests.
+"""
+
+from .. import Caller
+from ._codec import Arguments, Int64, Uint64
+from ._context import Context, Migration, QueryContext, ScheduledContext
+from ._declarations import Event, InvalidArguments, Rejection, command, query, scheduled
+from ._machine import Machine
+from ._table import Page, Row, Table
+
+__all__ = [
+    "Arguments",
+    "Caller",
+    "Context",
+    "Event",
+    "Int64",
+    "InvalidArguments",
+    "Machine",
+    "Migration",
+    "Page",
+    "QueryContext",
+    "Rejection",
+    "Row",
+    "ScheduledContext",
+    "Table",
+    "Uint64",
+    "command",
+    "query",
+    "scheduled",
+]

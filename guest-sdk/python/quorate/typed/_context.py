@@ -1,0 +1,99 @@
+"""What each kind of method can access. Writing requires a `Context` or a `Migration`."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Concatenate, ParamSpec, TypeVar
+
+from .. import Host
+from .._host import host
+from ..store import Store
+from . import _json, _keys, _scheduler
+from ._declarations import Event, Method
+from ._untyped import UntypedStore
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+@dataclass
+class QueryContext(Host):
+    """Read-only access. `Host` provides `caller()`, `group()`, `random()` and logging."""
+
+    #: The value that scopes this call's tables and schedules, or "" if the method has no routing key.
+    routing_key: str
+
+
+@dataclass
+class Context(QueryContext):
+    """The context of a command. All of its effects are undone if the command raises an exception."""
+
+    #: The index of the log entry.
+    index: int
+    #: The command's zero-based position in the entry.
+    ordinal: int
+    #: The log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases.
+    time_ms: int
+
+    @property
+    def time(self) -> datetime:
+        """The log time, in UTC."""
+        return _json.EPOCH + self.time_ms * _json.MILLISECOND
+
+    def emit(self, event: Event[T], payload: T) -> None:
+        """Sends an event to the group's watchers and consumers."""
+        event._check_defined()
+        host().emit(event.name, event._payload.dump(payload, f"payload of the event `{event.name}`"))
+
+    def schedule(
+        self,
+        id: str,
+        time: datetime,
+        method: Callable[Concatenate["ScheduledContext", P], None],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> None:
+        """Calls a `@scheduled` method, such as `self.expire`, at `time` or later, under this routing key.
+
+        Replaces the pending call with the same ID. A call that raises an exception is retried with backoff.
+        """
+        target = Method.of(method)
+        if target is None or target.section != "scheduled":
+            raise TypeError(f"{getattr(method, '__name__', method)!r} is not a @scheduled method")
+        request = target.request(args, kwargs)
+        _json.check_nesting(request)
+        _scheduler.schedule(self.routing_key, _json.text(id), _json.milliseconds(time), self.time_ms, request)
+
+    def cancel(self, id: str) -> None:
+        """Cancels the pending call with this ID under this routing key, if there is one."""
+        _scheduler.cancel(self.routing_key, _json.text(id))
+
+
+@dataclass
+class ScheduledContext(Context):
+    """The context of a scheduled method. It has no caller."""
+
+    #: The number of this attempt, starting at 1.
+    attempt: int
+
+
+@dataclass
+class Migration(QueryContext):
+    """The context of `Machine.migrate`. It can write to tables, but cannot emit events or schedule calls."""
+
+    #: The state version of the stored data. After a rollback, it is higher than the machine's.
+    from_version: int
+
+    @property
+    def store(self) -> Store:
+        """The raw store, for adopting an untyped plugin's state. Ranges that start below 0xFE skip the SDK's keys."""
+        return UntypedStore()
+
+    def under(self, routing_key: str) -> "Migration":
+        """Returns a context for the tables of another routing key."""
+        return Migration(routing_key, self.from_version)
+
+    def routing_keys(self) -> list[str]:
+        """Returns the routing keys that have data, including "" for methods without a routing key."""
+        return list(_keys.routes())

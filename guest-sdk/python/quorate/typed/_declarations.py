@@ -1,0 +1,234 @@
+"""Declares a machine's methods, events and rejections."""
+
+import inspect
+import re
+from collections.abc import Callable
+from copy import deepcopy
+from dataclasses import dataclass, is_dataclass
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, ClassVar, Generic, TypeVar, dataclass_transform, get_args, get_type_hints, overload
+
+from . import _json
+from ._codec import SPREAD, Codec, Record, Schema, defining, derive, documented, stored_form
+
+F = TypeVar("F", bound=Callable[..., object])
+T = TypeVar("T")
+
+_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}")
+_DEFERRED_FLAGS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+
+def _check_name(name: str) -> str:
+    if not _NAME.fullmatch(name):
+        raise TypeError(f"invalid name {name!r}; use an ASCII letter, then up to 63 letters, digits and underscores")
+    return name
+
+
+@dataclass(eq=False)
+class Method:
+    """A decorated function. `section` is its section of the description."""
+
+    section: str
+    name: str
+    routing_key: str | None
+
+    @staticmethod
+    def of(function: object) -> "Method | None":
+        return getattr(function, "_quorate_method", None)
+
+    def define(self, function: Callable[..., object], context: type) -> Schema:
+        """Derives the codecs, and returns the description."""
+        self._function = function
+        try:
+            hints = get_type_hints(function, include_extras=True)
+        except TypeError as error:
+            raise TypeError(
+                f'{error}; if a method hides a type such as `list`, rename it and pass name="list"'
+            ) from None
+        parameters = list(inspect.signature(function).parameters.values())
+        if len(parameters) < 2 or hints.get(parameters[1].name, context) not in context.__mro__:
+            raise TypeError(f"the parameters must start with `self, ctx: {context.__name__}`")
+        if "return" not in hints:
+            raise TypeError("the result needs a type hint, such as `-> None`")
+        self._signature = inspect.Signature(parameters[2:])
+        self.args = self._define_args(parameters[2:], hints)
+        if self.section == "scheduled":
+            self.args = stored_form(self.args)
+        self.result = derive(hints["return"])
+        description = {**documented(function), "args": self.args.schema}
+        if self.section != "scheduled":
+            description["result"] = self.result.schema
+        elif self.result is not derive(None) or self.routing_key is not None:
+            raise TypeError("a scheduled method returns None, and inherits its routing key")
+        if (key := self.routing_key) is not None:
+            if key not in self.args.schema["required"] or self._record.field(key).encode is not _json.text:
+                raise TypeError(f"the routing key `{key}` must be a required argument of type str")
+            description["routingKey"] = key
+        return description
+
+    def _define_args(self, parameters: list[inspect.Parameter], hints: dict[str, Any]) -> Codec:
+        notes = get_args(hints.get(parameters[0].name)) if len(parameters) == 1 else ()
+        self._spread = parameters[0].name if SPREAD in notes else None
+        if self._spread:
+            if not (isinstance(notes[0], type) and is_dataclass(notes[0])):
+                raise TypeError("Arguments takes a dataclass")
+            self._record = Record(notes[0]).add_fields({})
+            return self._record.codec
+        self._record = Record(SimpleNamespace)
+        for parameter in parameters:
+            with defining(f"parameter `{parameter.name}`"):
+                if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
+                    raise TypeError("arguments are passed by name, so *args, **kwargs and / are not supported")
+                if parameter.name not in hints:
+                    raise TypeError("add a type hint")
+                # A shared mutable default would carry state from one call to the next.
+                default = None if parameter.default is parameter.empty else partial(deepcopy, parameter.default)
+                self._record.add(parameter.name, derive(hints[parameter.name]), default)
+        return self._record.codec
+
+    def request(self, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
+        """Encodes a call with these Python arguments."""
+        bound = self._signature.bind(*args, **kwargs)
+        bound.apply_defaults()
+        record = bound.arguments[self._spread] if self._spread else SimpleNamespace(**bound.arguments)
+        return b'{"method":"%b","args":%b}' % (self.name.encode(), self.args.dump(record, f"call of `{self.name}`"))
+
+    def run(self, machine: object, ctx: object, record: object) -> bytes:
+        """Calls the function with decoded arguments, and encodes its result."""
+        result = self._function(machine, ctx, **({self._spread: record} if self._spread else vars(record)))
+        if isinstance(result, BaseException):
+            raise TypeError(f"`{self.name}` returned an exception instead of raising it: {result!r}")
+        return self.result.dump(result, f"result of `{self.name}`")
+
+
+def check_synchronous(function: object) -> None:
+    if not inspect.isfunction(function):
+        raise TypeError(f"expected an instance method, not {function!r}")
+    if function.__code__.co_flags & _DEFERRED_FLAGS:
+        raise TypeError(f"`{function.__name__}` is async or a generator; remove `async` and `yield`")
+
+
+@dataclass(frozen=True)
+class _Decorator:
+    section: str
+
+    @overload
+    def __call__(self, function: F, /) -> F: ...
+    @overload
+    def __call__(self, /, *, name: str | None = None, routing_key: str | None = None) -> Callable[[F], F]: ...
+    def __call__(self, function: Any = None, /, *, name: str | None = None, routing_key: str | None = None) -> Any:
+        """Publishes a method. Its docstring becomes its description.
+
+        Args:
+            function: The method, if the decorator is used without arguments.
+            name: The name that clients use; by default, the function's.
+            routing_key: A required `str` parameter. The call's tables and schedules are scoped to its value.
+        """
+        if function is None:
+            return partial(self.__call__, name=name, routing_key=routing_key)
+        check_synchronous(function)
+        if Method.of(function):
+            raise TypeError(f"`{function.__name__}` can have only one of @command, @query and @scheduled")
+        name = _check_name(function.__name__ if name is None else name)
+        function._quorate_method = Method(self.section, name, routing_key)
+        return function
+
+
+#: Decorates a method that changes the state. It takes a `Context`.
+command = _Decorator("commands")
+#: Decorates a read-only method. It takes a `QueryContext`.
+query = _Decorator("queries")
+#: Decorates a method for `Context.schedule`. It takes a `ScheduledContext`, and clients cannot call it.
+scheduled = _Decorator("scheduled")
+
+
+class Declaration:
+    """A table or an event. Its types are resolved when its machine is complete."""
+
+    _section: ClassVar[str]
+    _is_defined = False
+
+    def __init__(self, name: str, description: str = "") -> None:
+        self.name = _check_name(name)
+        self._description = {"description": description} if description else {}
+
+    def _define(self) -> Schema:
+        types = get_args(getattr(self, "__orig_class__", None))
+        if not types:
+            raise TypeError(f'add the types, as in {type(self).__name__}[...]("{self.name}")')
+        self._is_defined = True
+        return self._description | self._derive(types)
+
+    def _derive(self, types: tuple[Any, ...]) -> Schema:
+        raise NotImplementedError
+
+    def _check_defined(self) -> None:
+        if not self._is_defined:
+            raise TypeError(f"declare the {type(self).__name__} `{self.name}` as a class attribute of the machine")
+
+
+class Event(Declaration, Generic[T]):
+    """A topic and its payload type, declared as a class attribute: `added = Event[Added]("added")`."""
+
+    _section = "events"
+
+    def _derive(self, types: tuple[Any, ...]) -> Schema:
+        self._payload = derive(types[0])
+        return {"payload": self._payload.schema}
+
+
+@dataclass(eq=False)
+class _Message(Exception):
+    message: str = ""
+
+
+@dataclass_transform(kw_only_default=True, eq_default=False)
+class Rejection(_Message):
+    """The base class of application errors. Raising one undoes the call, and sends the error to the client.
+
+    `class SoldOut(Rejection)` has the code `SOLD_OUT`, unless it passes `code="..."` after the base class. Its
+    annotated fields are its data, and its docstring is the default message: `raise SoldOut("Too late.", left=0)`.
+    """
+
+    code: ClassVar[str]
+    _data: ClassVar[Codec]
+
+    def __init_subclass__(cls, code: str | None = None) -> None:
+        words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", cls.__name__)
+        if reserved := sorted({"args", "code", "message"} & {*vars(cls), *inspect.get_annotations(cls)}):
+            raise TypeError(f"{cls.__name__}.{reserved[0]}: a Rejection reserves this name")
+        cls.code = _check_name(words.upper() if code is None else code)
+        dataclass(cls, eq=False, kw_only=True)
+        REJECTIONS.append(cls)
+
+    def __str__(self) -> str:
+        return str(self.message or documented(type(self)).get("description", type(self).__name__))
+
+
+#: Every subclass of `Rejection`. A component has one machine, so all of them belong to it.
+REJECTIONS: list[type[Rejection]] = []
+
+
+class UnknownMethod(Rejection):
+    """The method does not exist, or is of another kind."""
+
+
+class InvalidArguments(Rejection):
+    """An argument is invalid. `field` is its path, such as `seats[2].row`."""
+
+    field: str
+
+
+def rejection_data(cls: type[Rejection]) -> Codec | None:
+    if cls is Rejection:
+        raise TypeError("Rejection has no code; raise a subclass, such as `class SoldOut(Rejection)`")
+    if "_data" not in vars(cls):
+        cls._data = Record(cls).add_fields({}, skip="message").codec
+    return cls._data if cls._data.schema["properties"] else None
+
+
+def encode_rejection(rejection: Rejection) -> bytes:
+    codec = rejection_data(type(rejection))
+    data = b',"data":' + codec.dump(rejection, f"data of {rejection.code}") if codec else b""
+    return b'{"code":"%b","message":%b%b}' % (rejection.code.encode(), _json.dump(str(rejection)), data)

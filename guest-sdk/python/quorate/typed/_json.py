@@ -1,0 +1,177 @@
+"""JSON text, and the JSON forms of scalar values. A conversion raises `Mismatch` for an invalid value."""
+
+import binascii
+import json
+import re
+import sys
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from itertools import accumulate
+from typing import Any, NoReturn
+
+INTEGER_MAX = 2**53 - 1
+DECIMAL_CHARACTERS_MAX = 100
+NESTING_LEVELS_MAX = 64
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+MILLISECOND = timedelta(milliseconds=1)
+
+_WIDE_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
+_DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?")
+_TIME = re.compile(r"(?ai)\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)")
+_BRACKET_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
+_NOT_BRACKETS = bytes(byte for byte in range(256) if byte not in b"[{]}")
+
+
+class Mismatch(ValueError):
+    """A value does not have its declared type. Each enclosing value prepends its step to `path`."""
+
+    path = ""
+
+    def within(self, step: str | int) -> "Mismatch":
+        self.path = (f"[{step}]" if isinstance(step, int) else f".{step}") + self.path
+        return self
+
+    @property
+    def field(self) -> str:
+        # An unknown key may contain an unpaired surrogate, which a rejection cannot carry.
+        return self.path.removeprefix(".").encode(errors="replace").decode()
+
+    def __str__(self) -> str:
+        return f"{self.field}: {self.args[0]}" if self.path else str(self.args[0])
+
+
+def _refuse_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not a number")
+
+
+_decode = json.JSONDecoder(parse_constant=_refuse_constant).decode
+_encode = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
+
+
+def dump(value: object) -> bytes:
+    return _encode(value).encode()
+
+
+def parse(source: bytes) -> Any:
+    try:
+        return _decode(source.decode())
+    except ValueError as error:
+        raise Mismatch(f"invalid JSON: {error}") from None
+
+
+def check_nesting(source: bytes) -> None:
+    """Runs before parsing, because a stack overflow in the parser would trap."""
+    if source.count(b"[") + source.count(b"{") > NESTING_LEVELS_MAX:
+        outside_strings = b"".join(source.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')[::2])
+        steps = memoryview(outside_strings.translate(_BRACKET_STEPS, _NOT_BRACKETS)).cast("b")
+        if max(accumulate(steps), default=0) > NESTING_LEVELS_MAX:
+            raise Mismatch(f"the request nests more than {NESTING_LEVELS_MAX} arrays and objects")
+
+
+def null(value: object) -> None:
+    if value is not None:
+        raise Mismatch("expected no value")
+
+
+def text(value: object) -> str:
+    if not isinstance(value, str):
+        raise Mismatch("expected a string")
+    if not value.isascii():
+        try:
+            value.encode()
+        except UnicodeEncodeError:
+            raise Mismatch("expected a string without unpaired surrogates") from None
+    return value
+
+
+def boolean(value: object) -> bool:
+    if not isinstance(value, bool):
+        raise Mismatch("expected true or false")
+    return value
+
+
+def integer(value: Any) -> int:
+    # JSON does not distinguish 1.0 from 1.
+    whole = value.is_integer() if type(value) is float else isinstance(value, int) and type(value) is not bool
+    if not whole:
+        raise Mismatch("expected an integer")
+    if abs(value) > INTEGER_MAX:
+        raise Mismatch(f"expected an integer from {-INTEGER_MAX} to {INTEGER_MAX}")
+    return int(value)
+
+
+def number(value: object) -> float:
+    if isinstance(value, (int, float)) and type(value) is not bool and abs(value) <= sys.float_info.max:
+        return float(value)
+    raise Mismatch("expected a finite number")
+
+
+def decode_wide(bounds: range, value: object) -> int:
+    if not isinstance(value, str):
+        value = str(integer(value))
+    if not _WIDE_INTEGER.fullmatch(value) or int(value) not in bounds:
+        raise Mismatch(f"expected a string with an integer from {bounds[0]} to {bounds[-1]}")
+    return int(value)
+
+
+def encode_wide(bounds: range, value: object) -> str:
+    if type(value) is not int or value not in bounds:
+        raise Mismatch(f"expected an integer from {bounds[0]} to {bounds[-1]}")
+    return str(value)
+
+
+def decode_decimal(value: object) -> Decimal:
+    if not isinstance(value, str) or len(value) > DECIMAL_CHARACTERS_MAX or not _DECIMAL.fullmatch(value):
+        raise Mismatch(f'expected a string such as "-19.90", of at most {DECIMAL_CHARACTERS_MAX} characters')
+    return Decimal(value)
+
+
+def encode_decimal(value: object) -> str:
+    if isinstance(value, Decimal) and value.is_finite() and abs(value.adjusted()) <= DECIMAL_CHARACTERS_MAX:
+        digits = format(value, "f")
+        if len(digits) <= DECIMAL_CHARACTERS_MAX:
+            return digits
+    raise Mismatch(f"expected a finite Decimal of at most {DECIMAL_CHARACTERS_MAX} characters")
+
+
+def decode_bytes(value: object) -> bytes:
+    try:
+        decoded = binascii.a2b_base64(text(value))
+        if encode_bytes(decoded) == value:
+            return decoded
+    except ValueError:
+        pass
+    raise Mismatch("expected standard base64 with padding")
+
+
+def encode_bytes(value: object) -> str:
+    if not isinstance(value, (bytes, bytearray, memoryview)):
+        raise Mismatch("expected bytes")
+    return binascii.b2a_base64(value, newline=False).decode()
+
+
+def decode_time(value: object) -> datetime:
+    try:
+        if isinstance(value, str) and _TIME.fullmatch(value):
+            time = utc(datetime.fromisoformat(value.upper()))
+            return time.replace(microsecond=time.microsecond // 1000 * 1000)
+    except ValueError:
+        pass
+    raise Mismatch('expected an RFC 3339 time such as "2026-01-02T03:04:05Z", in the years 0001 to 9999')
+
+
+def encode_time(value: object) -> str:
+    return utc(value).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def utc(value: object) -> datetime:
+    if not isinstance(value, datetime) or value.utcoffset() is None:
+        raise Mismatch("expected a datetime with a time zone")
+    try:
+        return value.astimezone(UTC)
+    except OverflowError:
+        raise Mismatch("expected a time in the years 0001 to 9999") from None
+
+
+def milliseconds(time: datetime) -> int:
+    return (utc(time) - EPOCH) // MILLISECOND

@@ -1,0 +1,182 @@
+"""The base class of typed machines, and the store machine that dispatches requests to one."""
+
+import inspect
+from codecs import BOM_UTF8
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from .. import _check_result
+from .. import store as raw
+from . import _json, _scheduler
+from ._codec import Definition, Schema, defining, documented
+from ._context import Context, Migration, QueryContext, ScheduledContext
+from ._declarations import (
+    REJECTIONS,
+    Declaration,
+    InvalidArguments,
+    Method,
+    Rejection,
+    UnknownMethod,
+    check_synchronous,
+    encode_rejection,
+    rejection_data,
+)
+from ._json import Mismatch
+
+ROUTING_KEY_BYTES_MAX = 1024
+_CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext}
+_KINDS = {"commands": "command", "queries": "query", "scheduled": "scheduled method"}
+
+
+class Machine:
+    """The base class of a typed plugin. Declare tables and events as class attributes, and decorate methods."""
+
+    #: The version of the stored data. Increase it when existing rows need `migrate`.
+    state_version: ClassVar[int] = 0
+
+    def migrate(self, ctx: Migration) -> None:
+        """Converts data of another state version. After an exception, the group keeps its plugin and its state."""
+        raise raw.Rejection(
+            f"cannot convert state version {ctx.from_version} to {self.state_version}; define `migrate`"
+        )
+
+    # Type checkers accept any attribute on a class that has this method.
+    if not TYPE_CHECKING:
+
+        def __setattr__(self, name, value):
+            raise TypeError(
+                f"`self.{name}` would not survive this call; use a Table, or a class attribute for a constant"
+            )
+
+    @classmethod
+    def _quorate_dispatcher(cls) -> "Dispatcher":
+        return Dispatcher(cls, (each for each in REJECTIONS if each not in (UnknownMethod, InvalidArguments)))
+
+
+class Dispatcher(raw.StoreMachine):
+    """Runs a typed machine. The constructor raises `TypeError` for a mistake in the machine's definition."""
+
+    def __init__(self, cls: type[Machine], rejections: Iterable[type[Rejection]] = ()) -> None:
+        if type(cls.state_version) is not int or not 0 <= cls.state_version < 2**32:
+            raise TypeError(f"{cls.__name__}.state_version must be an unsigned 32-bit integer")
+        if Method.of(cls.migrate):
+            raise TypeError('`migrate` is reserved for upgrades; rename the method, and pass name="migrate"')
+        check_synchronous(cls.migrate)
+        self.state_version = cls.state_version
+        self._machine = cls()
+        self._methods: dict[str, Method] = {}
+        sections: dict[str, Schema] = {}
+
+        def declare(section: str, name: str, description: Schema, taken: Iterable[str] = ()) -> None:
+            if name in sections.setdefault(section, {}) or name in taken:
+                raise TypeError(f"the name `{name}` is already in use")
+            sections[section][name] = description
+
+        for attribute, member in inspect.getmembers(cls):
+            with defining(f"{cls.__name__}.{attribute}"):
+                if isinstance(member, Declaration):
+                    declare(member._section, member.name, member._define())
+                elif method := Method.of(member):
+                    check_synchronous(member)
+                    declare(
+                        method.section, method.name, method.define(member, _CONTEXTS[method.section]), self._methods
+                    )
+                    self._methods[method.name] = method
+        for rejection in rejections:
+            data = rejection_data(rejection)
+            description = documented(rejection) | ({"data": data.schema} if data else {})
+            with defining(rejection.__name__):
+                declare("rejections", rejection.code, description, (UnknownMethod.code, InvalidArguments.code))
+        # Derived now, so that rejecting a request does not pay for it.
+        rejection_data(UnknownMethod)
+        rejection_data(InvalidArguments)
+        self._description = _json.dump(_link({"format": 1, "stateVersion": cls.state_version, **sections}))
+
+    def apply(self, context: raw.Context, store: raw.Store, command: bytes) -> bytes:
+        return self._call("commands", Context("", context.index, context.ordinal, context.time_ms), command)
+
+    def query(self, host: raw.Host, store: raw.StoreView, request: bytes) -> bytes:
+        return self._call("queries", QueryContext(""), request)
+
+    def fired(self, context: raw.Context, store: raw.Store, id: int) -> None:
+        # Higher timers can only be left over from an untyped version of the plugin.
+        if id == _scheduler.DISPATCHER_TIMER:
+            _scheduler.dispatch(context.time_ms)
+        elif id < _scheduler.SLOTS and (call := _scheduler.take(id)):
+            route, name, attempt, request = call
+            ctx = ScheduledContext(route, context.index, context.ordinal, context.time_ms, attempt)
+            try:
+                self._call("scheduled", ctx, request)
+            except raw.Rejection as rejection:
+                ctx.warn(f"the scheduled call {name!r} was rejected and will be retried: {rejection.answer.decode()}")
+                raise
+
+    def migrate(self, store: raw.Store, from_version: int) -> None:
+        try:
+            _check_result(self._machine.migrate(Migration("", from_version)))  # type: ignore[func-returns-value]
+        except Rejection as rejection:
+            raise raw.Rejection(str(rejection)) from rejection
+
+    def _call(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
+        try:
+            return self._run(section, ctx, request)
+        except Rejection as rejection:
+            raise raw.Rejection(encode_rejection(rejection)) from rejection
+        except raw.Rejection as rejection:
+            raise TypeError("a typed method must raise a subclass of quorate.typed.Rejection") from rejection
+
+    def _run(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
+        try:
+            name, args = _parse_request(request)
+            if name == "$describe" and section == "queries":
+                return self._description
+            method = self._find(section, name)
+            record = method.args.decode(args)
+            if method.routing_key:
+                ctx.routing_key = args[method.routing_key]
+                if not 1 <= len(ctx.routing_key.encode()) <= ROUTING_KEY_BYTES_MAX:
+                    raise Mismatch(f"expected 1 to {ROUTING_KEY_BYTES_MAX} bytes").within(method.routing_key)
+        except Mismatch as error:
+            raise InvalidArguments(str(error), field=error.field) from None
+        return method.run(self._machine, ctx, record)
+
+    def _find(self, section: str, name: str) -> Method:
+        method = self._methods.get(name)
+        if method is None:
+            known = ", ".join(other.name for other in self._methods.values() if other.section == section)
+            raise UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}; the plugin has {known or 'none'}")
+        if method.section != section:
+            raise UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")
+        return method
+
+
+def _parse_request(request: bytes) -> tuple[str, dict[str, Any]]:
+    _json.check_nesting(request)
+    envelope = _json.parse(request.removeprefix(BOM_UTF8))
+    if isinstance(envelope, dict):
+        name, args = envelope.pop("method", None), envelope.pop("args", None)
+        if isinstance(name, str) and (args is None or isinstance(args, dict)) and not envelope:
+            return name, args or {}
+    raise Mismatch('expected a request of the form {"method": "NAME", "args": {...}}')
+
+
+def _link(description: Schema) -> Schema:
+    """Moves named types to `$defs`. Different types with the same name are numbered."""
+    names: dict[Definition, str] = {}
+    definitions: Schema = {}
+
+    def link(value: Any) -> Any:
+        if isinstance(value, Definition):
+            if value not in names:
+                name, number = value.name, 1
+                while name in names.values():
+                    number += 1
+                    name = f"{value.name}{number}"
+                names[value] = name
+                definitions[name] = link(value.schema)
+            return f"#/$defs/{names[value]}"
+        if isinstance(value, dict):
+            return {key: link(item) for key, item in value.items()}
+        return [link(item) for item in value] if isinstance(value, list) else value
+
+    return {**link(description), "$defs": definitions}

@@ -1,0 +1,92 @@
+"""Runs any number of scheduled calls on 33 host timers, as the typed plugin format specifies.
+
+The dispatcher records a call's next retry before a slot's timer runs the call. A failed call is rolled back to that
+record, so it is retried without affecting other calls.
+"""
+
+import struct
+from itertools import islice
+
+from .. import from_ordered, ordered
+from .._host import host
+from ._keys import ROUTES, STORE, read_text, text
+
+SLOTS = 32
+DISPATCHER_TIMER = SLOTS
+REQUEST_BYTES_MAX = 64 << 10
+OVERDUE_MS_MAX = 60_000
+BACKOFF_MS_MAX = 3_600_000
+
+_INDEX, _SLOT, _DISPATCHER = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04"
+#: A call's due time and attempts, which precede its request.
+_HEADER = struct.Struct(">QI")
+
+
+def schedule(route: str, id: str, due_ms: int, now_ms: int, request: bytes) -> None:
+    if len(request) > REQUEST_BYTES_MAX:
+        raise ValueError(f"a scheduled call is limited to {REQUEST_BYTES_MAX} bytes; keep large values in a table")
+    due_ms = max(due_ms, now_ms)
+    cancel(route, id)
+    _put(route, id, due_ms, 0, request)
+    set_for = STORE.get(_DISPATCHER)
+    if set_for is None or from_ordered(set_for) > due_ms:
+        _set_dispatcher(due_ms)
+    elif from_ordered(set_for) + OVERDUE_MS_MAX < now_ms:
+        _set_dispatcher(now_ms)
+
+
+def cancel(route: str, id: str) -> None:
+    key = _call_key(route, id)
+    if call := STORE.get(key):
+        STORE.delete(key)
+        STORE.delete(_index_key(route, id, from_ordered(call)))
+
+
+def dispatch(now_ms: int) -> None:
+    due = list(islice(STORE.range(_INDEX, _INDEX + ordered(now_ms + 1), page=SLOTS), SLOTS))
+    for slot, (entry, _) in enumerate(due):
+        route, end = read_text(entry, len(_INDEX) + 8)
+        id, _end = read_text(entry, end)
+        STORE.delete(entry)
+        if call := STORE.get(key := _call_key(route, id)):
+            attempts = _HEADER.unpack_from(call)[1]
+            _put(route, id, now_ms + min(1000 << attempts, BACKOFF_MS_MAX), attempts + 1, call[_HEADER.size :])
+            STORE.put(_SLOT + bytes([slot]), key)
+            host().set_timer(slot, now_ms)
+    if first := next(STORE.prefix(_INDEX, page=1), None):
+        _set_dispatcher(max(from_ordered(first[0][len(_INDEX) :]), now_ms))
+    else:
+        STORE.delete(_DISPATCHER)
+
+
+def take(slot: int) -> tuple[str, str, int, bytes] | None:
+    """Removes a slot's call. Returns its route, ID, attempt and request, unless it was canceled or replaced."""
+    key = STORE.get(_SLOT + bytes([slot]))
+    if key is None:
+        return None
+    STORE.delete(_SLOT + bytes([slot]))
+    call = STORE.get(key)
+    if call is None or not (attempt := _HEADER.unpack_from(call)[1]):
+        return None
+    route, end = read_text(key, len(ROUTES))
+    id, _ = read_text(key, end + 1)
+    cancel(route, id)
+    return route, id, attempt, call[_HEADER.size :]
+
+
+def _call_key(route: str, id: str) -> bytes:
+    return ROUTES + text(route) + b"\x02" + text(id)
+
+
+def _index_key(route: str, id: str, due_ms: int) -> bytes:
+    return _INDEX + ordered(due_ms) + text(route) + text(id)
+
+
+def _put(route: str, id: str, due_ms: int, attempts: int, request: bytes) -> None:
+    STORE.put(_call_key(route, id), _HEADER.pack(due_ms, attempts) + request)
+    STORE.put(_index_key(route, id, due_ms), b"")
+
+
+def _set_dispatcher(at_ms: int) -> None:
+    STORE.put(_DISPATCHER, ordered(at_ms))
+    host().set_timer(DISPATCHER_TIMER, at_ms)

@@ -1,0 +1,151 @@
+"""Runs a typed machine in unit tests, without a node or WebAssembly."""
+
+import random
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from unittest.mock import patch
+
+from .. import Caller, Group
+from .. import store as raw
+from ..store import KEY_BYTES_MAX
+from . import _json
+from ._context import Context
+from ._declarations import Event, Method
+from ._keys import STORE
+from ._machine import Dispatcher, Machine
+from ._scheduler import DISPATCHER_TIMER
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+#: The default of a group's `timer_delay_ms_min`.
+_TIMER_DELAY_MS = 10
+
+
+class Harness:
+    """One group in memory, with the SDK's real codecs, tables and scheduler.
+
+    A call that raises an exception is rolled back, and the exception propagates. Fuel and most group limits are not
+    enforced. Harnesses are independent, but only one thread may use them.
+
+    Attributes:
+        caller: The caller of later commands and queries.
+        logs: The machine's log lines, as `LEVEL message`.
+        store: The raw store.
+    """
+
+    def __init__(
+        self, machine: type[Machine], *, time: datetime = datetime(2026, 1, 1, tzinfo=UTC), seed: int = 0
+    ) -> None:
+        self.caller: Caller | None = None
+        self.logs: list[str] = []
+        self.store: dict[bytes, bytes] = {}
+        self._dispatcher = Dispatcher(machine)
+        self._time_ms = _json.milliseconds(time)
+        self._index = 0
+        self._random = random.Random(seed)
+        self._timers: dict[int, int] = {}
+        self._events: list[tuple[str, bytes]] = []
+
+    @property
+    def time(self) -> datetime:
+        """The log time, which only `advance` changes."""
+        return _json.EPOCH + self._time_ms * _json.MILLISECOND
+
+    def call(self, method: Callable[Concatenate[Any, Context, P], T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a command or query, as in `call(Counters.add, "tea", amount=2)`, and returns its result."""
+        target = Method.of(method)
+        if target is None:
+            raise TypeError(f"{method!r} is not a @command or a @query")
+        send = self.query if target.section == "queries" else self.submit
+        return cast(T, target.result.load(_json.parse(send(target.request(args, kwargs)))))
+
+    def submit(self, request: bytes) -> bytes:
+        """Applies an encoded command, and returns the encoded result."""
+        with self._transaction(self.caller):
+            return self._dispatcher.apply(self._next_entry(), STORE, request)
+
+    def query(self, request: bytes) -> bytes:
+        """Runs an encoded query, and returns the encoded result."""
+        with self._transaction(self.caller):
+            return self._dispatcher.query(raw.Host(), STORE, request)
+
+    def events(self, event: Event[T]) -> list[T]:
+        """Returns all payloads of this event so far, oldest first."""
+        return [event._payload.load(_json.parse(payload)) for topic, payload in self._events if topic == event.name]
+
+    def advance(self, duration: timedelta) -> None:
+        """Advances the log time, and runs the scheduled calls that become due, up to 32 per 10 ms.
+
+        If a call raises an exception, time stops there and the exception propagates. Advance again for the retry.
+        """
+        if duration < timedelta():
+            raise ValueError("the log time cannot decrease")
+        end_ms = self._time_ms + duration // _json.MILLISECOND
+        while due := [(at_ms, id) for id, at_ms in self._timers.items() if at_ms <= end_ms]:
+            self._time_ms, id = min(due)
+            del self._timers[id]
+            with self._transaction(None):
+                self._dispatcher.fired(self._next_entry(), STORE, id)
+        self._time_ms = end_ms
+
+    def upgrade(self, machine: type[Machine]) -> None:
+        """Switches to another machine. Runs its `migrate` if the state versions differ."""
+        dispatcher = Dispatcher(machine)
+        if dispatcher.state_version != self._dispatcher.state_version:
+            with self._transaction(None):
+                dispatcher.migrate(STORE, self._dispatcher.state_version)
+        self._dispatcher = dispatcher
+
+    def _next_entry(self) -> raw.Context:
+        self._index += 1
+        return raw.Context(self._index, 0, self._time_ms)
+
+    @contextmanager
+    def _transaction(self, caller: Caller | None) -> Iterator[None]:
+        store, timers, events = _Store(self.store), dict(self._timers), list(self._events)
+
+        def set_timer(id: int, at_ms: int) -> None:
+            # Slots fire without the minimum delay, so that advancing exactly to a call's time runs it.
+            timers[id] = max(at_ms, self._time_ms + (_TIMER_DELAY_MS if id == DISPATCHER_TIMER else 0))
+
+        host = SimpleNamespace(
+            Level={level: level for level in ("TRACE", "DEBUG", "INFO", "WARN", "ERROR")},
+            log=lambda level, line: self.logs.append(f"{level} {line}"),
+            group=lambda: Group(1, "test/group"),
+            random=lambda: self._random.getrandbits(64),
+            emit=lambda topic, payload: events.append((topic, payload)),
+            set_timer=set_timer,
+        )
+        try:
+            with patch.multiple(
+                sys.modules["quorate._host"], _host=host, _store=store, _caller=SimpleNamespace(get=lambda: caller)
+            ):
+                yield
+        except raw.Rejection as rejection:
+            raise rejection.__cause__ or rejection from None
+        self.store, self._timers, self._events = dict(store), timers, events
+
+
+class _Store(dict[bytes, bytes]):
+    """The host's `store` interface."""
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self[key] = value
+
+    def delete(self, key: bytes) -> None:
+        self.pop(key, None)
+
+    def delete_range(self, start: bytes, end: bytes | None) -> None:
+        for pair in self.scan(start, end, len(self), False):
+            del self[pair.key]
+
+    def scan(self, start: bytes, end: bytes | None, limit: int, reverse: bool) -> list[SimpleNamespace]:
+        if max(len(start), len(end or b"")) > KEY_BYTES_MAX:
+            raise ValueError(f"a key is limited to {KEY_BYTES_MAX} bytes")
+        keys = sorted((key for key in self if start <= key and (end is None or key < end)), reverse=reverse)
+        return [SimpleNamespace(key=key, value=self[key]) for key in keys[:limit]]

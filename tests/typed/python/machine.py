@@ -1,0 +1,197 @@
+"""The probe in Python. ../README.md specifies its methods."""
+
+import struct
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from enum import Enum
+
+from library import Library
+from quorate.typed import (
+    Arguments,
+    Caller,
+    Context,
+    Event,
+    Int64,
+    Migration,
+    Page,
+    QueryContext,
+    Rejection,
+    ScheduledContext,
+    Table,
+    Uint64,
+    command,
+    query,
+    scheduled,
+)
+
+# The fields of `Values` hide these built-in types.
+Float = float
+Bytes = bytes
+List = list
+
+
+class Color(Enum):
+    RED = "red"
+    DARK_GREEN = "dark-green"
+
+
+@dataclass
+class Item:
+    name: str
+    count: Int64
+
+
+@dataclass
+class Values:
+    text: str | None = None
+    flag: bool | None = None
+    integer: int | None = None
+    float: Float | None = None
+    int64: Int64 | None = None
+    uint64: Uint64 | None = None
+    decimal: Decimal | None = None
+    bytes: Bytes | None = None
+    time: datetime | None = None
+    color: Color | None = None
+    list: List[Int64] | None = None
+    map: dict[str, Int64] | None = None
+    items: List[Item] | None = None
+
+
+@dataclass
+class Entry:
+    value: str
+
+
+@dataclass
+class Added:
+    name: str
+    total: int
+
+
+@dataclass
+class Ran:
+    id: str
+    attempt: int
+
+
+class Negative(Rejection):
+    """The total would be negative."""
+
+    total: int
+
+
+class Refused(Rejection):
+    """The scheduled call was asked to fail."""
+
+
+def native_text(value: object) -> str:
+    match value:
+        case str():
+            return value.encode().hex()
+        case bytes():
+            return value.hex()
+        case int():
+            return str(value).lower()
+        case float():
+            return struct.pack(">d", value).hex()
+        case Decimal():
+            return format(value, "f")
+        case datetime():
+            return str((value - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1))
+        case Color():
+            return value.value
+        case Item():
+            return f"{value.name}={value.count:d}"
+        case list():
+            return ",".join(map(native_text, value))
+        case dict():
+            return ",".join(f"{key}={item:d}" for key, item in sorted(value.items()))
+    return ""
+
+
+class Probe(Library):
+    state_version = 1
+    rows = Table[tuple[str, int], Entry]("rows")
+    counters = Table[str, int]("counters")
+    echoed = Event[Values]("echoed")
+    added = Event[Added]("added")
+    ran = Event[Ran]("ran")
+
+    def migrate(self, ctx: Migration) -> None:
+        self.rows.convert(ctx, Entry, lambda old: Entry(old.value + "!"))
+
+    @command
+    def echo(self, ctx: Context, values: Arguments[Values]) -> Values:
+        ctx.emit(self.echoed, values)
+        return values
+
+    @query
+    def native(self, ctx: QueryContext, values: Arguments[Values]) -> str:
+        return "".join(map(native_text, vars(values).values()))
+
+    @command
+    def add(self, ctx: Context, name: str, amount: int) -> int:
+        """Adds to a counter, and returns the total."""
+        total = (self.counters.get(ctx, name) or 0) + amount
+        self.counters.put(ctx, name, total)
+        ctx.emit(self.added, Added(name, total))
+        if total < 0:
+            raise Negative(total=total)
+        return total
+
+    @command(routing_key="route")
+    def fill(self, ctx: Context, route: str, name: str, start: int, count: int, value: str) -> None:
+        for number in range(start, start + count):
+            self.rows.put(ctx, (name, number), Entry(value))
+
+    @command(routing_key="route")
+    def remove(self, ctx: Context, route: str, name: str, number: int) -> None:
+        self.rows.delete(ctx, (name, number))
+
+    @query(routing_key="route")
+    def get(self, ctx: QueryContext, route: str, name: str, number: int) -> Entry | None:
+        return self.rows.get(ctx, (name, number))
+
+    @query(name="list", routing_key="route")
+    def list_rows(
+        self,
+        ctx: QueryContext,
+        route: str,
+        name: str | None = None,
+        reverse: bool = False,
+        after: str | None = None,
+        limit: int | None = None,
+    ) -> Page[tuple[str, int], Entry]:
+        return self.rows.page(ctx, after, limit, prefix=() if name is None else (name,), reverse=reverse)
+
+    @command(routing_key="route")
+    def plan(self, ctx: Context, route: str, id: str, at: datetime, failure: str | None = None) -> None:
+        ctx.schedule(id, at, self.run, id=id, failure=failure)
+
+    @command(routing_key="route")
+    def cancel(self, ctx: Context, route: str, id: str) -> None:
+        ctx.cancel(id)
+
+    @scheduled
+    def run(self, ctx: ScheduledContext, id: str, failure: str | None = None) -> None:
+        self.rows.put(ctx, (id, ctx.attempt), Entry("ran"))
+        ctx.emit(self.ran, Ran(id, ctx.attempt))
+        if ctx.attempt <= 2 and failure == "reject":
+            raise Refused()
+        if ctx.attempt <= 2 and failure == "trap":
+            raise RuntimeError("the scheduled call crashed")
+
+    @command
+    def sign(self, ctx: Context) -> Caller | None:
+        return ctx.caller()
+
+    @query
+    def whoami(self, ctx: QueryContext) -> Caller | None:
+        return ctx.caller()
+
+    @command
+    def crash(self, ctx: Context) -> None:
+        ctx.info("about to crash")
+        raise RuntimeError("probe crashed")
