@@ -1,0 +1,59 @@
+package typed
+
+import (
+	"fmt"
+	"strings"
+
+	"quorate/internal/codec"
+)
+
+const (
+	maxNameBytes = 64
+	letters      = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+)
+
+// describe validates every definition, and returns the plugin's description.
+func (p *Plugin) describe() ([]byte, error) {
+	var schemas codec.Schemas
+	description := codec.Object{}.With("format", codec.Raw("1")).With("stateVersion", codec.Raw(fmt.Sprint(p.version)))
+	for _, section := range []section{commands, queries, scheduled, events, rejections, tables} {
+		var entries codec.Object
+		for i, d := range p.definitions {
+			if d.section != section {
+				continue
+			}
+			entry, problem := d.entry(&schemas, p.definitions[:i])
+			if problem != nil {
+				return nil, fmt.Errorf("invalid definition of %q in %s: %v", d.name, section, problem)
+			}
+			entries = entries.With(d.name, entry)
+		}
+		description = description.With(string(section), entries)
+	}
+	return codec.Append(nil, description.With("$defs", schemas.Definitions)), nil
+}
+
+func (d definition) entry(schemas *codec.Schemas, earlier []definition) (_ codec.Object, problem any) {
+	if d.name == "" || len(d.name) > maxNameBytes || !strings.Contains(letters, d.name[:1]) ||
+		strings.Trim(d.name, letters+"0123456789_") != "" {
+		return nil, fmt.Sprintf("a name must match [A-Za-z][A-Za-z0-9_]* and have at most %d characters", maxNameBytes)
+	}
+	if d.section == rejections && (d.name == unknownMethod || d.name == invalidArguments) {
+		return nil, "the SDK reserves this code"
+	}
+	for _, other := range earlier {
+		if other.name == d.name && (other.section == d.section || other.run != nil && d.run != nil) {
+			return nil, "the name is defined twice"
+		}
+	}
+	// An unsupported type panics.
+	defer func() { problem = recover() }()
+	return append(codec.Object{}.WithText("description", d.description), d.describe(schemas)...), nil
+}
+
+// describeAs describes a definition that consists of one schema.
+func describeAs[T any](member string) func(*codec.Schemas) codec.Object {
+	return func(schemas *codec.Schemas) codec.Object {
+		return codec.Object{}.With(member, schemas.Of(codec.For[T]()))
+	}
+}

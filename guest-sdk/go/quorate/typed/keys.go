@@ -1,0 +1,149 @@
+package typed
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+
+	"quorate"
+	"quorate/internal/abi"
+	"quorate/internal/codec"
+	"quorate/store"
+)
+
+// The store layout, which all typed SDKs share. Keys are strings here, so that they can be joined without aliasing.
+const (
+	routesPrefix  = "\xfe\x01"
+	duePrefix     = "\xfe\x02"
+	slotsPrefix   = "\xfe\x03"
+	dispatcherKey = "\xfe\x04"
+
+	rowTag, callTag     = "\x01", "\x02"
+	integerTag, textTag = "\x01", "\x02"
+	textEnd             = "\x00\x01"
+	// beyond sorts after every tag, so it ends the range of a prefix that is followed by one.
+	beyond = "\xff"
+
+	signBit          = 1 << 63
+	maxStoreKeyBytes = 4 << 10
+)
+
+var rawStore store.Store
+
+func encodeText(text string) string {
+	if !utf8.ValidString(text) {
+		panic(fmt.Sprintf("the key or ID %.64q is not valid UTF-8", text))
+	}
+	return strings.ReplaceAll(text, "\x00", "\x00\xff") + textEnd
+}
+
+func cutText(encoded string) (text, rest string, ok bool) {
+	escaped, rest, ok := strings.Cut(encoded, textEnd)
+	text = strings.ReplaceAll(escaped, "\x00\xff", "\x00")
+	return text, rest, ok && utf8.ValidString(text) && len(escaped) == len(text)+strings.Count(text, "\x00")
+}
+
+// keyParts returns the fields of a struct, or else the key itself. It panics if they cannot form a key.
+func keyParts[K any](key *K) []reflect.Value {
+	value := reflect.ValueOf(key).Elem()
+	parts := []reflect.Value{value}
+	if value.Kind() == reflect.Struct && value.NumField() > 0 {
+		parts = make([]reflect.Value, value.NumField())
+		for i := range parts {
+			parts[i] = value.Field(i)
+		}
+	}
+	for _, part := range parts {
+		if !part.CanSet() || part.Kind() != reflect.String && !isInteger(part) {
+			panic(fmt.Sprintf("unsupported key type %s; use a string, an integer other than uint and uint64, "+
+				"or a struct with exported fields of these types", value.Type()))
+		}
+	}
+	return parts
+}
+
+// isInteger reports whether every value of the part's type fits a signed 64-bit integer.
+func isInteger(part reflect.Value) bool {
+	return part.CanInt() || part.CanUint() && part.Type().Bits() < 64
+}
+
+func encodeKey(parts ...reflect.Value) (encoded string) {
+	for _, part := range parts {
+		switch {
+		case part.CanInt():
+			encoded += integerTag + string(quorate.Ordered(uint64(part.Int())^signBit))
+		case part.CanUint():
+			encoded += integerTag + string(quorate.Ordered(part.Uint()^signBit))
+		default:
+			encoded += textTag + encodeText(part.String())
+		}
+	}
+	return encoded
+}
+
+func decodeKey[K any](encoded string) (key K, ok bool) {
+	for _, part := range keyParts(&key) {
+		if rest, tagged := strings.CutPrefix(encoded, textTag); tagged && !isInteger(part) {
+			var text string
+			text, encoded, ok = cutText(rest)
+			part.SetString(text)
+		} else if rest, ok = strings.CutPrefix(encoded, integerTag); ok && isInteger(part) && len(rest) >= 8 {
+			encoded, ok = rest[8:], codec.SetInteger(part, int64(binary.BigEndian.Uint64([]byte(rest[:8]))^signBit))
+		} else {
+			ok = false
+		}
+		if !ok {
+			return key, false
+		}
+	}
+	return key, encoded == ""
+}
+
+// successor returns the first valid store key after one of the SDK's.
+func successor(key string) string {
+	if len(key) < maxStoreKeyBytes {
+		return key + "\x00"
+	}
+	last := len(key) - 1
+	for key[last] == 0xff {
+		last--
+	}
+	return key[:last] + string([]byte{key[last] + 1})
+}
+
+const (
+	// maxBatchPairs limits how far a scan reads ahead. It covers a default page and the row after it.
+	maxBatchPairs = 128
+	// garbagePerPairBytes estimates the allocations for decoding a row, in addition to its size.
+	garbagePerPairBytes = 1024
+)
+
+// scan iterates from start (inclusive) to end (exclusive), in batches of at most batch pairs.
+func scan(start, end string, batch int, reverse bool) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for start, end := start, end; start < end; {
+			pairs := rawStore.Scan([]byte(start), []byte(end), uint32(min(batch, maxBatchPairs)), reverse)
+			if len(pairs) == 0 {
+				return
+			}
+			garbage := 0
+			for _, pair := range pairs {
+				if !yield(string(pair.Key), pair.Value) {
+					return
+				}
+				garbage += len(pair.Value) + garbagePerPairBytes
+			}
+			if last := string(pairs[len(pairs)-1].Key); reverse {
+				end = last
+			} else {
+				start = successor(last)
+			}
+			// The collector otherwise runs only between calls, and a long migration would exhaust memory.
+			abi.End()
+			abi.Collect(garbage)
+		}
+	}
+}

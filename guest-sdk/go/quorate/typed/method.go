@@ -1,0 +1,79 @@
+package typed
+
+import (
+	"fmt"
+
+	"quorate/internal/codec"
+)
+
+const maxRoutingKeyBytes = 1024
+
+type named struct{ name string }
+
+// Name returns the name under which the definition appears in the plugin's description.
+func (n named) Name() string { return n.name }
+
+// A Command identifies a command with arguments A and result R in unit tests.
+type Command[A, R any] struct{ named }
+
+// NewCommand defines a method that can change the state. A must be a struct.
+func NewCommand[A, R any](p *Plugin, name, description string, run func(*Context, A) (R, error)) Command[A, R] {
+	p.define(method(commands, name, description, run))
+	return Command[A, R]{named{name}}
+}
+
+// A Query identifies a query with arguments A and result R in unit tests.
+type Query[A, R any] struct{ named }
+
+// NewQuery defines a read-only method. A must be a struct.
+func NewQuery[A, R any](p *Plugin, name, description string, run func(*QueryContext, A) (R, error)) Query[A, R] {
+	p.define(method(queries, name, description, func(ctx *Context, args A) (R, error) {
+		return run(&ctx.QueryContext, args)
+	}))
+	return Query[A, R]{named{name}}
+}
+
+func method[A, R any](section section, name, description string, run func(*Context, A) (R, error)) definition {
+	describe := func(schemas *codec.Schemas) codec.Object {
+		args := codec.Arguments[A]()
+		return codec.Object{}.With("args", schemas.Inline(args)).With("result", schemas.Of(codec.For[R]())).
+			WithText("routingKey", args.RoutingKey())
+	}
+	return definition{section, name, description, describe, func(ctx *Context, encoded codec.Object) ([]byte, error) {
+		args, err := decodeArguments[A](encoded, true)
+		if err != nil {
+			return nil, err
+		}
+		if field := codec.Arguments[A]().RoutingKey(); field != "" {
+			if ctx.route = encoded.Get(field).(string); ctx.route == "" || len(ctx.route) > maxRoutingKeyBytes {
+				return nil, InvalidArgument(field, fmt.Sprintf("a routing key must have 1 to %d bytes", maxRoutingKeyBytes))
+			}
+		}
+		result, err := run(ctx, args)
+		if err != nil {
+			return nil, err
+		}
+		return codec.Marshal(result, "the result of", name), nil
+	}}
+}
+
+func decodeArguments[A any](encoded codec.Object, strict bool) (args A, _ error) {
+	if err := codec.Arguments[A]().Decode(encoded, &args, strict); err != nil {
+		return args, InvalidArgument(err.Path(), err.Problem)
+	}
+	return args, nil
+}
+
+// An Event is a topic whose payloads have type P.
+type Event[P any] struct{ named }
+
+// NewEvent defines an event.
+func NewEvent[P any](p *Plugin, name, description string) Event[P] {
+	p.define(definition{events, name, description, describeAs[P]("payload"), nil})
+	return Event[P]{named{name}}
+}
+
+// Emit sends the event to the group's watchers, unless the call is rejected or traps.
+func (e Event[P]) Emit(ctx *Context, payload P) {
+	ctx.raw.Emit(e.name, codec.Marshal(payload, "the event", e.name))
+}

@@ -1,0 +1,76 @@
+package typed
+
+import (
+	"fmt"
+	"iter"
+
+	"quorate"
+)
+
+// A Migration converts the state during an upgrade. As a [Writer], it accesses the rows without a routing key.
+type Migration struct {
+	QueryContext
+	// From is the version of the stored state. After a rollback, it is higher than the plugin's.
+	From uint32
+	// Store is the raw store, for adopting an untyped plugin's state. The SDK owns the keys that start with 0xFE.
+	Store UntypedStore
+}
+
+func (*Migration) canWrite() {}
+
+// SetStateVersion declares the version of the plugin's state, which is 0 by default. Call it from an init function.
+// When a group upgrades from another state version, migrate runs once. If it fails, the group keeps its previous
+// plugin and state.
+func (p *Plugin) SetStateVersion(version uint32, migrate func(*Migration) error) {
+	p.version, p.migrate = version, migrate
+	p.export()
+}
+
+// StateVersion returns the version of the plugin's state.
+func (p *Plugin) StateVersion() uint32 { return p.version }
+
+// Migrate converts the state from another state version.
+func (p *Plugin) Migrate(from uint32) error {
+	if p.migrate == nil {
+		return quorate.Reject("no migration from state version %d to %d; define one with SetStateVersion", from, p.version)
+	}
+	if err := p.migrate(&Migration{From: from}); err != nil {
+		return quorate.Reject("%v", err)
+	}
+	return nil
+}
+
+// Route returns a Writer for the rows under a routing key.
+func (m *Migration) Route(key string) Writer {
+	if len(key) > maxRoutingKeyBytes {
+		panic(fmt.Sprintf("the routing key %.64q exceeds %d bytes", key, maxRoutingKeyBytes))
+	}
+	return &Migration{QueryContext: QueryContext{route: key}, From: m.From}
+}
+
+// Routes yields a Writer for each routing key that has data, including the empty one.
+func (m *Migration) Routes() iter.Seq[Writer] {
+	return func(yield func(Writer) bool) {
+		for start := routesPrefix; ; {
+			first := rawStore.Scan([]byte(start), []byte(duePrefix), 1, false)
+			if len(first) == 0 {
+				return
+			}
+			route, _, _ := cutText(string(first[0].Key[len(routesPrefix):]))
+			if !yield(m.Route(route)) {
+				return
+			}
+			start = routesPrefix + encodeText(route) + beyond
+		}
+	}
+}
+
+// Convert rewrites every row of a table, under every routing key. Old is the type of the stored rows.
+func Convert[K comparable, Old, V any](m *Migration, table Table[K, V], convert func(K, Old) V) {
+	stored := Range[K, Old]{table: table.table}
+	for route := range m.Routes() {
+		for key, old := range stored.All(route) {
+			table.Put(route, key, convert(key, old))
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package typed
+
+import (
+	"cmp"
+	"errors"
+
+	"quorate"
+	"quorate/internal/codec"
+)
+
+const (
+	unknownMethod    = "UNKNOWN_METHOD"
+	invalidArguments = "INVALID_ARGUMENTS"
+)
+
+// A Rejection is an error that the client receives with its code. To add detail to the message, wrap it with
+// fmt.Errorf and %w.
+type Rejection struct {
+	Code    string
+	Message string
+	// Data is JSON, or empty if the code has no data.
+	Data []byte
+}
+
+// NewRejection defines a rejection code without data. The description is also the message.
+func NewRejection(p *Plugin, code, description string) error {
+	p.define(definition{rejections, code, description, func(*codec.Schemas) codec.Object { return nil }, nil})
+	return &Rejection{Code: code, Message: description}
+}
+
+func (r *Rejection) Error() string { return cmp.Or(r.Message, r.Code) }
+
+// Is makes errors.Is compare rejections by code.
+func (r *Rejection) Is(target error) bool {
+	other, ok := target.(*Rejection)
+	return ok && other.Code == r.Code
+}
+
+// A DataRejection is a rejection code whose data has type D.
+type DataRejection[D any] struct{ code, description string }
+
+// NewDataRejection defines a rejection code with data. The description is also the message.
+func NewDataRejection[D any](p *Plugin, code, description string) DataRejection[D] {
+	p.define(definition{rejections, code, description, describeAs[D]("data"), nil})
+	return DataRejection[D]{code, description}
+}
+
+// With returns a [Rejection] that carries data.
+func (r DataRejection[D]) With(data D) error {
+	return &Rejection{r.code, r.description, codec.Marshal(data, "the data of", r.code)}
+}
+
+// Match returns the data of err, and whether err is a rejection with this code.
+func (r DataRejection[D]) Match(err error) (data D, ok bool) {
+	var rejection *Rejection
+	if !errors.As(err, &rejection) || rejection.Code != r.code {
+		return data, false
+	}
+	data, err = codec.Unmarshal[D](rejection.Data)
+	return data, err == nil
+}
+
+// InvalidArgument returns an INVALID_ARGUMENTS rejection for the field with a path such as "seats[2].row".
+func InvalidArgument(field, problem string) error {
+	if field != "" {
+		problem = field + ": " + problem
+	}
+	return &Rejection{invalidArguments, problem, codec.Append(nil, codec.Object{}.With("field", field))}
+}
+
+// encodeError converts a method's error to a raw rejection, or to an error that traps.
+func encodeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	var rejection *Rejection
+	if !errors.As(err, &rejection) {
+		// Dropping the chain makes quorate.Reject trap too, because clients could not decode its payload.
+		return errors.New(err.Error())
+	}
+	encoded := codec.Object{}.With("code", rejection.Code).With("message", err.Error())
+	if len(rejection.Data) > 0 {
+		encoded = encoded.With("data", codec.Raw(rejection.Data))
+	}
+	return quorate.RejectBytes(codec.Append(nil, encoded))
+}

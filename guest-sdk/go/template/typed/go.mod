@@ -1,0 +1,8 @@
+// The `example/` prefix avoids conflicts with standard packages, such as `time`.
+module example/NAME
+
+go 1.24
+
+require quorate v0.0.0
+
+replace quorate => ./quorate
