@@ -1,0 +1,119 @@
+// The parts of contexts that are the same in every call. They are created during the build.
+
+import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
+import { expected, invalid, Rejection } from "./errors.ts";
+import { type Host, prefixEnd, Store } from "./host.ts";
+import { DUE_INDEX, readText, ROUTES, text, textEnd } from "./keys.ts";
+import type { Plugin } from "./plugin.ts";
+import { serialize } from "./requests.ts";
+import { TIME_MS_MAX } from "./scalars.ts";
+import type { Scheduler } from "./scheduler.ts";
+import type { Schema } from "./schema.ts";
+import { type Scope, TableAccess } from "./tables.ts";
+import type { MigrationStore } from "./types.ts";
+
+const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
+
+/** The call in progress. The runtime overwrites all of it before each method. */
+export interface Current extends Scope {
+  timeMs: number;
+}
+
+export function undeclared(kind: string, name: string): never {
+  throw new TypeError(`the plugin declares no ${kind} \`${name}\``);
+}
+
+function environment(host: Host) {
+  const log = LOG_LEVELS.map((level) => [level, (...values: unknown[]) => host.log(level, values)] as const);
+  return { log: Object.fromEntries(log), group: host.group, random: host.random };
+}
+
+function tables(plugin: Plugin, store: Store, scope: Scope) {
+  return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, new TableAccess(table, store, scope)]));
+}
+
+export function queryContext(plugin: Plugin, host: Host, current: Current) {
+  return {
+    ...environment(host),
+    db: tables(plugin, new Store(host.store), current),
+    caller: host.caller,
+    reject(code: string, ...details: unknown[]): never {
+      const { description, data } = plugin.rejections.get(code) ?? undeclared("rejection", code);
+      const message = details[data ? 1 : 0] ?? (description || code);
+      if (typeof message !== "string") undeclared("data for the rejection", code);
+      throw new Rejection(code, message, data && details[0]);
+    },
+  };
+}
+
+export function commandContext(plugin: Plugin, host: Host, current: Current, scheduler: Scheduler) {
+  return {
+    ...queryContext(plugin, host, current),
+    emit(event: string, payload: unknown) {
+      const codec = plugin.events.get(event) ?? undeclared("event", event);
+      try {
+        host.emit(event, serialize(codec.encode(payload)));
+      } catch (error) {
+        throw invalid(`event ${event}`, error);
+      }
+    },
+    schedule(id: string, time: unknown, name: string, args: unknown = {}) {
+      const method = plugin.methods.get(name);
+      if (method?.kind !== "scheduled method") undeclared("scheduled method", name);
+      try {
+        const atMs = time instanceof Date ? time.getTime() : time;
+        if (typeof atMs !== "number" || !(atMs <= TIME_MS_MAX))
+          expected("a Date or Unix milliseconds up to the year 9999");
+        const request = serialize({ method: name, args: method.args.encode(args) });
+        scheduler.schedule(current.route, text(id), Math.ceil(atMs), request, current.timeMs);
+      } catch (error) {
+        throw invalid(`scheduled call of ${name}`, error);
+      }
+    },
+    cancel: (id: string) => scheduler.cancel(current.route, text(id)),
+  };
+}
+
+export function migrationStore(store: Store): MigrationStore {
+  const binary = (value: Uint8Array | string): Binary => (typeof value === "string" ? toUtf8(value) : fromBytes(value));
+  return {
+    get(key) {
+      const value = store.get(binary(key));
+      return value === undefined ? undefined : toBytes(value);
+    },
+    put: (key, value) => store.put(binary(key), binary(value)),
+    delete: (key) => store.delete(binary(key)),
+    *prefix(prefix) {
+      const start = binary(prefix);
+      // A loop that adopts every key must not meet the rows that it has written.
+      yield* store.scan(start, start ? prefixEnd(start) : "\xfe");
+      if (!start) yield* store.scan("\xff", null);
+    },
+  };
+}
+
+export function migrationContext(plugin: Plugin, host: Host) {
+  const store = new Store(host.store);
+  const scope = (routingKey: string) => ({ route: text(routingKey), writable: true });
+  const under = (routingKey: string) => tables(plugin, store, scope(routingKey));
+
+  function* routingKeys() {
+    let key = store.firstKey(ROUTES, DUE_INDEX);
+    while (key) {
+      yield readText(key, ROUTES.length);
+      key = store.firstKey(key.slice(0, textEnd(key, ROUTES.length)) + "\xff", DUE_INDEX);
+    }
+  }
+
+  function convert(name: string, old: Schema, change: (row: unknown, key: unknown, routingKey: string) => unknown) {
+    const table = plugin.tables.get(name) ?? undeclared("table", name);
+    const oldTable = { ...table, row: plugin.codecs.stored(old) };
+    for (const routingKey of routingKeys()) {
+      const source = new TableAccess(oldTable, store, scope(routingKey));
+      const target = new TableAccess(table, store, scope(routingKey));
+      for (const { key, value } of source.entries()) target.put(key, change(value, key, routingKey));
+    }
+  }
+
+  return { ...environment(host), db: under(""), store: migrationStore(store), under, routingKeys, convert };
+}

@@ -1,0 +1,106 @@
+// The layout of store keys, which all typed SDKs share.
+
+import { type Binary, fromUtf8, HIGH_WORD, readU32, toUtf8, u32 } from "./binary.ts";
+import type { Codecs } from "./codecs.ts";
+import { expected } from "./errors.ts";
+import type { JsonSchema } from "./json-schema.ts";
+import { checkedText } from "./scalars.ts";
+
+/** Prefixes of store keys. */
+export const ROUTES = "\xfe\x01";
+export const DUE_INDEX = "\xfe\x02";
+export const SLOTS = "\xfe\x03";
+export const DISPATCH_TIME = "\xfe\x04";
+/** Tags that follow a route. */
+export const ROW = "\x01";
+export const CALL = "\x02";
+
+const INTEGER_PART = "\x01";
+const INTEGER_PART_BYTES = 9;
+const TEXT_PART = "\x02";
+const TERMINATOR = "\0\x01";
+const SIGN_BIT = 2 ** 31;
+
+/** Encodes a string so that the order is kept, and no encoding is a prefix of another. */
+export function text(value: string): Binary {
+  return toUtf8(checkedText(value)).replaceAll("\0", "\0\xff") + TERMINATOR;
+}
+
+/** The position after the encoded string that starts at `start`. */
+export function textEnd(key: Binary, start: number): number {
+  return key.indexOf(TERMINATOR, start) + TERMINATOR.length;
+}
+
+export function readText(key: Binary, start: number, end = textEnd(key, start)): string {
+  const encoded = key.slice(start, end - TERMINATOR.length);
+  // The cheapest way to recognize a typical key, which needs no decoding.
+  return encodeURIComponent(encoded) === encoded ? encoded : fromUtf8(encoded.replaceAll("\0\xff", "\0"));
+}
+
+function encodePart(part: string | number | bigint): Binary {
+  if (typeof part === "string") return TEXT_PART + text(part);
+  if (typeof part === "number") return INTEGER_PART + u32(Math.floor(part / HIGH_WORD) + SIGN_BIT) + u32(part);
+  return INTEGER_PART + u32(Number(part >> 32n) + SIGN_BIT) + u32(Number(BigInt.asUintN(32, part)));
+}
+
+/** Encodes the keys of one table. Its methods throw a Mismatch. */
+export class KeyCodec {
+  private readonly isTuple;
+  private readonly parts;
+
+  constructor(json: JsonSchema, { schemas, encoders }: Codecs) {
+    const { prefixItems, items } = schemas.resolve(json);
+    this.isTuple = prefixItems !== undefined;
+    this.parts = (prefixItems ?? [json]).map((part) => {
+      const { "x-native": native, type } = schemas.resolve(part);
+      if (items || !["string", "integer", "int64"].includes(native ?? String(type))) {
+        throw new Error("a key must be a string, an integer such as z.int() or z.int64(), or a fixed tuple of these");
+      }
+      return { isBigInt: native === "int64", check: encoders.of(part) };
+    });
+  }
+
+  encode(key: unknown): Binary {
+    const parts = this.isTuple ? key : [key];
+    if (!Array.isArray(parts) || parts.length !== this.parts.length) expected(`${this.parts.length} key parts`);
+    return this.encodePrefix(parts);
+  }
+
+  encodePrefix(parts: unknown): Binary {
+    if (!Array.isArray(parts) || parts.length > this.parts.length) expected("an array of leading key parts");
+    let encoded = "";
+    for (let at = 0; at < parts.length; at++) {
+      this.parts[at]?.check(parts[at]);
+      encoded += encodePart(parts[at] as string | number | bigint);
+    }
+    return encoded;
+  }
+
+  decode(key: Binary): unknown {
+    const parts = this.split(key);
+    if (parts.length !== this.parts.length) expected(`${this.parts.length} key parts`);
+    for (let at = 0; at < parts.length; at++) this.parts[at]?.check(parts[at]);
+    return this.isTuple ? parts : parts[0];
+  }
+
+  /** Renders any key for an error message, even one of another type. */
+  show(key: Binary): string {
+    const parts = this.split(key).map((part) => (typeof part === "string" ? JSON.stringify(part) : String(part)));
+    return parts.length > 1 ? `[${parts.join(", ")}]` : parts.join();
+  }
+
+  private split(key: Binary): (string | number | bigint)[] {
+    const parts = [];
+    for (let at = 0, end; at < key.length; at = end) {
+      if (key[at] === TEXT_PART && (end = textEnd(key, at)) > at) {
+        parts.push(readText(key, at + 1, end));
+        continue;
+      }
+      end = at + INTEGER_PART_BYTES;
+      const high = readU32(key, at + 1) - SIGN_BIT;
+      const low = readU32(key, at + 5);
+      parts.push(this.parts[parts.length]?.isBigInt ? (BigInt(high) << 32n) + BigInt(low) : high * HIGH_WORD + low);
+    }
+    return parts;
+  }
+}

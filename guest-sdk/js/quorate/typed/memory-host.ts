@@ -1,0 +1,95 @@
+// The host of unit tests.
+
+import { type Binary, fromBytes, toBytes } from "./binary.ts";
+import { type Host, KEY_BYTES_MAX, type RawStore } from "./host.ts";
+import { DISPATCHER } from "./scheduler.ts";
+import type { Caller, LogLevel } from "./types.ts";
+
+/** The default of the group limit `timer_delay_ms_min`. */
+const TIMER_DELAY_MS_MIN = 10;
+
+function checkedKey(key: Uint8Array): Binary {
+  if (key.length > KEY_BYTES_MAX) throw new RangeError(`a store key exceeds ${KEY_BYTES_MAX} bytes`);
+  return fromBytes(key);
+}
+
+export class MemoryHost implements Host {
+  timeMs = Date.UTC(2026, 0, 1);
+  index = 0;
+  timers = new Map<number, number>();
+  readonly events: { topic: string; payload: Uint8Array }[] = [];
+  readonly logs: { level: LogLevel; values: unknown[] }[] = [];
+  readonly #pairs = new Map<Binary, Uint8Array>();
+  /** The values that the current transaction has overwritten. */
+  readonly #undo = new Map<Binary, Uint8Array | undefined>();
+  #identity: Caller | undefined;
+  #seed = 0n;
+
+  readonly store: RawStore = {
+    get: (key) => this.#pairs.get(checkedKey(key)),
+    put: (key, value) => this.#write(checkedKey(key), value),
+    delete: (key) => this.#write(checkedKey(key), undefined),
+    scan: (start, end, limit, reverse) => {
+      const [from, to] = [checkedKey(start), end && checkedKey(end)];
+      const pairs = [...this.#pairs].filter(([key]) => key >= from && (to === null || key < to));
+      pairs.sort(([one], [other]) => (one < other ? -1 : 1));
+      if (reverse) pairs.reverse();
+      return pairs.slice(0, limit).map(([key, value]) => ({ key: toBytes(key), value: value.slice() }));
+    },
+  };
+
+  emit = (topic: string, payload: Uint8Array) => void this.events.push({ topic, payload });
+  log = (level: LogLevel, values: unknown[]) => void this.logs.push({ level, values });
+  caller = () => this.#identity && { ...this.#identity };
+  group = () => ({ id: 1, name: "test/group" });
+
+  /** The step from the dispatcher to a call takes no time, so advancing to a call's due time runs it. */
+  setTimer = (id: number, atMs: number) => {
+    this.timers.set(id, Math.max(atMs, this.timeMs + (id === DISPATCHER ? TIMER_DELAY_MS_MIN : 0)));
+  };
+
+  /** SplitMix64. */
+  random = () => {
+    let bits = (this.#seed = BigInt.asUintN(64, this.#seed + 0x9e3779b97f4a7c15n));
+    bits = BigInt.asUintN(64, (bits ^ (bits >> 30n)) * 0xbf58476d1ce4e5b9n);
+    bits = BigInt.asUintN(64, (bits ^ (bits >> 27n)) * 0x94d049bb133111ebn);
+    return bits ^ (bits >> 31n);
+  };
+
+  /** Runs a call with `Date` following the log time, as on a node, and undoes its effects if it throws. */
+  transaction<T>(caller: Caller | undefined, call: () => T): T {
+    const before = { timers: new Map(this.timers), events: this.events.length, Date };
+    this.#undo.clear();
+    this.#identity = caller;
+    globalThis.Date = new Proxy(Date, {
+      construct: (target, args, derived) =>
+        Reflect.construct(target, args.length ? args : [this.timeMs], derived) as Date,
+      get: (target, name): unknown => (name === "now" ? () => this.timeMs : Reflect.get(target, name)),
+    });
+    try {
+      return call();
+    } catch (error) {
+      for (const [key, value] of this.#undo) this.#write(key, value);
+      this.timers = before.timers;
+      this.events.length = before.events;
+      throw error;
+    } finally {
+      globalThis.Date = before.Date;
+    }
+  }
+
+  /** Removes and returns the first timer that is due by `untilMs`, and moves the log time to it. */
+  nextTimer(untilMs: number): number | undefined {
+    const [first] = [...this.timers].sort(([id, atMs], [otherId, otherMs]) => atMs - otherMs || id - otherId);
+    if (!first || first[1] > untilMs) return undefined;
+    this.timers.delete(first[0]);
+    this.timeMs = first[1];
+    return first[0];
+  }
+
+  #write(key: Binary, value: Uint8Array | undefined): void {
+    if (!this.#undo.has(key)) this.#undo.set(key, this.#pairs.get(key));
+    if (value) this.#pairs.set(key, value);
+    else this.#pairs.delete(key);
+  }
+}

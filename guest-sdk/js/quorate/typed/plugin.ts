@@ -1,0 +1,155 @@
+// Checks a definition, and derives its codecs and description. This runs during the build, so it costs no fuel.
+
+import { type Codec, Codecs } from "./codecs.ts";
+import { definitionError, requireSynchronous } from "./errors.ts";
+import { type Definition, type Kind, Machine, type MethodDefinition } from "./machine.ts";
+import { isPlainObject } from "./schema.ts";
+import { compileTable } from "./tables.ts";
+import type { Declarations } from "./types.ts";
+
+const NAME = /^[A-Za-z]\w{0,63}$/;
+export const BUILT_IN_CODES = ["INVALID_ARGUMENTS", "UNKNOWN_METHOD"];
+
+const NO_RESULT: Codec = {
+  json: { type: "null" },
+  encode(value) {
+    if (value === undefined || value === null) return null;
+    throw new TypeError("the method returned a value, but declares no `result` schema");
+  },
+  decode: () => undefined,
+};
+
+/** Runs a step of the compilation, and names its subject in any error. */
+function define<T>(subject: string, step: () => T): T {
+  try {
+    return step();
+  } catch (error) {
+    throw definitionError(`${subject}: ${error instanceof Error ? error.message : String(error)}`);
+  }
+}
+
+/** The build does not check types, so a misspelled option would otherwise be ignored. */
+function requireOptions(options: unknown, known: string[]): void {
+  if (!isPlainObject(options)) throw new Error(`expected an object with any of ${known.join(", ")}`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown) throw new Error(`unknown option \`${unknown}\`; expected ${known.join(", ")}`);
+}
+
+function requireVersion(version: number): void {
+  if (version >>> 0 !== version) throw new Error("a state version must be an integer from 0 to 2^32 - 1");
+}
+
+/** Compiles named items. The same item may occur twice, because included machines can share a base. */
+function section<T, U>(kind: string, items: [string, T][], compile: (item: T, name: string) => U): Map<string, U> {
+  const unique = new Map(items);
+  const compiled = new Map<string, U>();
+  for (const [name, item] of items) {
+    define(`${kind} \`${name}\``, () => {
+      if (!NAME.test(name)) throw new Error("a name must match [A-Za-z][A-Za-z0-9_]*, with at most 64 characters");
+      if (unique.get(name) !== item) throw new Error("the name is defined twice");
+      if (!compiled.has(name)) compiled.set(name, compile(item, name));
+    });
+  }
+  return compiled;
+}
+
+function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs: Codecs) {
+  const isScheduled = kind === "scheduled method";
+  requireOptions(signature, ["description", "args", ...(isScheduled ? [] : ["result", "routingKey"])]);
+  requireSynchronous(run, "the handler");
+  const { description, routingKey } = signature;
+  const args = codecs[isScheduled ? "stored" : "incoming"](signature.args ?? {});
+  const { type, properties, required } = codecs.schemas.resolve(args.json);
+  if (type !== "object") throw new Error("`args` must describe an object, such as { seat: z.string() }");
+  if (routingKey !== undefined) {
+    const field = codecs.schemas.resolve(properties?.[routingKey] ?? {});
+    if (!required?.includes(routingKey) || field.type !== "string" || field["x-native"]) {
+      throw new Error(`the routing key \`${routingKey}\` must be a required string argument`);
+    }
+  }
+  const result = signature.result ? codecs.outgoing(signature.result) : NO_RESULT;
+  return { kind, name, description, routingKey, args, result, run: run as (ctx: object, args: unknown) => unknown };
+}
+
+function compileVersions(parts: Definition[]) {
+  const [stateVersion = 0, ...others] = new Set(parts.flatMap(({ declarations }) => declarations.stateVersion ?? []));
+  define("stateVersion", () => {
+    requireVersion(stateVersion);
+    if (others.length) throw new Error("included machines declare different versions");
+  });
+  const migrations = new Map<number, (ctx: object) => unknown>();
+  for (const { from, run } of new Set(parts.flatMap((part) => part.migrations))) {
+    define(`migrate({ from: ${from} })`, () => {
+      requireVersion(from);
+      requireSynchronous(run, "the migration");
+      if (from === stateVersion) throw new Error(`it would never run; set stateVersion: ${from + 1} in machine()`);
+      if (migrations.has(from)) throw new Error("the migration is defined twice");
+      migrations.set(from, run as (ctx: object) => unknown);
+    });
+  }
+  return { stateVersion, migrations };
+}
+
+const flatten = (definition: Definition): Definition[] => [definition, ...definition.included.flatMap(flatten)];
+
+export function compile(machine: unknown) {
+  if (!(machine instanceof Machine)) throw definitionError("the default export must come from machine({ ... })");
+  const parts = flatten(machine.definition);
+  for (const { declarations } of parts) {
+    define("machine()", () => requireOptions(declarations, ["stateVersion", "tables", "events", "rejections"]));
+  }
+  const declared = <T>(pick: (declarations: Declarations) => Record<string, T> | undefined) =>
+    parts.flatMap(({ declarations }) => Object.entries(pick(declarations) ?? {}));
+  const tables = declared((all) => all.tables);
+  const events = declared((all) => all.events);
+  const rejections = declared((all) => all.rejections);
+  const methods = parts.flatMap((part) => part.methods.map((one): [string, MethodDefinition] => [one.name, one]));
+
+  const codecs = new Codecs();
+  return {
+    codecs,
+    ...compileVersions(parts),
+    tables: section("table", tables, (table, name) => compileTable(name, table, codecs)),
+    events: section("event", events, (payload) => codecs.outgoing(payload)),
+    methods: section("method", methods, (method) => compileMethod(method, codecs)),
+    rejections: section("rejection", rejections, (rejection, code) => {
+      if (BUILT_IN_CODES.includes(code)) throw new Error("the SDK reserves this code");
+      if (typeof rejection === "string") return { description: rejection, data: undefined };
+      requireOptions(rejection, ["description", "data"]);
+      return { description: rejection.description, data: rejection.data && codecs.outgoing(rejection.data) };
+    }),
+  };
+}
+
+export type Plugin = ReturnType<typeof compile>;
+export type Method = ReturnType<typeof compileMethod>;
+
+/** The reply to `$describe`. */
+export function describe(plugin: Plugin): string {
+  const each = <T>(items: Map<string, T>, render: (item: T) => unknown) =>
+    Object.fromEntries(Array.from(items, ([name, item]) => [name, render(item)]));
+  const methods = (wanted: Kind) =>
+    each(plugin.methods, ({ kind, description, args, result, routingKey }) => {
+      if (kind !== wanted) return undefined;
+      return {
+        description,
+        args: args.json,
+        result: kind === "scheduled method" ? undefined : result.json,
+        routingKey,
+      };
+    });
+  const document = {
+    format: 1,
+    stateVersion: plugin.stateVersion,
+    commands: methods("command"),
+    queries: methods("query"),
+    scheduled: methods("scheduled method"),
+    events: each(plugin.events, ({ json }) => ({ description: json.description, payload: json })),
+    rejections: each(plugin.rejections, ({ description, data }) => ({ description, data: data?.json })),
+    tables: each(plugin.tables, ({ keyJson, row }) => ({ key: keyJson, row: row.json })),
+    $defs: Object.fromEntries(plugin.codecs.schemas.definitions),
+  };
+  return JSON.stringify(document, (key, value: unknown) =>
+    key === "x-native" && typeof value === "string" ? undefined : value,
+  );
+}

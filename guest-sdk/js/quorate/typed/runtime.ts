@@ -1,0 +1,116 @@
+// Dispatches calls to a plugin's methods. A node and the test harness run the same code.
+
+import { toBytes, toUtf8 } from "./binary.ts";
+import { commandContext, type Current, migrationContext, queryContext, undeclared } from "./contexts.ts";
+import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
+import { type Host, Store } from "./host.ts";
+import { readText, text } from "./keys.ts";
+import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
+import { parseRequest, serialize } from "./requests.ts";
+import { Scheduler } from "./scheduler.ts";
+import type { Position } from "./types.ts";
+
+const ROUTING_KEY_BYTES_MAX = 1024;
+
+/** Reads the request as it was sent, so that the key does not depend on the schema's transforms. */
+function routingKeyOf({ routingKey }: Method, args: Record<string, unknown>): string {
+  if (routingKey === undefined) return "";
+  const value = String(args[routingKey]);
+  if (value && toUtf8(value).length <= ROUTING_KEY_BYTES_MAX) return value;
+  throw new Mismatch(`a routing key must have 1 to ${ROUTING_KEY_BYTES_MAX} bytes`, [routingKey]);
+}
+
+/** Its methods throw a Rejection to reject a call, and any other error to trap. The host undoes the call either way. */
+export class Runtime {
+  readonly #current: Current = { route: "", writable: false, timeMs: 0 };
+  readonly #scheduler;
+  readonly #queryContext;
+  readonly #commandContext;
+  readonly #description;
+
+  constructor(
+    readonly plugin: Plugin,
+    private readonly host: Host,
+  ) {
+    this.#scheduler = new Scheduler(new Store(host.store), host);
+    this.#queryContext = queryContext(plugin, host, this.#current);
+    this.#commandContext = commandContext(plugin, host, this.#current, this.#scheduler);
+    this.#description = toBytes(toUtf8(describe(plugin)));
+  }
+
+  /** Runs a command at `position`, or a query if there is none. */
+  call(bytes: Uint8Array, position?: Position): Uint8Array {
+    let method, args, routingKey;
+    try {
+      const request = parseRequest(bytes);
+      if (!position && request.method === "$describe") return this.#description;
+      method = this.#find(request.method, position ? "command" : "query");
+      args = method.args.decode(request.args);
+      routingKey = routingKeyOf(method, request.args);
+    } catch (error) {
+      throw invalidArguments(error);
+    }
+    const result = method.run(this.#enter(routingKey, position), args);
+    try {
+      return serialize(method.result.encode(result));
+    } catch (error) {
+      throw invalid(`result of ${method.name}`, error);
+    }
+  }
+
+  fired(timer: number, position: Position): void {
+    const call = this.#scheduler.fired(timer, position.timeMs);
+    if (!call) return;
+    const subject = () => `scheduled call ${JSON.stringify(readText(call.id, 0))}`;
+    try {
+      const request = parseRequest(call.request);
+      const method = this.#find(request.method, "scheduled method");
+      const context = Object.assign(this.#enter(readText(call.route, 0), position), { attempt: call.attempts });
+      method.result.encode(method.run(context, method.args.decode(request.args)));
+    } catch (error) {
+      if (error instanceof Rejection) {
+        this.host.log("warn", [`${subject()} was rejected, and will be retried: ${error.code}: ${error.message}`]);
+      }
+      throw invalid(subject(), error);
+    }
+  }
+
+  migrate(from: number): void {
+    const { migrations, stateVersion } = this.plugin;
+    const migration = migrations.get(from);
+    if (!migration) {
+      throw new Error(
+        `no migration from state version ${from} to ${stateVersion}; add .migrate({ from: ${from} }, ...)`,
+      );
+    }
+    migration(migrationContext(this.plugin, this.host));
+  }
+
+  /** Returns a rejection as clients receive it. Throws if it does not match its declaration. */
+  encodeRejection({ code, message, data }: Rejection): Uint8Array {
+    try {
+      if (!BUILT_IN_CODES.includes(code)) {
+        data = (this.plugin.rejections.get(code) ?? undeclared("rejection", code)).data?.encode(data);
+      }
+      return serialize({ code, message: message.toWellFormed(), data });
+    } catch (error) {
+      throw invalid(`data of rejection ${code}`, error);
+    }
+  }
+
+  #find(name: string, kind: Method["kind"]): Method {
+    const method = this.plugin.methods.get(name);
+    if (method?.kind === kind) return method;
+    const problem = method ? `is a ${method.kind}, not a ${kind}` : `is not a ${kind} of this plugin`;
+    throw new Rejection("UNKNOWN_METHOD", `\`${excerpt(name)}\` ${problem}`);
+  }
+
+  /** Scopes the tables and schedules to a call, and returns its context. */
+  #enter(routingKey: string, position?: Position): object {
+    this.#current.route = text(routingKey);
+    this.#current.writable = position !== undefined;
+    this.#current.timeMs = position?.timeMs ?? 0;
+    if (!position) return { ...this.#queryContext, routingKey };
+    return { ...this.#commandContext, ...position, time: new Date(position.timeMs), routingKey };
+  }
+}

@@ -1,0 +1,123 @@
+// Any number of scheduled calls on a fixed number of host timers. The dispatcher records each attempt in its own
+// callback, so a call that traps is retried and blocks no other call.
+
+import { type Binary, fromBytes, readU32, readU64, toBytes, u32, u64 } from "./binary.ts";
+import type { Host, Store } from "./host.ts";
+import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, textEnd } from "./keys.ts";
+
+/** Timers below this ID each run one call. */
+const SLOT_COUNT = 32;
+export const DISPATCHER = SLOT_COUNT;
+const REQUEST_BYTES_MAX = 64 * 1024;
+const RETRY_DELAY_MS_MIN = 1000;
+const RETRY_DELAY_MS_MAX = 3_600_000;
+/** A dispatcher that is this late is presumed lost. */
+const OVERDUE_MS_MAX = 60_000;
+const TIME_BYTES = 8;
+const HEADER_BYTES = TIME_BYTES + 4;
+
+/** `route` and `id` are encoded, here and in the scheduler's parameters. */
+export interface Call {
+  route: Binary;
+  id: Binary;
+  dueMs: number;
+  attempts: number;
+  /** Stays bytes, because converting a batch of large requests would exhaust the fuel of the dispatcher. */
+  request: Uint8Array;
+}
+
+const callKey = (route: Binary, id: Binary) => ROUTES + route + CALL + id;
+const indexKey = (call: Call) => DUE_INDEX + u64(call.dueMs) + call.route + call.id;
+const slotKey = (slot: number) => SLOTS + String.fromCharCode(slot);
+
+export class Scheduler {
+  constructor(
+    private readonly store: Store,
+    private readonly host: Host,
+  ) {}
+
+  schedule(route: Binary, id: Binary, atMs: number, request: Uint8Array, nowMs: number): void {
+    if (request.length > REQUEST_BYTES_MAX) {
+      throw new RangeError(`a scheduled call exceeds ${REQUEST_BYTES_MAX} bytes; keep its data in a table`);
+    }
+    const dueMs = Math.max(atMs, nowMs);
+    this.cancel(route, id);
+    this.write({ route, id, dueMs, attempts: 0, request });
+    const stored = this.store.get(DISPATCH_TIME);
+    const dispatchMs = stored ? readU64(stored, 0) : Infinity;
+    // Setting a timer that is already due would postpone it.
+    if (dueMs < dispatchMs) this.setDispatcher(dueMs);
+    else if (nowMs - dispatchMs > OVERDUE_MS_MAX) this.setDispatcher(nowMs);
+  }
+
+  cancel(route: Binary, id: Binary): void {
+    const call = this.read(route, id);
+    if (call) this.remove(call);
+  }
+
+  /** Handles a timer, and returns the call that must run now, if any. */
+  fired(timer: number, nowMs: number): Call | undefined {
+    if (timer === DISPATCHER) this.dispatch(nowMs);
+    const key = timer >= 0 && timer < SLOT_COUNT && this.store.get(slotKey(timer));
+    if (!key) return undefined;
+    this.store.delete(slotKey(timer));
+    const routeEnd = textEnd(key, ROUTES.length);
+    const call = this.read(key.slice(ROUTES.length, routeEnd), key.slice(routeEnd + CALL.length));
+    // The call may have been canceled or replaced since it was dispatched.
+    if (!call?.attempts) return undefined;
+    this.remove(call);
+    return call;
+  }
+
+  private dispatch(nowMs: number): void {
+    let slot = 0;
+    for (const pair of this.store.scan(DUE_INDEX, DUE_INDEX + u64(nowMs + 1), false, SLOT_COUNT)) {
+      const key = fromBytes(pair.key);
+      const routeStart = DUE_INDEX.length + TIME_BYTES;
+      const routeEnd = textEnd(key, routeStart);
+      const call = this.read(key.slice(routeStart, routeEnd), key.slice(routeEnd));
+      this.store.delete(key);
+      if (call) {
+        const delayMs = Math.min(RETRY_DELAY_MS_MIN * 2 ** call.attempts, RETRY_DELAY_MS_MAX);
+        this.write({ ...call, dueMs: nowMs + delayMs, attempts: call.attempts + 1 });
+        this.store.put(slotKey(slot), callKey(call.route, call.id));
+        this.host.setTimer(slot, nowMs);
+      }
+      if (++slot === SLOT_COUNT) break;
+    }
+    const next = this.store.firstKey(DUE_INDEX, SLOTS);
+    if (next) this.setDispatcher(Math.max(readU64(next, DUE_INDEX.length), nowMs));
+    else this.store.delete(DISPATCH_TIME);
+  }
+
+  private setDispatcher(atMs: number): void {
+    this.store.put(DISPATCH_TIME, u64(atMs));
+    this.host.setTimer(DISPATCHER, atMs);
+  }
+
+  private read(route: Binary, id: Binary): Call | undefined {
+    const value = this.host.store.get(toBytes(callKey(route, id)));
+    if (!value) return undefined;
+    const header = fromBytes(value.subarray(0, HEADER_BYTES));
+    return {
+      route,
+      id,
+      dueMs: readU64(header, 0),
+      attempts: readU32(header, TIME_BYTES),
+      request: value.subarray(HEADER_BYTES),
+    };
+  }
+
+  private write(call: Call): void {
+    const value = new Uint8Array(HEADER_BYTES + call.request.length);
+    value.set(toBytes(u64(call.dueMs) + u32(call.attempts)));
+    value.set(call.request, HEADER_BYTES);
+    this.host.store.put(toBytes(callKey(call.route, call.id)), value);
+    this.store.put(indexKey(call), "");
+  }
+
+  private remove(call: Call): void {
+    this.store.delete(callKey(call.route, call.id));
+    this.store.delete(indexKey(call));
+  }
+}
