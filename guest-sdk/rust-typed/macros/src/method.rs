@@ -1,0 +1,173 @@
+//! A command, query or scheduled method.
+
+use crate::{conditions, derives, doc_comment, fail, is, is_type, take};
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote, quote_spanned};
+use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, Result, ReturnType, Signature, Type};
+use syn::{ext::IdentExt, spanned::Spanned};
+
+pub(crate) struct Method {
+    /// The type of the arguments.
+    pub(crate) args: TokenStream,
+    /// An element of `Plugin::METHODS`.
+    pub(crate) entry: TokenStream,
+    /// A method of the type that `call()` returns.
+    pub(crate) call: TokenStream,
+}
+
+struct Parameter {
+    name: Ident,
+    ty: Type,
+    attributes: Vec<Attribute>,
+    /// Whether it has `#[args]`, and so receives the whole object.
+    is_whole: bool,
+}
+
+pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemFn) -> Result<Method> {
+    let (is_query, is_scheduled) = (is(marker, &["query"]), is(marker, &["scheduled"]));
+    let parameters = parameters(&mut function.sig, is_query)?;
+    let routing_key = routing_key(marker, &parameters)?;
+    // The SDK uses the routing key even if the function does not.
+    if let Some(key) = routing_key.as_ref().filter(|key| parameters.iter().any(|it| it.name == **key)) {
+        function.block.stmts.insert(0, syn::parse_quote!(let _ = &#key;));
+    }
+    let routing_key =
+        routing_key.map(|key| key.unraw().to_string()).map_or_else(|| quote!(None), |key| quote!(Some(#key)));
+    // Arguments are always owned.
+    function.attrs.push(syn::parse_quote!(#[allow(clippy::needless_pass_by_value)]));
+
+    let private = quote!(::quorate_typed::private);
+    let (ident, description) = (&function.sig.ident, doc_comment(&function.attrs));
+    let (name, conditions) = (ident.unraw().to_string(), conditions(&function.attrs));
+    let names: Vec<_> = parameters.iter().map(|parameter| &parameter.name).collect();
+    let record = format_ident!("__{name}_args", span = Span::call_site());
+    let (args, packed, inline) = if let [Parameter { name, ty, is_whole: true, .. }] = &parameters[..] {
+        (quote!(type #record = #ty;), quote!(#name), false)
+    } else {
+        let fields = parameters
+            .iter()
+            .map(|Parameter { name, ty, attributes, .. }| quote!(#(#attributes)* #name: #ty));
+        let derives = derives();
+        (quote!(#derives struct #record { #(#fields,)* }), quote!(#record { #(#names,)* }), true)
+    };
+    let args_schema = if inline { quote!(#private::inline_schema) } else { quote!(#private::schema) };
+
+    let (context, json) = (Ident::new("context", Span::mixed_site()), Ident::new("json", Span::mixed_site()));
+    let span = function.sig.output.span();
+    let (result, unwrap) = match &function.sig.output {
+        ReturnType::Default => (quote!(()), None),
+        ReturnType::Type(_, ty) if is_type(ty, "Result") => (
+            quote!(<#ty as #private::Fallible>::Ok),
+            Some(quote_spanned!(span=> .map_err(#private::reject::<Self, _>)?)),
+        ),
+        ReturnType::Type(_, ty) => (quote!(#ty), None),
+    };
+    let (kind, result, call) = if is_scheduled {
+        (quote!(Scheduled), quote!(()), quote!(::quorate_typed::Scheduled::<#plugin>))
+    } else {
+        let call = quote!(::quorate_typed::Call::<#plugin, #result>);
+        (if is_query { quote!(Query) } else { quote!(Command) }, result, call)
+    };
+    let reply =
+        quote_spanned!(span=> #private::reply::<#result>(Self::#ident(#context, #(#names),*) #unwrap));
+    let checked_name = quote_spanned!(ident.span()=> ::quorate_typed::private::checked_name(#name));
+    let decode = if is_scheduled { quote!(stored_arguments) } else { quote!(arguments) };
+    let entry = quote! {
+        #conditions
+        #private::Method {
+            name: #checked_name,
+            description: #description,
+            routing_key: #routing_key,
+            args: #args_schema::<#record>,
+            result: #private::schema::<#result>,
+            handler: #private::Handler::#kind(|#context, #json| {
+                let #packed = #private::#decode::<#record>(#json)?;
+                #reply
+            }),
+        }
+    };
+
+    let inputs = parameters.iter().map(|Parameter { name, ty, .. }| {
+        if is_type(ty, "String") { quote!(#name: impl ::std::convert::Into<#ty>) } else { quote!(#name: #ty) }
+    });
+    let call = quote! {
+        #conditions
+        #[doc = #description]
+        pub(crate) fn #ident(self, #(#inputs),*) -> #call {
+            #(let #names = ::std::convert::Into::into(#names);)*
+            #call::new::<#record>(#name, &#packed)
+        }
+    };
+    Ok(Method { args: quote!(#conditions #args), entry, call })
+}
+
+/// Validates the signature, and removes the attributes that the compiler does not accept on parameters.
+fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter>> {
+    if let Some(token) = &signature.asyncness {
+        return fail(token, "a method cannot be async; use a scheduled method to do work later");
+    }
+    if !signature.generics.params.is_empty() {
+        return fail(
+            &signature.generics,
+            "a method cannot be generic, because its description needs concrete types",
+        );
+    }
+    let expected = if is_query {
+        "the first parameter must be `ctx: &View`, because a query cannot write"
+    } else {
+        "the first parameter must be `ctx: &mut Context<Self>`"
+    };
+    let is_context = |ty: &Type| matches!(ty, Type::Reference(ty) if ty.mutability.is_none() == is_query);
+    match signature.inputs.first() {
+        Some(FnArg::Typed(first)) if is_context(&first.ty) => {}
+        Some(FnArg::Typed(first)) => return fail(first, expected),
+        Some(receiver) => return fail(receiver, "a method has no `self`; keep the plugin's state in tables"),
+        None => return fail(&signature.ident, expected),
+    }
+    let is_single = signature.inputs.len() == 2;
+    let parameter = |input: &mut FnArg| {
+        let FnArg::Typed(input) = input else { return fail(input, "unexpected `self`") };
+        let Pat::Ident(pattern) = &*input.pat else { return fail(&input.pat, "an argument needs a name") };
+        if matches!(*input.ty, Type::Reference(_) | Type::ImplTrait(_)) {
+            return fail(&input.ty, "an argument must have a concrete, owned type, such as `String`");
+        }
+        let whole = take(&mut input.attrs, &["args"]).pop();
+        let attributes = take(&mut input.attrs, &["doc", "serde", "schemars"]);
+        if whole.is_some() && !(is_single && attributes.is_empty()) {
+            return fail(
+                whole,
+                "`#[args]` must be the only attribute of the only parameter after the context",
+            );
+        }
+        Ok(Parameter {
+            name: pattern.ident.clone(),
+            ty: (*input.ty).clone(),
+            attributes,
+            is_whole: whole.is_some(),
+        })
+    };
+    signature.inputs.iter_mut().skip(1).map(parameter).collect()
+}
+
+fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Ident>> {
+    let mut key = None;
+    if matches!(marker.meta, Meta::Path(_)) {
+        return Ok(key);
+    }
+    if is(marker, &["scheduled"]) {
+        return fail(marker, "a scheduled method has no options; it inherits the routing key");
+    }
+    marker.parse_nested_meta(|option| {
+        if !option.path.is_ident("routing_key") {
+            return Err(option.error("expected `routing_key = ARGUMENT`"));
+        }
+        let name: Ident = option.value()?.parse()?;
+        // Attributes can change the names in JSON. `$describe` checks those.
+        if !parameters.iter().any(|it| it.name == name || it.is_whole || !it.attributes.is_empty()) {
+            return fail(name, "the routing key must be one of the method's arguments");
+        }
+        key = Some(name);
+        Ok(())
+    })?;
+    Ok(key)
+}

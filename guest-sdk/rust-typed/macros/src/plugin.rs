@@ -1,0 +1,100 @@
+//! The `impl` block of a plugin.
+
+use crate::{conditions, fail, is, is_type, method, take};
+use proc_macro2::TokenStream;
+use quote::{quote, quote_spanned};
+use std::num::NonZeroU32;
+use syn::{Attribute, ImplItem, ImplItemFn, ItemImpl, LitInt, Result, Type, parse::Parser, parse_quote};
+
+pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenStream> {
+    let never: Type = parse_quote!(::quorate_typed::Never);
+    let (mut events, mut rejections) = (never.clone(), never);
+    syn::meta::parser(|option| {
+        match option.path.get_ident() {
+            Some(name) if name == "events" => events = option.value()?.parse()?,
+            Some(name) if name == "rejections" => rejections = option.value()?.parse()?,
+            _ => return Err(option.error("expected `events = ENUM` or `rejections = ENUM`")),
+        }
+        Ok(())
+    })
+    .parse2(options)?;
+    let plugin = block.self_ty.clone();
+    if block.trait_.is_some() || !block.generics.params.is_empty() {
+        return fail(plugin, "`#[plugin]` needs an `impl` block without a trait or generics");
+    }
+
+    let (mut methods, mut tables, mut migration) = (Vec::new(), Vec::new(), None);
+    for item in &mut block.items {
+        match item {
+            ImplItem::Const(table) if is_type(&table.ty, "Table") => {
+                let (name, conditions) = (&table.ident, conditions(&table.attrs));
+                tables.push(quote!(#conditions Self::#name.definition()));
+            }
+            ImplItem::Fn(function) => {
+                match &take(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..] {
+                    [] => {}
+                    [marker] if !is(marker, &["migrate"]) => {
+                        methods.push(method::expand(&plugin, marker, function)?);
+                    }
+                    [marker] if migration.is_none() => migration = Some(migrate(marker, function)?),
+                    [marker] => {
+                        return fail(marker, "a plugin has one migration; branch on its parameter `from`");
+                    }
+                    [_, extra, ..] => {
+                        return fail(extra, "a method has one kind; share code through a plain function");
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    let args = methods.iter().map(|method| &method.args);
+    let entries = methods.iter().map(|method| &method.entry);
+    let calls = methods.iter().map(|method| &method.call);
+    Ok(quote! {
+        #block
+
+        #[allow(dead_code, non_camel_case_types, private_interfaces, unused_qualifications, clippy::all, clippy::pedantic)]
+        const _: () = {
+            #(#args)*
+
+            impl ::quorate_typed::Plugin for #plugin {
+                type Event = #events;
+                type Rejection = #rejections;
+                const METHODS: &'static [::quorate_typed::private::Method<Self>] = &[#(#entries),*];
+                const TABLES: &'static [::quorate_typed::private::TableDefinition] = &[#(#tables),*];
+                #migration
+            }
+            // Evaluates the constants, so that `cargo check` reports invalid names.
+            const _: usize = <#plugin as ::quorate_typed::Plugin>::METHODS.len()
+                + <#plugin as ::quorate_typed::Plugin>::TABLES.len();
+
+            #[derive(Clone, Copy)]
+            pub(crate) struct __Calls;
+            impl __Calls { #(#calls)* }
+
+            impl #plugin {
+                /// Builds calls of this plugin's methods, for scheduling and for tests.
+                pub(crate) fn call() -> __Calls { __Calls }
+            }
+
+            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, timers, upgrade);
+        };
+    })
+}
+
+fn migrate(marker: &Attribute, function: &ImplItemFn) -> Result<TokenStream> {
+    let version = marker.parse_args_with(|input: syn::parse::ParseStream| {
+        let (name, _, value): (syn::Ident, syn::Token![=], LitInt) =
+            (input.parse()?, input.parse()?, input.parse()?);
+        Ok((name == "version").then_some(value.base10_parse::<NonZeroU32>()?.get()))
+    });
+    let Ok(Some(version)) = version else {
+        return fail(marker, "expected `#[migrate(version = N)]`, where N is at least 1");
+    };
+    let (name, conditions) = (&function.sig.ident, conditions(&function.attrs));
+    Ok(quote_spanned! {name.span()=>
+        #conditions const STATE_VERSION: u32 = #version;
+        #conditions const MIGRATE: ::quorate_typed::private::Migrate = Self::#name;
+    })
+}

@@ -1,0 +1,176 @@
+use crate::{
+    Plugin, Scheduled, Time,
+    decode::Invalid,
+    definition::{Answer, TableDefinition},
+    layout::{self, CallId},
+    raw, scheduler, wire,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::{cell::Cell, marker::PhantomData, ops::Deref};
+
+/// The token that authenticated a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Caller {
+    /// The token's tenant. A token of the whole cluster has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// The token's name, which is unique within its tenant.
+    pub name: String,
+    /// The token's role, such as `read` or `write`.
+    pub role: String,
+}
+
+/// The read-only context of a query. It dereferences to [`raw::Host`] for the group, random numbers and logging.
+pub struct View<'a> {
+    host: &'a raw::Host,
+    store: Access<'a>,
+    route: &'a str,
+    tables: &'static [TableDefinition],
+    /// Lets paging reject a call without making every query return a `Result`.
+    pub(crate) has_invalid_cursor: Cell<bool>,
+}
+
+pub(crate) enum Access<'a> {
+    Read(&'a raw::StoreView),
+    Write(&'a mut raw::Store),
+}
+
+impl<'a> View<'a> {
+    pub(crate) fn new<P: Plugin>(host: &'a raw::Host, store: Access<'a>, route: &'a str) -> Self {
+        Self { host, store, route, tables: P::TABLES, has_invalid_cursor: Cell::new(false) }
+    }
+
+    /// Returns the caller, which a client cannot forge. Unauthenticated requests and scheduled calls have none.
+    #[must_use]
+    pub fn caller(&self) -> Option<Caller> {
+        self.host.caller().map(|raw::Caller { tenant, name, role }| Caller { tenant, name, role })
+    }
+
+    /// Returns the routing key to which this call's tables and schedules are scoped.
+    #[must_use]
+    pub fn routing_key(&self) -> Option<&'a str> {
+        Some(self.route).filter(|route| !route.is_empty())
+    }
+
+    pub(crate) fn store(&self) -> &raw::StoreView {
+        match &self.store {
+            Access::Read(store) => store,
+            Access::Write(store) => store,
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn table_prefix(&self, name: &str) -> Vec<u8> {
+        // Upgrade checks only cover the tables in the description.
+        let is_declared = self.tables.iter().any(|table| table.name == name);
+        assert!(is_declared, "declare the table {name} as a constant in the `#[plugin]` block");
+        layout::table(self.route, name)
+    }
+
+    pub(crate) fn finish(&self, answer: Answer) -> Answer {
+        if self.has_invalid_cursor.get() {
+            return Err(Invalid::new("the cursor is too long").at("after").into());
+        }
+        answer
+    }
+}
+
+impl Deref for View<'_> {
+    type Target = raw::Host;
+
+    fn deref(&self) -> &raw::Host {
+        self.host
+    }
+}
+
+/// The context of a command or scheduled method of the plugin `P`. It dereferences to [`View`].
+///
+/// A rejection or panic discards the call's writes, events and schedule changes.
+pub struct Context<'a, P> {
+    view: View<'a>,
+    raw: &'a raw::Context,
+    attempt: u32,
+    plugin: PhantomData<fn() -> P>,
+}
+
+impl<'a, P: Plugin> Context<'a, P> {
+    pub(crate) fn new(
+        raw: &'a raw::Context,
+        store: &'a mut raw::Store,
+        route: &'a str,
+        attempt: u32,
+    ) -> Self {
+        Self { view: View::new::<P>(raw, Access::Write(store), route), raw, attempt, plugin: PhantomData }
+    }
+
+    /// Emits an event to the group's watchers. Traps if it has no JSON form.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "callers build the event in place")]
+    pub fn emit(&mut self, event: P::Event) {
+        let (topic, payload) = wire::variant(wire::encode(&event, "event"));
+        self.raw.emit(&topic, wire::to_bytes(&payload.unwrap_or_default()));
+    }
+}
+
+impl<P> Context<'_, P> {
+    /// Returns the log time, which is the same on every replica and never decreases.
+    #[must_use]
+    pub fn time(&self) -> Time {
+        log_time(self.position())
+    }
+
+    /// Returns the call's position in the log.
+    #[must_use]
+    pub fn position(&self) -> raw::Position {
+        self.raw.position()
+    }
+
+    /// Returns the number of this attempt of a scheduled call, from 1. It is always 1 in a command.
+    #[must_use]
+    pub fn attempt(&self) -> u32 {
+        self.attempt
+    }
+
+    /// Runs `call` at or after `time`, under the current routing key. Replaces any call with the same `id`.
+    ///
+    /// A call that is rejected or traps is retried with exponential backoff. Traps if `call` exceeds 64 KiB.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "callers build the call in place")]
+    pub fn schedule(&mut self, id: &str, time: Time, call: Scheduled<P>) {
+        let (id, time_ms) = (self.call_id(id), time.unix_ms().try_into().unwrap_or(0));
+        scheduler::schedule(self.raw, self.store_mut(), &id, time_ms, call.0.to_bytes());
+    }
+
+    /// Cancels a scheduled call of the current routing key, if it exists.
+    pub fn cancel(&mut self, id: &str) {
+        let id = self.call_id(id);
+        scheduler::remove(self.store_mut(), &id);
+    }
+
+    fn call_id(&self, id: &str) -> CallId {
+        CallId { route: self.view.route.to_owned(), id: id.to_owned() }
+    }
+
+    pub(crate) fn store_mut(&mut self) -> &mut raw::Store {
+        let Access::Write(store) = &mut self.view.store else { unreachable!("a context is writable") };
+        store
+    }
+}
+
+impl<'a, P> Deref for Context<'a, P> {
+    type Target = View<'a>;
+
+    fn deref(&self) -> &View<'a> {
+        &self.view
+    }
+}
+
+pub(crate) fn log_time(position: raw::Position) -> Time {
+    position
+        .time_ms
+        .try_into()
+        .ok()
+        .and_then(Time::from_unix_ms)
+        .expect("the log time is before the year 10000")
+}

@@ -1,0 +1,240 @@
+use super::{EXPECTED_INTEGER, Invalid};
+use quorate_values::safe_integer;
+use serde::de::{
+    DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor,
+    value::MapAccessDeserializer,
+};
+use serde_json::{Value, map};
+use std::cell::{Cell, RefCell};
+
+type Decoded<T> = Result<T, Invalid>;
+type Names = &'static [&'static str];
+/// The name and fields of a struct.
+type Record = (&'static str, Names);
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) is_strict: bool,
+    /// Whether serde has read a value without saying which type it expects.
+    pub(super) has_buffered: Cell<bool>,
+    pub(super) not_nullable: RefCell<Vec<(Option<Record>, String)>>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Decoder<'a> {
+    pub(super) json: &'a Value,
+    pub(super) state: &'a State,
+}
+
+impl<'a> Decoder<'a> {
+    fn fields(self, record: Option<Record>) -> Decoded<Fields<'a>> {
+        let rest = self.json.as_object().ok_or_else(|| Invalid::new("expected an object"))?.iter();
+        Ok(Fields { rest, record, name: "", current: self })
+    }
+}
+
+/// Implements methods by another, which keeps the code that is generated for each type small.
+macro_rules! forward {
+    ($target:ident: $($method:ident $(($($parameter:ty),*))?)*) => {$(
+        fn $method<V: Visitor<'a>>(self, $($(_: $parameter,)*)? visitor: V) -> Decoded<V::Value> {
+            self.$target(visitor)
+        }
+    )*};
+}
+
+impl<'a> Deserializer<'a> for Decoder<'a> {
+    type Error = Invalid;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        self.state.has_buffered.update(|before| before || self.json.is_object() || self.json.is_array());
+        match self.json {
+            Value::Null => visitor.visit_unit(),
+            Value::Bool(flag) => visitor.visit_bool(*flag),
+            Value::String(text) => visitor.visit_borrowed_str(text),
+            Value::Number(_) if safe_integer(self.json).is_some() => self.deserialize_i64(visitor),
+            Value::Number(_) => self.deserialize_f64(visitor),
+            Value::Array(_) => self.deserialize_seq(visitor),
+            Value::Object(_) => self.deserialize_map(visitor),
+        }
+    }
+
+    fn deserialize_i64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_i64(safe_integer(self.json).ok_or_else(|| Invalid::new(EXPECTED_INTEGER))?)
+    }
+
+    fn deserialize_f64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_f64(self.json.as_f64().ok_or_else(|| Invalid::new("expected a number"))?)
+    }
+
+    fn deserialize_f32<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        let number = self.json.as_f64().filter(|number| number.abs() <= f32::MAX.into());
+        visitor.visit_f64(
+            number.ok_or_else(|| Invalid::new("expected a number in the range of a 32-bit float"))?,
+        )
+    }
+
+    fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_borrowed_str(self.json.as_str().ok_or_else(|| Invalid::new("expected a string"))?)
+    }
+
+    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        if self.json.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        let all = self.json.as_array().ok_or_else(|| Invalid::new("expected an array"))?;
+        let mut elements = Elements { all, read: 0, state: self.state };
+        let value = visitor.visit_seq(&mut elements)?;
+        if elements.read == all.len() {
+            Ok(value)
+        } else {
+            Err(Invalid::new("the array has too many elements"))
+        }
+    }
+
+    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_map(self.fields(None)?)
+    }
+
+    fn deserialize_struct<V: Visitor<'a>>(
+        self,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Decoded<V::Value> {
+        visitor.visit_map(self.fields(Some((name, fields)))?)
+    }
+
+    fn deserialize_enum<V: Visitor<'a>>(self, _: &str, variants: Names, visitor: V) -> Decoded<V::Value> {
+        match self.json {
+            Value::String(name) => visitor.visit_enum(name.as_str().into_deserializer()),
+            Value::Object(tag) if tag.len() == 1 => {
+                visitor.visit_enum(MapAccessDeserializer::new(self.fields(None)?))
+            }
+            _ => Err(Invalid::new(format!("expected one of {}", variants.join(", ")))),
+        }
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_unit()
+    }
+
+    forward! { deserialize_i64: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i128 }
+    forward! { deserialize_i64: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 }
+    forward! { deserialize_str: deserialize_char deserialize_string deserialize_identifier }
+    forward! { deserialize_seq: deserialize_tuple(usize) deserialize_tuple_struct(&str, usize) }
+    serde::forward_to_deserialize_any! { <V: Visitor<'a>> bool bytes byte_buf unit unit_struct }
+}
+
+struct Elements<'a> {
+    all: &'a [Value],
+    read: usize,
+    state: &'a State,
+}
+
+impl<'a> SeqAccess<'a> for Elements<'a> {
+    type Error = Invalid;
+
+    fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<Option<S::Value>> {
+        let Some(json) = self.all.get(self.read) else { return Ok(None) };
+        let element = seed
+            .deserialize(Decoder { json, state: self.state })
+            .map_err(|error| error.at_index(self.read))?;
+        self.read += 1;
+        Ok(Some(element))
+    }
+}
+
+struct Fields<'a> {
+    rest: map::Iter<'a>,
+    /// `None` for a map, and for a struct that serde reads like a map.
+    record: Option<Record>,
+    name: &'a str,
+    current: Decoder<'a>,
+}
+
+impl Fields<'_> {
+    fn advance(&mut self) -> Decoded<bool> {
+        let state = self.current.state;
+        for (name, json) in self.rest.by_ref() {
+            if let Some((_, known)) = self.record
+                && state.is_strict
+                && !known.contains(&name.as_str())
+            {
+                return Err(Invalid::unknown_field(name, known));
+            }
+            if !(json.is_null() && state.not_nullable.borrow().contains(&(self.record, name.clone()))) {
+                (self.name, self.current.json) = (name, json);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn failed(&self, error: Invalid) -> Invalid {
+        if self.record.is_some() && self.current.json.is_null() {
+            self.current.state.not_nullable.borrow_mut().push((self.record, self.name.to_owned()));
+        }
+        error.at(self.name)
+    }
+}
+
+impl<'a> MapAccess<'a> for Fields<'a> {
+    type Error = Invalid;
+
+    fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<Option<S::Value>> {
+        if !self.advance()? {
+            return Ok(None);
+        }
+        let key = seed.deserialize(FieldName(self));
+        key.map(Some).map_err(|error| if error.path.is_empty() { error.at(self.name) } else { error })
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<S::Value> {
+        seed.deserialize(self.current).map_err(|error| self.failed(error))
+    }
+}
+
+/// The current key of an object. serde_json writes numeric and boolean map keys as strings.
+struct FieldName<'f, 'a>(&'f Fields<'a>);
+
+impl<'a> Deserializer<'a> for FieldName<'_, 'a> {
+    type Error = Invalid;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_borrowed_str(self.0.name)
+    }
+
+    fn deserialize_identifier<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        self.0.current.state.has_buffered.update(|before| before || self.0.record.is_none());
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_i64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        let integer = self.0.name.parse::<i64>().ok().and_then(|integer| safe_integer(&integer.into()));
+        visitor.visit_i64(integer.ok_or_else(|| Invalid::new(EXPECTED_INTEGER))?)
+    }
+
+    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_bool(self.0.name.parse().map_err(Invalid::custom)?)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'a>>(self, _: &str, _: Names, visitor: V) -> Decoded<V::Value> {
+        visitor.visit_enum(self.0.name.into_deserializer())
+    }
+
+    forward! { deserialize_i64: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i128 }
+    forward! { deserialize_i64: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 }
+    serde::forward_to_deserialize_any! {
+        <V: Visitor<'a>> f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map
+        struct ignored_any
+    }
+}

@@ -1,0 +1,95 @@
+//! Decodes JSON by the rules of the typed format, which are stricter than serde_json's, and names invalid fields.
+
+mod buffered;
+mod deserializer;
+
+use crate::{Data, describe::schema};
+use deserializer::{Decoder, State};
+use serde::de::{self, DeserializeOwned};
+use serde_json::Value;
+use std::fmt;
+
+const EXPECTED_INTEGER: &str = "expected an integer within ±(2^53 - 1)";
+
+/// Decodes arguments, in which an unknown field is an error.
+pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, Invalid> {
+    let state = State { is_strict: true, ..State::default() };
+    let result = decode(json, &state);
+    if state.has_buffered.get() {
+        buffered::check(schema::<T>, json)?;
+    }
+    result
+}
+
+/// Decodes stored data, in which unknown fields are ignored.
+pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, Invalid> {
+    decode(json, &State::default())
+}
+
+/// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with its nulls
+/// treated as absent. That happens at most once for each field of a type.
+fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, Invalid> {
+    loop {
+        let known = state.not_nullable.borrow().len();
+        let result = T::deserialize(Decoder { json, state });
+        if state.not_nullable.borrow().len() == known {
+            return result;
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Invalid {
+    /// Such as `.seats[2].row`.
+    path: String,
+    problem: String,
+}
+
+impl Invalid {
+    pub(crate) fn new(problem: impl Into<String>) -> Self {
+        Self { path: String::new(), problem: problem.into() }
+    }
+
+    pub(crate) fn at(self, field: &str) -> Self {
+        Self { path: format!(".{field}{}", self.path), ..self }
+    }
+
+    fn at_index(self, index: usize) -> Self {
+        Self { path: format!("[{index}]{}", self.path), ..self }
+    }
+
+    pub(crate) fn path(&self) -> &str {
+        self.path.strip_prefix('.').unwrap_or(&self.path)
+    }
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.path() {
+            "" => formatter.write_str(&self.problem),
+            path => write!(formatter, "{path}: {}", self.problem),
+        }
+    }
+}
+
+impl std::error::Error for Invalid {}
+
+impl de::Error for Invalid {
+    fn custom<T: fmt::Display>(problem: T) -> Self {
+        Self::new(problem.to_string())
+    }
+
+    fn invalid_type(_: de::Unexpected, expected: &dyn de::Expected) -> Self {
+        Self::new(format!("expected {expected}"))
+    }
+
+    fn missing_field(field: &'static str) -> Self {
+        Self::new("missing field").at(field)
+    }
+
+    fn unknown_field(field: &str, known: &'static [&'static str]) -> Self {
+        let hint =
+            if known.is_empty() { String::new() } else { format!("; the fields are {}", known.join(", ")) };
+        Self::new(format!("unknown field{hint}")).at(field)
+    }
+}

@@ -1,0 +1,134 @@
+//! The keys of rows, whose encoding keeps their order.
+
+use crate::{Data, Int64, layout};
+use quorate_values::SAFE_INTEGER_MAX;
+
+const INTEGER: u8 = 1;
+const TEXT: u8 = 2;
+
+/// The key of a table: a `String`, an integer within ±(2⁵³ − 1), an [`Int64`], or a tuple of two to four of these.
+#[diagnostic::on_unimplemented(note = "a key is a `String`, an integer, or a tuple of two to four of these")]
+pub trait Key: Data + std::fmt::Debug {
+    #[doc(hidden)]
+    fn take(bytes: &mut &[u8]) -> Option<Self>;
+}
+
+/// A key that can be part of a tuple.
+#[diagnostic::on_unimplemented(note = "each part of a key is a `String` or an integer")]
+pub trait KeyPart: Key {}
+
+/// An owned or borrowed form of the key `K`, such as `(&str, i64)` for `(String, i64)`.
+#[diagnostic::on_unimplemented(message = "`{Self}` does not match the key type `{K}`")]
+pub trait AsKey<K> {
+    #[doc(hidden)]
+    #[track_caller]
+    fn push(&self, bytes: &mut Vec<u8>);
+}
+
+/// The first `PARTS` parts of the tuple `K`: one value, or a shorter tuple.
+#[diagnostic::on_unimplemented(message = "`{Self}` does not match the first parts of the key type `{K}`")]
+pub trait Prefix<K, const PARTS: usize> {
+    #[doc(hidden)]
+    fn push_prefix(&self, bytes: &mut Vec<u8>);
+}
+
+impl<K, T: AsKey<K> + ?Sized> AsKey<K> for &T {
+    fn push(&self, bytes: &mut Vec<u8>) {
+        T::push(self, bytes);
+    }
+}
+
+impl KeyPart for String {}
+
+impl Key for String {
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        *bytes = bytes.strip_prefix(&[TEXT])?;
+        layout::take_text(bytes)
+    }
+}
+
+impl AsKey<String> for str {
+    fn push(&self, bytes: &mut Vec<u8>) {
+        bytes.push(TEXT);
+        layout::push_text(bytes, self);
+    }
+}
+
+impl AsKey<String> for String {
+    fn push(&self, bytes: &mut Vec<u8>) {
+        AsKey::push(self.as_str(), bytes);
+    }
+}
+
+impl KeyPart for Int64 {}
+
+impl Key for Int64 {
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        let (integer, rest) = bytes.strip_prefix(&[INTEGER])?.split_first_chunk()?;
+        *bytes = rest;
+        Some(Self(i64::from_be_bytes(*integer) ^ i64::MIN))
+    }
+}
+
+impl AsKey<Int64> for Int64 {
+    fn push(&self, bytes: &mut Vec<u8>) {
+        bytes.push(INTEGER);
+        bytes.extend((self.0 ^ i64::MIN).to_be_bytes());
+    }
+}
+
+macro_rules! integers {
+    ($($integer:ty)*) => {$(
+        impl KeyPart for $integer {}
+
+        impl Key for $integer {
+            fn take(bytes: &mut &[u8]) -> Option<Self> {
+                Int64::take(bytes)?.0.try_into().ok()
+            }
+        }
+
+        impl AsKey<$integer> for $integer {
+            fn push(&self, bytes: &mut Vec<u8>) {
+                let integer = i64::try_from(*self).unwrap_or(i64::MAX);
+                assert!(integer.saturating_abs() <= SAFE_INTEGER_MAX, "the key {self} is beyond ±(2^53 - 1); use Int64");
+                Int64(integer).push(bytes);
+            }
+        }
+    )*};
+}
+
+integers! { i8 i16 i32 i64 u8 u16 u32 u64 usize }
+
+macro_rules! tuple {
+    ($($index:tt $part:ident $given:ident),*) => {
+        impl<$($part: KeyPart),*> Key for ($($part),*) {
+            fn take(bytes: &mut &[u8]) -> Option<Self> {
+                Some(($($part::take(bytes)?),*))
+            }
+        }
+
+        impl<$($part, $given: AsKey<$part>),*> AsKey<($($part),*)> for ($($given),*) {
+            fn push(&self, bytes: &mut Vec<u8>) {
+                $(self.$index.push(bytes);)*
+            }
+        }
+    };
+}
+
+tuple!(0 A W, 1 B X);
+tuple!(0 A W, 1 B X, 2 C Y);
+tuple!(0 A W, 1 B X, 2 C Y, 3 D Z);
+
+macro_rules! prefix {
+    ($parts:literal, $prefix:ty: $(($($part:ident),*))*) => {$(
+        impl<$($part,)* T: AsKey<$prefix>> Prefix<($($part),*), $parts> for T {
+            fn push_prefix(&self, bytes: &mut Vec<u8>) {
+                self.push(bytes);
+            }
+        }
+    )*};
+}
+
+prefix! { 1, A: (A, B) (A, B, C) (A, B, C, D) }
+prefix! { 2, (A, B): (A, B, C) (A, B, C, D) }
+prefix! { 3, (A, B, C): (A, B, C, D) }

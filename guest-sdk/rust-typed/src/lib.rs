@@ -1,0 +1,51 @@
+//! Write a replicated state machine as typed functions. See `docs/plugins/typed-rust.md` for the guide.
+//!
+//! ```
+#![doc = include_str!("../template/src/lib.rs")]
+//! # fn main() {}
+//! ```
+
+#![expect(clippy::test_attr_in_doctest, reason = "the example is the template, whose test runs elsewhere")]
+
+mod context;
+mod decode;
+mod definition;
+mod describe;
+mod key;
+mod layout;
+mod machine;
+mod migration;
+mod page;
+mod scheduler;
+mod table;
+#[cfg(not(target_arch = "wasm32"))]
+pub mod testing;
+mod wire;
+
+pub use context::{Caller, Context, View};
+pub use definition::{Data, Events, Never, Plugin, Rejections};
+pub use key::{AsKey, Key, KeyPart, Prefix};
+pub use machine::Machine;
+pub use migration::Migration;
+pub use page::{Cursor, Entry, Limit, Page, PageRequest};
+/// The untyped SDK on which this crate is built.
+pub use quorate_guest as raw;
+pub use quorate_typed_macros::{events, plugin, rejections};
+pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
+pub use table::{Scan, Table};
+pub use wire::{Call, Scheduled};
+
+/// What the macros expand to. Not a stable interface.
+#[doc(hidden)]
+pub mod private {
+    pub use crate::{
+        definition::{Fallible, Handler, Method, Migrate, TableDefinition, checked_name},
+        describe::{inline_schema, schema},
+        wire::{IntoRejection, arguments, reject, reply, stored_arguments},
+    };
+    pub use {schemars, serde};
+}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/plugins/typed-rust.md")]
+struct Manual;

@@ -1,0 +1,84 @@
+//! Dispatches requests and timers to a plugin's methods.
+
+use crate::{
+    Context, Migration, Plugin, View,
+    context::Access,
+    decode::Invalid,
+    definition::{Answer, Handler, Method},
+    describe::describe,
+    raw, scheduler,
+    wire::{self, Request},
+};
+use std::marker::PhantomData;
+
+/// The store machine that runs the plugin `P`. [`plugin`](crate::plugin) exports it.
+pub struct Machine<P>(PhantomData<fn() -> P>);
+
+impl<P> Default for Machine<P> {
+    fn default() -> Self {
+        Self(PhantomData)
+    }
+}
+
+pub(crate) fn find<P: Plugin>(request: &Request) -> Option<&'static Method<P>> {
+    P::METHODS.iter().find(|method| method.name == request.method)
+}
+
+impl<P: Plugin> raw::StoreMachine for Machine<P> {
+    fn apply(&self, context: &raw::Context, store: &mut raw::Store, command: &[u8]) -> Answer {
+        let request = Request::parse(command)?;
+        let Some(&Method { handler: Handler::Command(run), routing_key, .. }) = find::<P>(&request) else {
+            return Err(request.unknown("command"));
+        };
+        let mut context = Context::new(context, store, request.route(routing_key)?, 1);
+        let answer = run(&mut context, &request.args);
+        context.finish(answer)
+    }
+
+    fn query(&self, host: &raw::Host, store: &raw::StoreView, request: &[u8]) -> Answer {
+        let request = Request::parse(request)?;
+        if request.method == "$describe" {
+            return match request.args.as_object().and_then(|args| args.keys().next()) {
+                Some(name) => Err(Invalid::new("unknown field").at(name).into()),
+                None => Ok(wire::to_bytes(&describe::<P>()).into()),
+            };
+        }
+        let Some(&Method { handler: Handler::Query(run), routing_key, .. }) = find::<P>(&request) else {
+            return Err(request.unknown("query"));
+        };
+        let view = View::new::<P>(host, Access::Read(store), request.route(routing_key)?);
+        view.finish(run(&view, &request.args))
+    }
+}
+
+impl<P: Plugin> raw::StoreTimers for Machine<P> {
+    fn fired(
+        &self,
+        context: &raw::Context,
+        store: &mut raw::Store,
+        timer: u64,
+    ) -> Result<(), raw::Rejection> {
+        let Some((id, call)) = scheduler::fired(context, store, timer) else { return Ok(()) };
+        let request = Request::parse(&call.request)?;
+        let mut context = Context::new(context, store, &id.route, call.attempts);
+        let answer = match find::<P>(&request) {
+            Some(Method { handler: Handler::Scheduled(run), .. }) => run(&mut context, &request.args),
+            _ => Err(request.unknown("scheduled method")),
+        };
+        context.finish(answer).map(drop).inspect_err(|rejection| {
+            let rejection = String::from_utf8_lossy(rejection.as_bytes());
+            context.warn(format_args!(
+                "the scheduled call {:?} of {} was rejected in attempt {}, and will be retried: {rejection}",
+                id.id, request.method, call.attempts
+            ));
+        })
+    }
+}
+
+impl<P: Plugin> raw::StoreUpgrade for Machine<P> {
+    const STATE_VERSION: u32 = P::STATE_VERSION;
+
+    fn migrate(&self, store: &mut raw::Store, from: u32) -> Result<(), String> {
+        P::MIGRATE(&mut Migration { store }, from)
+    }
+}

@@ -1,0 +1,101 @@
+//! Runs any number of scheduled calls on 33 timers, as `docs/reference/typed.md` specifies.
+
+use crate::{
+    layout::{CallId, DISPATCH_TIME, DUE_INDEX, SLOTS},
+    raw::{Context, Store},
+};
+
+/// The dispatcher's timer. Each timer below it runs one call.
+const DISPATCHER: u8 = 32;
+const REQUEST_BYTES_MAX: usize = 64 * 1024;
+const RETRY_DELAY_SECONDS_MAX: u64 = 3600;
+/// A dispatcher that is more overdue than this is assumed to have lost its timer.
+const OVERDUE_MS_MAX: u64 = 60_000;
+
+pub(crate) struct Pending {
+    due_ms: u64,
+    pub(crate) attempts: u32,
+    pub(crate) request: Vec<u8>,
+}
+
+fn get(store: &Store, id: &CallId) -> Option<Pending> {
+    let value = store.get(id.key())?;
+    let (due_ms, rest) = value.split_first_chunk()?;
+    let (attempts, request) = rest.split_first_chunk()?;
+    let (due_ms, attempts) = (u64::from_be_bytes(*due_ms), u32::from_be_bytes(*attempts));
+    Some(Pending { due_ms, attempts, request: request.to_vec() })
+}
+
+fn insert(store: &mut Store, id: &CallId, call: &Pending) {
+    store.put(
+        id.key(),
+        [&call.due_ms.to_be_bytes()[..], &call.attempts.to_be_bytes(), &call.request].concat(),
+    );
+    store.put(id.index_key(call.due_ms), []);
+}
+
+pub(crate) fn remove(store: &mut Store, id: &CallId) -> Option<Pending> {
+    let call = get(store, id)?;
+    store.delete(id.key());
+    store.delete(id.index_key(call.due_ms));
+    Some(call)
+}
+
+#[track_caller]
+pub(crate) fn schedule(context: &Context, store: &mut Store, id: &CallId, time_ms: u64, request: Vec<u8>) {
+    assert!(request.len() <= REQUEST_BYTES_MAX, "a scheduled call exceeds 64 KiB; keep its data in a table");
+    let now_ms = context.time_ms();
+    let due_ms = time_ms.max(now_ms);
+    remove(store, id);
+    insert(store, id, &Pending { due_ms, attempts: 0, request });
+    match store.get(DISPATCH_TIME).and_then(|time| time.try_into().ok()).map(u64::from_be_bytes) {
+        Some(set_ms) if now_ms.saturating_sub(set_ms) > OVERDUE_MS_MAX => {
+            set_dispatcher(context, store, now_ms);
+        }
+        // Setting the timer again would postpone it by the group's minimum delay.
+        Some(set_ms) if set_ms <= due_ms => {}
+        _ => set_dispatcher(context, store, due_ms),
+    }
+}
+
+fn set_dispatcher(context: &Context, store: &mut Store, time_ms: u64) {
+    store.put(DISPATCH_TIME, time_ms.to_be_bytes());
+    context.set_timer(DISPATCHER.into(), time_ms);
+}
+
+/// Handles a timer, and returns the call to run, if any.
+pub(crate) fn fired(context: &Context, store: &mut Store, timer: u64) -> Option<(CallId, Pending)> {
+    if timer == u64::from(DISPATCHER) {
+        dispatch(context, store);
+        return None;
+    }
+    let slot = [SLOTS, &[timer.try_into().ok()?]].concat();
+    let id = CallId::from_key(&store.get(&slot)?)?;
+    store.delete(slot);
+    // A call without attempts has replaced the one that was dispatched.
+    get(store, &id).filter(|call| call.attempts > 0)?;
+    remove(store, &id).map(|call| (id, call))
+}
+
+fn earliest(store: &Store) -> Option<(u64, CallId)> {
+    CallId::from_index_key(&store.prefix(DUE_INDEX).page(1).next()?.key)
+}
+
+/// Records each due call's retry before the call runs, because a failed call cannot write anything.
+fn dispatch(context: &Context, store: &mut Store) {
+    let now_ms = context.time_ms();
+    for slot in 0..DISPATCHER {
+        let Some((due_ms, id)) = earliest(store).filter(|(due_ms, _)| *due_ms <= now_ms) else { break };
+        store.delete(id.index_key(due_ms));
+        let Some(mut call) = get(store, &id) else { continue };
+        call.due_ms = now_ms + 2_u64.saturating_pow(call.attempts).min(RETRY_DELAY_SECONDS_MAX) * 1000;
+        call.attempts = call.attempts.saturating_add(1);
+        insert(store, &id, &call);
+        store.put([SLOTS, &[slot]].concat(), id.key());
+        context.set_timer(slot.into(), now_ms);
+    }
+    match earliest(store) {
+        Some((due_ms, _)) => set_dispatcher(context, store, due_ms.max(now_ms)),
+        None => store.delete(DISPATCH_TIME),
+    }
+}

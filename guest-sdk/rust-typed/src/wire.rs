@@ -1,0 +1,191 @@
+//! Requests, replies and rejections.
+
+use crate::{
+    Data, Plugin, Rejections,
+    decode::{self, Invalid},
+    definition::Answer,
+    raw,
+};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use std::{any::type_name, marker::PhantomData};
+
+pub(crate) const INVALID_ARGUMENTS: &str = "INVALID_ARGUMENTS";
+pub(crate) const UNKNOWN_METHOD: &str = "UNKNOWN_METHOD";
+/// The deepest nesting of arrays and objects in a request or row.
+const DEPTH_MAX: usize = 64;
+const ROUTING_KEY_BYTES_MAX: usize = 1024;
+/// The most text of a request that a rejection repeats, because an oversized rejection would trap.
+const EXCERPT_BYTES_MAX: usize = 1024;
+
+/// A call of a command or query of `P` with the result `T`, for the test harness. Build it with `P::call()`.
+#[must_use = "pass the call to `Harness::run`"]
+#[cfg_attr(target_arch = "wasm32", expect(dead_code))]
+pub struct Call<P, T>(pub(crate) Request, PhantomData<fn() -> (P, T)>);
+
+/// A call of a scheduled method of `P`. Build it with `P::call()`.
+#[must_use = "pass the call to `Context::schedule`"]
+pub struct Scheduled<P>(pub(crate) Request, PhantomData<fn() -> P>);
+
+impl<P, T> Call<P, T> {
+    #[doc(hidden)]
+    pub fn new<A: Serialize>(method: &str, args: &A) -> Self {
+        Self(Request { method: method.to_owned(), args: encode(args, "arguments") }, PhantomData)
+    }
+}
+
+impl<P> Scheduled<P> {
+    #[doc(hidden)]
+    pub fn new<A: Serialize>(method: &str, args: &A) -> Self {
+        Self(Call::<P, ()>::new(method, args).0, PhantomData)
+    }
+}
+
+pub(crate) struct Request {
+    pub(crate) method: String,
+    pub(crate) args: Value,
+}
+
+impl Request {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let json = parse(bytes)?;
+        if !fits(&json, DEPTH_MAX) {
+            return Err(Invalid::new(format!("the request nests more than {DEPTH_MAX} arrays and objects")));
+        }
+        if let Value::Object(mut fields) = json
+            && let Some(Value::String(method)) = fields.remove("method")
+            && let args @ Value::Object(_) =
+                fields.remove("args").filter(|args| !args.is_null()).unwrap_or_else(|| Map::new().into())
+            && fields.is_empty()
+        {
+            return Ok(Self { method, args });
+        }
+        Err(Invalid::new(r#"expected a request such as {"method": "NAME", "args": {}}"#))
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        storable(&json!({"method": self.method, "args": self.args}))
+    }
+
+    pub(crate) fn route(&self, routing_key: Option<&str>) -> Result<&str, Invalid> {
+        let Some(key) = routing_key else { return Ok("") };
+        let route =
+            self.args[key].as_str().filter(|route| (1..=ROUTING_KEY_BYTES_MAX).contains(&route.len()));
+        route.ok_or_else(|| {
+            Invalid::new(format!("expected a string of 1 to {ROUTING_KEY_BYTES_MAX} bytes")).at(key)
+        })
+    }
+
+    pub(crate) fn unknown(&self, kind: &str) -> raw::Rejection {
+        rejection(UNKNOWN_METHOD, &format!("the plugin has no {kind} {:?}", excerpt(&self.method)), None)
+    }
+}
+
+pub(crate) fn parse(bytes: &[u8]) -> Result<Value, Invalid> {
+    serde_json::from_slice(bytes).map_err(|error| Invalid::new(format!("invalid JSON: {error}")))
+}
+
+fn fits(json: &Value, depth: usize) -> bool {
+    match json {
+        Value::Array(items) => depth > 0 && items.iter().all(|item| fits(item, depth - 1)),
+        Value::Object(fields) => depth > 0 && fields.values().all(|field| fits(field, depth - 1)),
+        _ => true,
+    }
+}
+
+pub(crate) fn to_bytes(json: &Value) -> Vec<u8> {
+    serde_json::to_vec(json).expect("a JSON value can be written")
+}
+
+/// Like `to_bytes`, for a value that must be readable later.
+#[track_caller]
+pub(crate) fn storable(json: &Value) -> Vec<u8> {
+    assert!(
+        fits(json, DEPTH_MAX),
+        "cannot store a value that nests more than {DEPTH_MAX} arrays and objects"
+    );
+    to_bytes(json)
+}
+
+#[track_caller]
+pub(crate) fn encode(value: &impl Serialize, what: &str) -> Value {
+    match quorate_values::to_json(value) {
+        Ok(json) => json,
+        Err(error) => panic!("cannot encode the {what}: {error}"),
+    }
+}
+
+/// Splits an externally tagged enum into the variant's name and content.
+pub(crate) fn variant(json: Value) -> (String, Option<Value>) {
+    match json {
+        Value::String(name) => Some((name, None)),
+        Value::Object(fields) => fields.into_iter().next().map(|(name, content)| (name, Some(content))),
+        _ => None,
+    }
+    .expect("events and rejections are externally tagged")
+}
+
+#[doc(hidden)]
+pub fn arguments<T: Data>(json: &Value) -> Result<T, raw::Rejection> {
+    Ok(decode::strict(json)?)
+}
+
+/// Like a row, a pending call may have fields that an upgrade has removed.
+#[doc(hidden)]
+pub fn stored_arguments<T: Data>(json: &Value) -> Result<T, raw::Rejection> {
+    Ok(decode::lenient(json)?)
+}
+
+#[doc(hidden)]
+#[track_caller]
+pub fn reply<T: Serialize>(result: T) -> Answer {
+    // The macro recognizes `Result` by name. Under another name, an error would be committed as a success.
+    assert!(
+        !type_name::<T>().starts_with("core::result::Result<"),
+        "write the method's return type as `Result`"
+    );
+    Ok(to_bytes(&encode(&result, "result")).into())
+}
+
+#[doc(hidden)]
+#[diagnostic::on_unimplemented(message = "`{Self}` is not the type in `#[plugin(rejections = ...)]`")]
+pub trait IntoRejection<R>: Sized {
+    fn into_rejection(self) -> R;
+}
+
+#[diagnostic::do_not_recommend]
+impl<R, E: Into<R>> IntoRejection<R> for E {
+    fn into_rejection(self) -> R {
+        self.into()
+    }
+}
+
+#[doc(hidden)]
+pub fn reject<P: Plugin, E: IntoRejection<P::Rejection>>(error: E) -> raw::Rejection {
+    let error = error.into_rejection();
+    let (code, data) = variant(encode(&error, "rejection"));
+    rejection(&code, &error.message(), data)
+}
+
+fn rejection(code: &str, message: &str, data: Option<Value>) -> raw::Rejection {
+    let mut json = json!({"code": code, "message": message});
+    if let Some(data) = data {
+        json["data"] = data;
+    }
+    to_bytes(&json).into()
+}
+
+fn excerpt(text: &str) -> &str {
+    &text[..text.floor_char_boundary(EXCERPT_BYTES_MAX)]
+}
+
+impl From<Invalid> for raw::Rejection {
+    fn from(error: Invalid) -> Self {
+        rejection(
+            INVALID_ARGUMENTS,
+            excerpt(&error.to_string()),
+            Some(json!({"field": excerpt(error.path())})),
+        )
+    }
+}

@@ -1,0 +1,19 @@
+//! What is specific to Rust. The probe in `tests/typed/rust` covers what all SDKs share.
+
+mod arguments;
+mod definitions;
+mod tables;
+#[path = "../../template/src/lib.rs"]
+mod template;
+
+#[test]
+fn the_template_locks_the_tested_dependencies() {
+    let packages = |lock: &'static str, plugin| -> Vec<_> {
+        lock.split("\n\n").filter(|package| !package.contains(plugin)).collect()
+    };
+    assert_eq!(
+        packages(include_str!("../../template/lock.toml"), "\"NAME\""),
+        packages(include_str!("../../Cargo.lock"), "\"probe-rust\""),
+        "copy the changed packages from Cargo.lock to template/lock.toml"
+    );
+}

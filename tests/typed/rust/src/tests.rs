@@ -1,0 +1,72 @@
+use super::*;
+use quorate_typed::testing::Harness;
+use serde_json::{Value, from_slice, json};
+use std::{env, fs, time::Duration};
+
+#[test]
+fn the_checked_in_description_is_current() {
+    let reply = Harness::<Probe>::new().raw().query(r#"{"method":"$describe"}"#).reply();
+    let description = format!("{:#}\n", from_slice::<Value>(&reply).unwrap());
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../probe.json");
+    if env::var_os("QUORATE_WRITE_DOCS").is_some() {
+        fs::write(path, &description).unwrap();
+    }
+    assert!(fs::read_to_string(path).unwrap() == description, "run this test with QUORATE_WRITE_DOCS=1");
+}
+
+#[test]
+fn the_vectors_pass() {
+    let vectors: Value = serde_json::from_str(include_str!("../../vectors.json")).unwrap();
+    let mut group = Harness::<Probe>::new();
+    let request = |method, vector: &Value| {
+        let args = json!({vector["field"].as_str().unwrap(): vector.get("input").unwrap_or(&vector["json"])});
+        json!({"method": method, "args": args}).to_string()
+    };
+    for vector in vectors["valid"].as_array().unwrap() {
+        assert_eq!(group.raw().query(request("native", vector)).reply_text(), vector["native"].to_string());
+        let echoed: Value = from_slice(&group.raw().apply(request("echo", vector)).reply()).unwrap();
+        match vector["field"].as_str().unwrap() {
+            "float" => assert_eq!(echoed["float"].as_f64(), vector["json"].as_f64()),
+            field => assert_eq!(echoed[field], vector["json"]),
+        }
+    }
+    for vector in vectors["invalid"].as_array().unwrap() {
+        let rejection: Value = from_slice(&group.raw().apply(request("echo", vector)).rejection()).unwrap();
+        assert_eq!(rejection["data"]["field"], vector["path"], "{vector}");
+    }
+}
+
+#[test]
+fn a_rejection_is_typed_and_rolled_back() {
+    let (mut group, call) = (Harness::new(), Probe::call());
+    assert_eq!(group.run(call.add("a", -1)), Err(Rejection::Negative { total: -1 }));
+    assert!(group.outcome(call.add("a", -2)).rejection_text().contains("the total would be -2"));
+    assert_eq!(group.run(call.add("a", 2)), Ok(2));
+    assert_eq!(group.take_events(), [Event::Added { name: "a".into(), total: 2 }]);
+}
+
+#[test]
+fn the_harness_supplies_the_caller() {
+    let (mut group, call) = (Harness::new(), Probe::call());
+    assert_eq!(group.run(call.whoami()), Ok(None));
+    let caller = Some(Caller { tenant: Some("shop".into()), name: "web".into(), role: "write".into() });
+    group.set_caller(caller.clone());
+    assert_eq!(group.run(call.sign()), Ok(caller));
+}
+
+#[test]
+fn the_harness_runs_and_retries_scheduled_calls() {
+    let (mut group, call) = (Harness::new(), Probe::call());
+    let ran = |id: &str, attempt| Event::Ran { id: id.into(), attempt };
+    for id in ["ok", "reject", "trap", "canceled"] {
+        group.run(call.plan("r", id, group.time() + Duration::from_secs(60), Some(id.into()))).unwrap();
+    }
+    group.run(call.cancel("r", "canceled")).unwrap();
+    assert_eq!(group.advance(Duration::from_secs(62)).len(), 4);
+    assert_eq!(group.take_events(), [ran("ok", 1)]);
+    assert!(group.raw().logs()[0].message.contains("REFUSED"));
+    assert_eq!(group.advance(Duration::from_secs(60)), []);
+    assert_eq!(group.take_events(), [ran("reject", 3), ran("trap", 3)]);
+    assert_eq!(group.run(call.get("r", "trap", 1)), Ok(None));
+    assert_eq!(group.raw().timers(), []);
+}
