@@ -1,0 +1,141 @@
+//! Finds the changes between two versions that break existing clients or stored data.
+
+mod constraints;
+mod values;
+
+use crate::{Description, Method, MethodKind, Type, listing::label};
+use std::fmt;
+use values::{Flow, Values};
+
+/// The most types, fields and enum values that one comparison visits.
+const STEPS_MAX: usize = 1_000_000;
+
+/// One incompatibility. Its text is safe for a terminal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BreakingChange {
+    /// What changed, such as `command hold` or `table seats`.
+    pub subject: String,
+    /// The affected value, such as `args.seats[].row`. Empty for the subject as a whole.
+    pub path: String,
+    pub message: String,
+    /// Whether the new version may fail on, or lose access to, stored rows or pending scheduled calls.
+    pub affects_state: bool,
+}
+
+impl fmt::Display for BreakingChange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.path.is_empty() { "" } else { ", " };
+        write!(formatter, "{}{separator}{}: {}", self.subject, self.path, self.message)
+    }
+}
+
+/// Lists what an upgrade from `old` to `new` would break. `new` is `None` for an untyped plugin.
+///
+/// Types are compared by structure, not by name. A change whose effect is unknown, such as a different pattern, counts
+/// as breaking.
+#[must_use]
+pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<BreakingChange> {
+    let mut comparison =
+        Comparison { old, new: new.unwrap_or(old), steps_left: STEPS_MAX, changes: Vec::new() };
+    let Some(new) = new else {
+        comparison.report("plugin", "is no longer typed");
+        return comparison.changes;
+    };
+    for method in old.methods.iter().chain(&old.scheduled) {
+        comparison.method(method);
+    }
+    for event in &old.events {
+        let subject = format!("event {}", event.name);
+        match new.events.iter().find(|next| next.name == event.name) {
+            Some(next) => comparison.values(&subject, "payload", Flow::Output, &event.payload, &next.payload),
+            None => comparison.report(&subject, "was removed"),
+        }
+    }
+    for rejection in &old.rejections {
+        let subject = format!("rejection {}", rejection.code);
+        let next = new.rejections.iter().find(|next| next.code == rejection.code);
+        match (&rejection.data, next.map(|next| &next.data)) {
+            (Some(data), Some(Some(next))) => comparison.values(&subject, "data", Flow::Output, data, next),
+            (Some(_), Some(None)) => comparison.report(&subject, "no longer has data"),
+            _ => {}
+        }
+    }
+    // With another state version, the migration is responsible for the rows.
+    for table in old.tables.iter().filter(|_| old.state_version == new.state_version) {
+        let subject = format!("table {}", table.name);
+        if let Some(next) = new.tables.iter().find(|next| next.name == table.name) {
+            comparison.values(&subject, "key", Flow::Row, &table.key, &next.key);
+            comparison.values(&subject, "row", Flow::Row, &table.row, &next.row);
+        } else {
+            comparison.report_unreachable(
+                &subject,
+                "was removed without a new state version, so its rows become unreachable",
+            );
+        }
+    }
+    comparison.changes
+}
+
+struct Comparison<'a> {
+    old: &'a Description,
+    new: &'a Description,
+    steps_left: usize,
+    changes: Vec<BreakingChange>,
+}
+
+impl Comparison<'_> {
+    fn method(&mut self, old: &Method) {
+        let subject = format!("{} {}", old.kind, old.name);
+        let flow = if old.kind == MethodKind::Scheduled { Flow::PendingCall } else { Flow::Arguments };
+        match self.new.methods.iter().chain(&self.new.scheduled).find(|new| new.name == old.name) {
+            None => self.push(&subject, String::new(), flow, "was removed"),
+            Some(new) if new.kind != old.kind => {
+                self.push(&subject, String::new(), flow, &format!("is now a {}", new.kind));
+            }
+            Some(new) => {
+                if new.routing_key != old.routing_key {
+                    let [from, to] = [old, new]
+                        .map(|method| method.routing_key.as_deref().map_or("(none)".to_owned(), label));
+                    self.report_unreachable(
+                        &subject,
+                        &format!("the routing key changed from {from} to {to}"),
+                    );
+                }
+                self.values(&subject, "args", flow, &old.args, &new.args);
+                self.values(&subject, "result", Flow::Output, &old.result, &new.result);
+            }
+        }
+    }
+
+    fn values(&mut self, subject: &str, root: &str, flow: Flow, old: &Type, new: &Type) {
+        for (path, message) in
+            Values::compare(flow, (self.old, old), (self.new, new), root, &mut self.steps_left)
+        {
+            self.push(subject, path, flow, &message);
+        }
+    }
+
+    fn report(&mut self, subject: &str, message: &str) {
+        self.push(subject, String::new(), Flow::Output, message);
+    }
+
+    /// Reports a change after which stored rows are no longer found.
+    fn report_unreachable(&mut self, subject: &str, message: &str) {
+        let (subject, message) = (subject.to_owned(), message.to_owned());
+        self.changes.push(BreakingChange { subject, path: String::new(), message, affects_state: true });
+    }
+
+    fn push(&mut self, subject: &str, path: String, flow: Flow, message: &str) {
+        let consequence = match flow {
+            Flow::Arguments | Flow::Output => "",
+            Flow::PendingCall => "; pending calls may fail",
+            Flow::Row => "; stored rows need a new state version and a migration",
+        };
+        self.changes.push(BreakingChange {
+            subject: subject.to_owned(),
+            path,
+            message: format!("{message}{consequence}"),
+            affects_state: matches!(flow, Flow::PendingCall | Flow::Row),
+        });
+    }
+}

@@ -1,0 +1,289 @@
+//! The Go client, over the package `quorate/client/typed`. The output needs no `gofmt`.
+
+use super::{HEADER, Options, tuples};
+use crate::{
+    Description, Enum, Field, Method, MethodKind, Record, Shape, Type,
+    naming::{Scope, comment_lines, pascal, quoted, snake},
+};
+use std::collections::BTreeSet;
+
+/// All other generated names are capitalized, so only the package can be a keyword.
+const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import \
+                        interface map package range return select struct switch type var";
+const INITIALISMS: [&str; 7] = ["api", "http", "id", "ip", "uri", "url", "uuid"];
+
+pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
+    let client = &options.name;
+    let package = options.package.clone().unwrap_or_else(|| client.to_ascii_lowercase());
+    if KEYWORDS.split(' ').any(|keyword| keyword == package) {
+        return Err(format!("the package name {} is a keyword in Go", quoted(&package)));
+    }
+    let mut names = Scope::new([client, &format!("New{client}")]);
+    let mut description = description.for_client(&mut names);
+    let first_tuple = tuples::replace_with_records(&mut description, &mut names);
+    let mut file =
+        File { description: &description, client, names, imports: ["context"].into(), body: String::new() };
+
+    file.methods();
+    let definitions = file.events() + &file.rejections();
+    for (index, record) in description.records.iter().enumerate() {
+        file.record(record, index >= first_tuple);
+    }
+    for choice in &description.enums {
+        file.enumeration(choice);
+    }
+    let imports: String = file.imports.iter().map(|path| format!("\t\"{path}\"\n")).collect();
+    Ok(format!(
+        "// {HEADER}
+
+package {package}
+
+import (
+{imports}
+\tquorate \"quorate/client\"
+\t\"quorate/client/typed\"
+)
+
+// {client} calls a group's typed plugin. It is safe for concurrent use.
+type {client} struct {{
+\tgroup *typed.Group
+}}
+
+// New{client} wraps a group handle. It sends no request.
+func New{client}(group *quorate.Group) *{client} {{
+\tg := typed.NewGroup(group)
+{definitions}\treturn &{client}{{g}}
+}}
+
+// Group returns the untyped handle.
+func (c *{client}) Group() *quorate.Group {{
+\treturn c.group.Untyped()
+}}
+
+// Watch opens a stream of typed events.
+func (c *{client}) Watch(ctx context.Context, options ...quorate.WatchOption) (*typed.Watch, error) {{
+\treturn c.group.Watch(ctx, options...)
+}}
+{}",
+        file.body
+    ))
+}
+
+struct File<'a> {
+    description: &'a Description,
+    client: &'a str,
+    names: Scope,
+    /// The standard packages in use.
+    imports: BTreeSet<&'static str>,
+    body: String,
+}
+
+impl File<'_> {
+    fn declare(&mut self, summary: &str, description: Option<&str>, code: &str) {
+        self.body += &format!("\n{}\n{code}\n", comment(summary, description));
+    }
+
+    fn imported(&mut self, package: &'static str, name: &str) -> String {
+        self.imports.insert(package);
+        name.to_owned()
+    }
+
+    fn type_name(&mut self, ty: &Type) -> String {
+        match &ty.shape {
+            Shape::Any | Shape::Union(_) | Shape::Tuple(_) => {
+                self.imported("encoding/json", "json.RawMessage")
+            }
+            Shape::Null => "typed.None".into(),
+            Shape::Boolean => "bool".into(),
+            Shape::Integer => "int".into(),
+            Shape::Float => "float64".into(),
+            Shape::Text => "string".into(),
+            Shape::Int64 => "int64".into(),
+            Shape::Uint64 => "uint64".into(),
+            Shape::Decimal => "typed.Decimal".into(),
+            Shape::Bytes => "[]byte".into(),
+            Shape::Time => self.imported("time", "time.Time"),
+            Shape::Enum(id) => self.description[*id].name.clone(),
+            Shape::Record(id) => self.description[*id].name.clone(),
+            Shape::List(item) => format!("[]{}", self.type_name(item)),
+            Shape::Map(item) => format!("map[string]{}", self.type_name(item)),
+            Shape::Nullable(inner) => format!("*{}", self.type_name(inner)),
+        }
+    }
+
+    fn methods(&mut self) {
+        let mut members = Scope::new(["Group", "Watch"]);
+        let methods = &self.description.methods;
+        // The plugin's own names take precedence over the derived `Follow` methods.
+        let names: Vec<_> = methods.iter().map(|method| members.claim(&exported(&method.name))).collect();
+        for (method, name) in methods.iter().zip(names) {
+            self.method(method, &name, &mut members);
+        }
+    }
+
+    fn method(&mut self, method: &Method, name: &str, members: &mut Scope) {
+        let (client, wire, result) = (self.client, quoted(&method.name), self.type_name(&method.result));
+        let (parameter, args) = match self.description.record(&method.args) {
+            Some(record) if record.fields.is_empty() => (String::new(), format!("{}{{}}", record.name)),
+            _ => (format!("args {}, ", self.type_name(&method.args)), "args".to_owned()),
+        };
+        let verb = if method.kind == MethodKind::Query { "Query" } else { "Submit" };
+        let call = format!("typed.{verb}[{result}](ctx, c.group, {wire}, {args}, options...)");
+        let (returns, call) = match method.result.shape {
+            Shape::Null => ("error".to_owned(), format!("typed.NoResult({call})")),
+            _ => (format!("({result}, error)"), call),
+        };
+        let code = format!(
+            "func (c *{client}) {name}(ctx context.Context, {parameter}options ...quorate.{verb}Option) {returns} {{\n\
+             \treturn {call}\n}}"
+        );
+        self.declare(
+            &format!("{name} calls the {} {wire}.", method.kind),
+            method.description.as_deref(),
+            &code,
+        );
+        if method.kind != MethodKind::Query {
+            return;
+        }
+        let follow = members.claim(&format!("Follow{name}"));
+        let snapshot = self.names.claim(&format!("{name}Snapshot"));
+        let items = self.imported("iter", "iter.Seq2[quorate.Item, error]");
+        let code = format!(
+            "func (c *{client}) {follow}(ctx context.Context, {parameter}topics ...string) {items} {{\n\
+             \treturn typed.Follow[{result}](ctx, c.group, {wire}, {args}, topics...)\n}}"
+        );
+        self.declare(
+            &format!("{follow} yields a [{snapshot}] and then later events. See [typed.Follow]."),
+            None,
+            &code,
+        );
+        let code = format!("type {snapshot} = typed.Snapshot[{result}]");
+        self.declare(&format!("{snapshot} holds a result of the query {wire}."), None, &code);
+    }
+
+    /// Declares a type for each event, and returns the statements that register them.
+    fn events(&mut self) -> String {
+        let mut statements = String::new();
+        for event in &self.description.events {
+            let (name, topic) = (self.names.claim(&(exported(&event.name) + "Event")), quoted(&event.name));
+            let code =
+                format!("type {name} struct {{\n\ttyped.Event[{}]\n}}", self.type_name(&event.payload));
+            self.declare(&format!("{name} is the event {topic}."), event.description.as_deref(), &code);
+            statements += &format!("\ttyped.DefineEvent[{name}](g, {topic})\n");
+        }
+        statements
+    }
+
+    /// Declares a type for each rejection code, and returns the statements that register them.
+    fn rejections(&mut self) -> String {
+        let mut statements = String::new();
+        for rejection in &self.description.rejections {
+            let (name, wire) =
+                (self.names.claim(&(exported(&rejection.code) + "Error")), quoted(&rejection.code));
+            let data = self.type_name(rejection.data.as_ref().unwrap_or(&Shape::Null.into()));
+            let code = format!("type {name} struct {{\n\ttyped.Rejected[{data}]\n}}");
+            self.declare(
+                &format!("{name} is the rejection {wire}."),
+                rejection.description.as_deref(),
+                &code,
+            );
+            statements += &format!("\ttyped.DefineRejection[{name}](g, {wire})\n");
+        }
+        statements
+    }
+
+    fn record(&mut self, record: &Record, is_tuple: bool) {
+        let (name, mut members) = (&record.name, Scope::default());
+        let mut code = format!("type {name} struct {{\n{}", if is_tuple { "\ttyped.Tuple\n\n" } else { "" });
+        // `gofmt` aligns the fields from one comment to the next.
+        for run in record.fields.chunk_by(|_, next| next.description.is_none()) {
+            let columns =
+                |field: &Field| [members.claim(&exported(&field.name)), self.field_type(field), tag(field)];
+            let rows: Vec<_> = run.iter().map(columns).collect();
+            if let Some(description) = &run[0].description {
+                code += &format!("\t{}\n", comment(&format!("{}:", rows[0][0]), Some(description)));
+            }
+            code += &aligned(&rows);
+        }
+        let summary = format!("{name} is a {}.", if is_tuple { "tuple" } else { "record" });
+        self.declare(&summary, record.description.as_deref(), &(code + "}"));
+    }
+
+    fn field_type(&mut self, field: &Field) -> String {
+        use Shape::{Any, Bytes, List, Map, Nullable, Union};
+        let has_nil = matches!(field.ty.shape, Any | Union(_) | Bytes | List(_) | Map(_) | Nullable(_));
+        let pointer = if (field.optional || field.recursive) && !has_nil { "*" } else { "" };
+        format!("{pointer}{}", self.type_name(&field.ty))
+    }
+
+    fn enumeration(&mut self, choice: &Enum) {
+        let name = &choice.name;
+        self.declare(
+            &format!("{name} is an enum."),
+            choice.description.as_deref(),
+            &format!("type {name} string"),
+        );
+        let columns = |value: &String| {
+            [
+                self.names.claim(&format!("{name}{}", exported(value))),
+                name.clone(),
+                format!("= {}", quoted(value)),
+            ]
+        };
+        let rows: Vec<_> = choice.values.iter().map(columns).collect();
+        let summary = format!("The values of [{name}]. A newer plugin may return others.");
+        self.declare(&summary, None, &format!("const (\n{})", aligned(&rows)));
+    }
+}
+
+/// Converts `user_id` to `UserID`.
+fn exported(text: &str) -> String {
+    let capitalize = |word: &str| {
+        if INITIALISMS.contains(&word) || word.starts_with(|c: char| c.is_ascii_digit()) {
+            word.to_ascii_uppercase()
+        } else {
+            pascal(word)
+        }
+    };
+    snake(text).split('_').map(capitalize).collect()
+}
+
+/// A `json` tag cannot express every name, so the others get a `quorate` tag.
+fn tag(field: &Field) -> String {
+    let (name, option) = (&field.name, if field.optional { ",omitzero" } else { "" });
+    if !["", "-"].contains(&name.as_str())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
+    {
+        format!("`json:\"{name}{option}\"`")
+    } else {
+        format!("`json:\"{option}\" quorate:{}`", quoted(name).replace('`', "\\x60"))
+    }
+}
+
+/// Returns one line that starts with `summary`, so that a description cannot become a directive such as `+build`.
+fn comment(summary: &str, description: Option<&str>) -> String {
+    let text = format!("// {summary} {}", comment_lines(description.unwrap_or_default()).join(" "));
+    // `gofmt` would turn these pairs into typographic quotes.
+    text.trim_end().replace("``", "\"").replace("''", "\"")
+}
+
+fn aligned(rows: &[[String; 3]]) -> String {
+    let [first, second] = [0, 1].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    rows.iter().map(|[name, ty, rest]| format!("\t{name:first$} {ty:second$} {rest}\n")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_keyword_is_not_a_package() {
+        let options = Options { name: "Map".into(), package: None };
+        assert!(generate(&Description::default(), &options).unwrap_err().contains("\"map\" is a keyword"));
+    }
+
+    #[test]
+    fn a_description_cannot_become_a_directive() {
+        assert_eq!(comment("A.", Some("+build x\n//go:generate y")), "// A. +build x //go:generate y");
+    }
+}

@@ -1,0 +1,181 @@
+//! The records and enums of a Java client, each with its codec.
+
+use super::{escape_javadoc, javadoc, member_scope};
+use crate::{
+    Description, Enum, Field, Record, Shape, Type,
+    naming::{Scope, camel, quoted, screaming},
+};
+
+/// A constructor has 254 parameter slots, and a `long` takes two. A larger record becomes raw JSON.
+pub(super) const FIELDS_MAX: usize = 127;
+
+pub(super) struct JavaType {
+    /// The reference type.
+    pub(super) boxed: String,
+    /// An expression of type `Codec<boxed>`.
+    pub(super) codec: String,
+    primitive: Option<&'static str>,
+}
+
+impl JavaType {
+    pub(super) fn of(description: &Description, ty: &Type) -> Self {
+        let new = |boxed: String, codec: String| Self { boxed, codec, primitive: None };
+        let basic = |boxed: &str, codec: &str| new(boxed.into(), format!("Codec.{codec}"));
+        let named = |name: &str| new(name.into(), format!("{name}.CODEC"));
+        let wrap = |inner, open: &str, close: &str, method: &str| {
+            let Self { boxed, codec, .. } = Self::of(description, inner);
+            new(format!("{open}{boxed}{close}"), format!("{codec}.{method}()"))
+        };
+        match &ty.shape {
+            Shape::Null => basic("Void", "NONE"),
+            Shape::Boolean => Self { primitive: Some("boolean"), ..basic("Boolean", "BOOLEAN") },
+            Shape::Integer => Self { primitive: Some("long"), ..basic("Long", "INTEGER") },
+            Shape::Int64 => Self { primitive: Some("long"), ..basic("Long", "INT64") },
+            Shape::Float => Self { primitive: Some("double"), ..basic("Double", "FLOAT") },
+            Shape::Text => basic("String", "TEXT"),
+            Shape::Uint64 => basic("BigInteger", "UINT64"),
+            Shape::Decimal => basic("BigDecimal", "DECIMAL"),
+            Shape::Bytes => basic("ByteString", "BYTES"),
+            Shape::Time => basic("Instant", "TIME"),
+            Shape::Enum(id) => named(&description[*id].name),
+            Shape::Record(id) if description[*id].fields.len() <= FIELDS_MAX => named(&description[*id].name),
+            Shape::List(item) => wrap(item, "List<", ">", "list"),
+            Shape::Map(item) => wrap(item, "Map<String, ", ">", "map"),
+            Shape::Nullable(inner) => wrap(inner, "", "", "nullable"),
+            Shape::Any | Shape::Union(_) | Shape::Tuple(_) | Shape::Record(_) => basic("JsonElement", "JSON"),
+        }
+    }
+
+    /// The type of a value that is always present.
+    pub(super) fn unboxed(&self) -> &str {
+        self.primitive.unwrap_or(&self.boxed)
+    }
+}
+
+struct Component<'a> {
+    field: &'a Field,
+    name: String,
+    ty: JavaType,
+}
+
+impl Component<'_> {
+    fn declaration(&self) -> String {
+        format!("{} {}", if self.field.optional { &self.ty.boxed } else { self.ty.unboxed() }, self.name)
+    }
+
+    /// The start of the call that reads or writes the field.
+    fn access(&self) -> String {
+        let method = if self.field.optional { "optional" } else { "required" };
+        format!("{method}({}, {}", quoted(&self.field.name), self.ty.codec)
+    }
+
+    fn documentation(&self) -> Option<String> {
+        let description = self.field.description.as_deref().map(escape_javadoc).unwrap_or_default();
+        let text = format!("{description} {}", if self.field.optional { "Null if absent." } else { "" });
+        (!text.trim().is_empty()).then(|| format!("@param {} {}", self.name, text.trim()))
+    }
+}
+
+/// Joins items with commas, and puts each on its own line if there are many.
+fn list(items: impl Iterator<Item = String>, indent: usize) -> String {
+    const INLINE_BYTES_MAX: usize = 70;
+    let (items, line): (Vec<_>, _) = (items.collect(), format!("\n{:indent$}", ""));
+    let inline = items.join(", ");
+    if inline.len() <= INLINE_BYTES_MAX {
+        inline
+    } else {
+        format!("{line}{}", items.join(&format!(",{line}")))
+    }
+}
+
+pub(super) fn record(description: &Description, record: &Record, is_tuple: bool) -> String {
+    let (name, mut members) = (&record.name, member_scope("build builder"));
+    let mut components = Vec::new();
+    for field in &record.fields {
+        let (name, ty) = (members.claim(&camel(&field.name)), JavaType::of(description, &field.ty));
+        components.push(Component { field, name, ty });
+    }
+    let kind = if is_tuple { "tuple" } else { "record" };
+    let tags: Vec<_> = components.iter().filter_map(Component::documentation).collect();
+    let doc = javadoc(&format!("A {kind}."), record.description.as_deref(), &tags);
+    let declarations = list(components.iter().map(Component::declaration), 12);
+    let reads = list(components.iter().map(|c| format!("in.{})", c.access())), 24);
+    let writes: String =
+        components.iter().map(|c| format!("\n{:24}.{}, value.{}())", "", c.access(), c.name)).collect();
+    let builder = if record.fields.iter().any(|field| field.optional) {
+        builder(name, &components)
+    } else {
+        String::new()
+    };
+    format!(
+        "{doc}
+    public record {name}({declarations}) {{
+        public static final Codec<{name}> CODEC = Codec.{kind}(
+                in -> new {name}({reads}),
+                (value, out) -> out{writes});
+{builder}    }}
+"
+    )
+}
+
+fn builder(record: &str, components: &[Component<'_>]) -> String {
+    let parameters = list(components.iter().filter(|c| !c.field.optional).map(Component::declaration), 16);
+    let arguments = list(components.iter().map(|c| c.name.clone()), 24);
+    let [mut fields, mut assignments, mut setters] = [const { String::new() }; 3];
+    for component in components {
+        let (name, declaration) = (&component.name, component.declaration());
+        fields += &format!("            private {declaration};\n");
+        if component.field.optional {
+            let ty = component.ty.unboxed();
+            setters += &format!(
+                "            public Builder {name}({ty} value) {{ this.{name} = value; return this; }}\n"
+            );
+        } else {
+            assignments += &format!("            builder.{name} = {name};\n");
+        }
+    }
+    format!(
+        "
+        /** Starts with the required fields. */
+        public static Builder builder({parameters}) {{
+            var builder = new Builder();
+{assignments}            return builder;
+        }}
+
+        /** Sets the optional fields. */
+        public static final class Builder {{
+{fields}
+            private Builder() {{}}
+
+{setters}
+            public {record} build() {{
+                return new {record}({arguments});
+            }}
+        }}
+"
+    )
+}
+
+pub(super) fn enumeration(choice: &Enum) -> String {
+    let (name, doc) = (&choice.name, javadoc("An enum.", choice.description.as_deref(), &[]));
+    let mut members = Scope::new(["CODEC", "UNRECOGNIZED"]);
+    let constant =
+        |value: &String| format!("        {}({}),\n", members.claim(&screaming(value)), quoted(value));
+    let constants: String = choice.values.iter().map(constant).collect();
+    format!(
+        "{doc}
+    public enum {name} {{
+{constants}        /** A value from a newer plugin. It cannot be sent. */
+        UNRECOGNIZED(null);
+
+        public static final Codec<{name}> CODEC = Codec.enumeration(UNRECOGNIZED, value -> value.json);
+
+        private final String json;
+
+        {name}(String json) {{
+            this.json = json;
+        }}
+    }}
+"
+    )
+}

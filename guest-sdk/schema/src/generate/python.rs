@@ -1,0 +1,272 @@
+//! The Python client: dataclasses, and a blocking and an asyncio class over `quorate_client.typed`.
+
+use super::{HEADER, Options};
+use crate::{
+    Description, Field, Method, MethodKind, Record, Shape, Type,
+    naming::{Scope, comment_lines, pascal, quoted, snake},
+};
+use std::collections::BTreeSet;
+
+const LINE_CHARS_MAX: usize = 110;
+const RESERVED_TYPES: &str = "Any Decimal False Literal Never None True TypeAlias Unpack";
+/// Keywords, and the imports that class bodies refer to.
+const RESERVED_MEMBERS: &str = "and as assert async await break class continue def del elif else except finally for \
+    from global if import in is lambda nonlocal not or pass raise return try while with yield \
+    self mro builtins dataclasses datetime typed";
+/// The call options, which share a namespace with a method's arguments.
+const RESERVED_PARAMETERS: &str =
+    "options consistency idempotency_key max_staleness session timeout topics traceparent";
+
+pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
+    let mut types = Scope::new(RESERVED_TYPES.split(' '));
+    let name = &options.name;
+    if types.claim(name) != *name {
+        return Err(format!("the client name {name} is reserved in Python"));
+    }
+    let (async_name, any_event) =
+        (types.claim(&format!("Async{name}")), types.claim(&format!("{name}Event")));
+    let module = Module::new(description, &mut types, any_event);
+    let mut blocks = module.types();
+    blocks.extend([module.constants(), module.client(name, false), module.client(&async_name, true)]);
+    blocks.retain(|block| !block.is_empty());
+    let body = blocks.join("\n\n");
+    Ok(format!("# {HEADER}\n\n{}\n\n{body}", imports(&body)))
+}
+
+/// A description with the Python name of each item, in the same order.
+struct Module {
+    description: Description,
+    any_event: String,
+    events: Vec<String>,
+    rejections: Vec<String>,
+    methods: Vec<String>,
+    /// Only queries have a follower.
+    followers: Vec<Option<String>>,
+    /// The names of fields and methods, which hide built-in types such as `list` in a class body.
+    members: BTreeSet<String>,
+}
+
+impl Module {
+    fn new(description: &Description, types: &mut Scope, any_event: String) -> Self {
+        let description = description.for_client(types);
+        let mut class = |name: &str, suffix: &str| types.claim(&(pascal(name) + suffix));
+        let events = description.events.iter().map(|event| class(&event.name, "Event")).collect();
+        let rejections = description.rejections.iter().map(|each| class(&each.code, "Rejection")).collect();
+        let mut scope = member_scope("group watch");
+        let methods: Vec<_> =
+            description.methods.iter().map(|each| scope.claim(&snake(&each.name))).collect();
+        let follower = |method: &Method| {
+            (method.kind == MethodKind::Query)
+                .then(|| scope.claim(&format!("follow_{}", snake(&method.name))))
+        };
+        let followers = description.methods.iter().map(follower).collect();
+        let fields = description.records.iter().flat_map(|record| field_names(record, ""));
+        let members = fields.chain(methods.iter().cloned()).collect();
+        Self { description, any_event, events, rejections, methods, followers, members }
+    }
+
+    fn hint(&self, ty: &Type) -> String {
+        let builtin = |name: &str| {
+            if self.members.contains(name) { format!("builtins.{name}") } else { name.to_owned() }
+        };
+        match &ty.shape {
+            Shape::Any | Shape::Union(_) => "Any".to_owned(),
+            Shape::Null => "None".to_owned(),
+            Shape::Boolean => builtin("bool"),
+            Shape::Integer => builtin("int"),
+            Shape::Float => builtin("float"),
+            Shape::Text => builtin("str"),
+            Shape::Bytes => builtin("bytes"),
+            Shape::Int64 => "typed.Int64".to_owned(),
+            Shape::Uint64 => "typed.Uint64".to_owned(),
+            Shape::Decimal => "Decimal".to_owned(),
+            Shape::Time => "datetime".to_owned(),
+            Shape::Enum(id) => self.description[*id].name.clone(),
+            Shape::Record(id) => self.description[*id].name.clone(),
+            Shape::List(item) => format!("{}[{}]", builtin("list"), self.hint(item)),
+            Shape::Map(value) => format!("{}[{}, {}]", builtin("dict"), builtin("str"), self.hint(value)),
+            Shape::Tuple(items) => {
+                let items: Vec<_> = items.iter().map(|item| self.hint(item)).collect();
+                format!("{}[{}]", builtin("tuple"), items.join(", "))
+            }
+            Shape::Nullable(inner) => nullable(self.hint(inner)),
+        }
+    }
+
+    fn field_hint(&self, field: &Field) -> String {
+        if field.optional { nullable(self.hint(&field.ty)) } else { self.hint(&field.ty) }
+    }
+
+    fn types(&self) -> Vec<String> {
+        let mut blocks = Vec::new();
+        for choice in &self.description.enums {
+            let values: Vec<_> = choice.values.iter().map(|value| quoted(value)).collect();
+            let alias = wrapped("", &format!("{}: TypeAlias = Literal[", choice.name), &values, "]");
+            blocks.push(alias + &docstring("", choice.description.as_deref()));
+        }
+        blocks.extend(self.description.records.iter().map(|record| self.record(record)));
+        for (event, name) in self.description.events.iter().zip(&self.events) {
+            let head = format!("{name}(typed.Event[{}])", self.hint(&event.payload));
+            blocks.push(class(
+                &head,
+                event.description.as_deref(),
+                &format!("    topic = {}\n", quoted(&event.name)),
+            ));
+        }
+        let union = if self.events.is_empty() { "Never".to_owned() } else { self.events.join(" | ") };
+        blocks.push(format!("{}: TypeAlias = {union}\n", self.any_event));
+        for (rejection, name) in self.description.rejections.iter().zip(&self.rejections) {
+            let data = rejection.data.as_ref().map_or("None".to_owned(), |data| self.hint(data));
+            let body = format!("    code = {}\n", quoted(&rejection.code));
+            blocks.push(class(
+                &format!("{name}(typed.Rejection[{data}])"),
+                rejection.description.as_deref(),
+                &body,
+            ));
+        }
+        blocks
+    }
+
+    fn record(&self, record: &Record) -> String {
+        let mut body = String::new();
+        for (field, name) in record.fields.iter().zip(field_names(record, "")) {
+            let metadata = format!("metadata={{\"json\": {}}}", quoted(&field.name));
+            let value = match (name == field.name, field.optional) {
+                (true, false) => String::new(),
+                (true, true) => " = None".to_owned(),
+                (false, false) => format!(" = dataclasses.field({metadata})"),
+                (false, true) => format!(" = dataclasses.field(default=None, {metadata})"),
+            };
+            body += &format!("    {name}: {}{value}\n", self.field_hint(field));
+            body += &docstring("    ", field.description.as_deref());
+        }
+        let class = class(&record.name, record.description.as_deref(), &body);
+        format!("@dataclasses.dataclass(frozen=True, kw_only=True)\n{class}")
+    }
+
+    fn constants(&self) -> String {
+        let define = |(method, name): (&Method, &String)| {
+            let result = self.hint(&method.result);
+            let open = format!("{} = typed.Method[{result}](", constant(name));
+            wrapped("", &open, &[quoted(&method.name), self.hint(&method.args), result], ")")
+        };
+        self.description.methods.iter().zip(&self.methods).map(define).collect()
+    }
+
+    fn client(&self, name: &str, is_async: bool) -> String {
+        let (prefix, def, wait, style) =
+            if is_async { ("Async", "async def", "await ", "asyncio") } else { ("", "def", "", "blocking") };
+        let mut body = wrapped("    ", "_events = [", &self.events, "]");
+        body += &wrapped("    ", "_rejections = [", &self.rejections, "]");
+        for ((method, name), follower) in
+            self.description.methods.iter().zip(&self.methods).zip(&self.followers)
+        {
+            let (parameters, args) = self.arguments(method);
+            let call = [constant(name), args, "options".to_owned()];
+            let mut define = |name: &str, verb: &str, options: &str, result: &str, text: Option<&str>| {
+                let parameters = [&parameters[..], &[format!("**options: Unpack[typed.{options}]")]].concat();
+                body += "\n";
+                body += &wrapped("    ", &format!("{def} {name}("), &parameters, &format!(") -> {result}:"));
+                body += &docstring("        ", text);
+                body += &wrapped("        ", &format!("return {wait}self.{verb}("), &call, ")");
+            };
+            let (result, text) = (self.hint(&method.result), method.description.as_deref());
+            if let Some(follower) = follower {
+                define(name, "_query", "QueryOptions", &result, text);
+                let stream = format!("typed.{prefix}Stream[typed.Snapshot[{result}] | {}]", self.any_event);
+                let text = format!("Yields the result of `{name}`, and then every later event.");
+                define(follower, "_follow", "FollowOptions", &stream, Some(&text));
+            } else {
+                define(name, "_submit", "CommandOptions", &result, text);
+            }
+        }
+        let text = format!("The {style} client: `{name}(client.group('TENANT/NAME'))`.");
+        class(&format!("{name}(typed.{prefix}Client[{}])", self.any_event), Some(&text), &body)
+    }
+
+    /// Returns a method's parameters, and the expression that combines them into its arguments.
+    fn arguments(&self, method: &Method) -> (Vec<String>, String) {
+        let mut parameters = vec!["self".to_owned()];
+        let Some(record) = self.description.record(&method.args) else {
+            parameters.push(format!("args: {}", self.hint(&method.args)));
+            return (parameters, "args".to_owned());
+        };
+        // Keyword-only, because a compatible version of the plugin can reorder its arguments.
+        parameters.extend((!record.fields.is_empty()).then(|| "*".to_owned()));
+        let names = field_names(record, "").into_iter().zip(field_names(record, RESERVED_PARAMETERS));
+        let mut values = Vec::new();
+        for (field, (attribute, parameter)) in record.fields.iter().zip(names) {
+            let default = if field.optional { " = None" } else { "" };
+            parameters.push(format!("{parameter}: {}{default}", self.field_hint(field)));
+            values.push(format!("{attribute}={parameter}"));
+        }
+        (parameters, wrapped("            ", &format!("{}(", record.name), &values, ")").trim().to_owned())
+    }
+}
+
+fn member_scope(reserved: &str) -> Scope {
+    Scope::new(RESERVED_MEMBERS.split_whitespace().chain(reserved.split_whitespace()))
+}
+
+fn field_names(record: &Record, reserved: &str) -> Vec<String> {
+    let mut scope = member_scope(reserved);
+    record.fields.iter().map(|field| scope.claim(&snake(&field.name))).collect()
+}
+
+fn constant(method: &str) -> String {
+    format!("_{}", method.to_ascii_uppercase())
+}
+
+fn nullable(hint: String) -> String {
+    if hint == "Any" || hint == "None" { hint } else { hint + " | None" }
+}
+
+fn class(head: &str, description: Option<&str>, body: &str) -> String {
+    let docstring = docstring("    ", description);
+    let between = match (docstring.is_empty(), body.is_empty()) {
+        (true, true) => "    pass\n",
+        (false, false) => "\n",
+        _ => "",
+    };
+    format!("class {head}:\n{docstring}{between}{body}")
+}
+
+fn docstring(indent: &str, text: Option<&str>) -> String {
+    let lines = comment_lines(text.unwrap_or_default());
+    let indented =
+        |line: &String| format!("{indent}{}", line.replace('"', "\\\"")).trim_end().to_owned() + "\n";
+    let text: String = lines.iter().map(indented).collect();
+    match lines.len() {
+        0 => String::new(),
+        1 => format!("{indent}\"\"\"{}\"\"\"\n", text.trim()),
+        _ => format!("{indent}\"\"\"{}{indent}\"\"\"\n", text.trim_start()),
+    }
+}
+
+/// Writes a bracketed list on one line if it fits, and otherwise with one item per line.
+fn wrapped(indent: &str, open: &str, items: &[String], close: &str) -> String {
+    let line = format!("{indent}{open}{}{close}", items.join(", "));
+    if line.len() <= LINE_CHARS_MAX || items.is_empty() {
+        return line + "\n";
+    }
+    format!("{indent}{open}\n{indent}    {},\n{indent}{close}\n", items.join(&format!(",\n{indent}    ")))
+}
+
+/// Imports only the names that occur in `body`, so that the user's linter finds no unused import.
+fn imports(body: &str) -> String {
+    let words: BTreeSet<_> = body.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+    let mut text = "from __future__ import annotations\n\n".to_owned();
+    for (statement, names) in [
+        ("import", "builtins"),
+        ("import", "dataclasses"),
+        ("from datetime import", "datetime"),
+        ("from decimal import", "Decimal"),
+        ("from typing import", "Any Literal Never TypeAlias Unpack"),
+    ] {
+        let used: Vec<_> = names.split(' ').filter(|name| words.contains(name)).collect();
+        if !used.is_empty() {
+            text += &format!("{statement} {}\n", used.join(", "));
+        }
+    }
+    text + "\nfrom quorate_client import typed\n"
+}

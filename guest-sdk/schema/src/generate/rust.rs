@@ -1,0 +1,222 @@
+//! The Rust client, which runs on `quorate_client::typed`.
+
+use super::{HEADER, Options};
+use crate::{
+    Description, Enum, Method, MethodKind, Record, Shape, Type,
+    naming::{Scope, comment_lines, pascal, snake},
+};
+
+const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false \
+    final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct \
+    super trait true try type typeof unsafe unsized use virtual where while yield";
+/// The names that the generated code relies on.
+const TYPES: &str = "BTreeMap Box None Option Result Self Some String Vec";
+const METHODS: &str = "clone group into new try_into watch";
+/// The standard library implements its traits for tuples up to this length.
+const TUPLE_PARTS_MAX: usize = 12;
+const SERDE: &str = "serde::Serialize, serde::Deserialize)]\n#[serde(crate = \"typed::serde\")]";
+
+pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
+    let (name, mut types) = (&options.name, Scope::new(TYPES.split(' ')));
+    if types.claim(name) != *name {
+        return Err(format!("the client name {name} is reserved in Rust"));
+    }
+    let [event, rejection] = ["Event", "Rejection"].map(|suffix| types.claim(&format!("{name}{suffix}")));
+    let writer = Writer(&description.for_client(&mut types));
+    let Description { methods, events, rejections, records, enums, .. } = writer.0;
+
+    let mut scope = Scope::new(KEYWORDS.split(' ').chain(METHODS.split(' ')));
+    let methods: String = methods.iter().map(|method| writer.method(method, &mut scope)).collect();
+    let events =
+        writer.variants(&event, events.iter().map(|it| (&*it.name, &it.description, Some(&it.payload))));
+    let rejections = rejections.iter().map(|it| (&*it.code, &it.description, it.data.as_ref()));
+    let rejections = writer.variants(&rejection, rejections);
+    let types: String =
+        records.iter().map(|record| writer.record(record)).chain(enums.iter().map(choice)).collect();
+    Ok(format!(
+        "// {HEADER}
+
+#![cfg_attr(rustfmt, rustfmt::skip)]
+#![allow(missing_docs, non_camel_case_types, unreachable_pub, unused, clippy::all, clippy::pedantic)]
+
+use quorate_client::typed::{{self, serde, serde_json}};
+use std::collections::BTreeMap;
+
+/// A typed client of one group. Cloning is cheap.
+#[derive(Clone, Debug)]
+pub struct {name} {{
+    group: quorate_client::GroupHandle,
+}}
+
+impl {name} {{
+    /// Wraps a group handle, without contacting the cluster.
+    pub fn new(group: quorate_client::GroupHandle) -> Self {{
+        Self {{ group }}
+    }}
+
+    /// Returns the untyped handle.
+    pub fn group(&self) -> &quorate_client::GroupHandle {{
+        &self.group
+    }}
+
+    /// Watches the group's events. To start with a snapshot, call `follow` on a query.
+    pub async fn watch(
+        &self,
+        options: quorate_client::WatchOptions,
+    ) -> Result<typed::Watch<Self>, quorate_client::ClientError> {{
+        typed::Watch::open(&self.group, options).await
+    }}
+{methods}}}
+
+impl typed::Plugin for {name} {{
+    type Event = {event};
+    type Rejection = {rejection};
+}}
+
+/// The plugin's events.
+{events}
+/// The plugin's own rejections.
+{rejections}{types}"
+    ))
+}
+
+struct Writer<'a>(&'a Description);
+
+impl Writer<'_> {
+    /// With `boxed`, records that are not inside a list or map get a pointer.
+    fn ty(&self, ty: &Type, boxed: bool) -> String {
+        match &ty.shape {
+            Shape::Null => "()".into(),
+            Shape::Boolean => "bool".into(),
+            Shape::Integer => "i64".into(),
+            Shape::Float => "f64".into(),
+            Shape::Text => "String".into(),
+            Shape::Int64 => "typed::Int64".into(),
+            Shape::Uint64 => "typed::Uint64".into(),
+            Shape::Decimal => "typed::Decimal".into(),
+            Shape::Bytes => "typed::Bytes".into(),
+            Shape::Time => "typed::Time".into(),
+            Shape::Enum(id) => self.0[*id].name.clone(),
+            Shape::Record(id) if boxed => format!("Box<{}>", self.0[*id].name),
+            Shape::Record(id) => self.0[*id].name.clone(),
+            Shape::List(item) => format!("Vec<{}>", self.ty(item, false)),
+            Shape::Map(value) => format!("BTreeMap<String, {}>", self.ty(value, false)),
+            Shape::Nullable(inner) => format!("Option<{}>", self.ty(inner, boxed)),
+            Shape::Tuple(parts) if parts.len() <= TUPLE_PARTS_MAX => {
+                let parts: Vec<_> = parts.iter().map(|part| self.ty(part, boxed)).collect();
+                format!("({}{})", parts.join(", "), if parts.len() == 1 { "," } else { "" })
+            }
+            Shape::Any | Shape::Tuple(_) | Shape::Union(_) => "typed::Value".into(),
+        }
+    }
+
+    fn method(&self, method: &Method, scope: &mut Scope) -> String {
+        let kind = if method.kind == MethodKind::Query { "Query" } else { "Command" };
+        let (parameter, args) = match self.0.record(&method.args) {
+            Some(record) if record.fields.is_empty() => (String::new(), "&()"),
+            _ => (format!(", args: &{}", self.ty(&method.args, false)), "args"),
+        };
+        let (doc, result) = (doc(&method.description, "    "), self.ty(&method.result, false));
+        let (name, function) = (&method.name, scope.claim(&snake(&method.name)));
+        format!(
+            "
+{doc}    pub fn {function}(&self{parameter}) -> typed::{kind}<Self, {result}> {{
+        typed::{kind}::new(&self.group, {name:?}, {args})
+    }}
+"
+        )
+    }
+
+    /// The enum of events or rejections, from the name, description and content of each.
+    fn variants<'a>(
+        &self,
+        name: &str,
+        variants: impl Iterator<Item = (&'a str, &'a Option<String>, Option<&'a Type>)>,
+    ) -> String {
+        let (mut scope, mut declarations, mut arms) = (Scope::new(["Self"]), String::new(), String::new());
+        for (tag, description, content) in variants {
+            let variant = scope.claim(&pascal(tag));
+            let (content, decoded) = match content.filter(|ty| ty.shape != Shape::Null) {
+                Some(ty) => (format!("({})", self.ty(ty, false)), "serde_json::from_slice(json).map"),
+                None => (String::new(), "Ok"),
+            };
+            declarations += &format!("{}    {variant}{content},\n", doc(description, "    "));
+            arms += &format!("            {tag:?} => Some({decoded}(Self::{variant})),\n");
+        }
+        format!(
+            "#[derive(Clone, Debug, PartialEq)]
+pub enum {name} {{
+{declarations}}}
+
+impl typed::Variants for {name} {{
+    fn decode(name: &str, json: &[u8]) -> Option<serde_json::Result<Self>> {{
+        match name {{
+{arms}            _ => None,
+        }}
+    }}
+}}
+"
+        )
+    }
+
+    fn record(&self, record: &Record) -> String {
+        let (mut scope, mut fields) = (Scope::new(KEYWORDS.split(' ')), String::new());
+        for field in &record.fields {
+            let (name, mut ty) = (scope.claim(&snake(&field.name)), self.ty(&field.ty, field.recursive));
+            fields += &doc(&field.description, "    ");
+            fields += &rename(&name, &field.name);
+            if field.optional {
+                fields += "    #[serde(skip_serializing_if = \"Option::is_none\")]\n";
+                ty = format!("Option<{ty}>");
+            }
+            fields += &format!("    pub {name}: {ty},\n");
+        }
+        let is_default = record.fields.iter().all(|field| field.optional || has_default(&field.ty));
+        let (doc, default) = (doc(&record.description, ""), if is_default { "Default, " } else { "" });
+        format!(
+            "\n{doc}#[derive(Clone, Debug, {default}PartialEq, {SERDE}\npub struct {} {{\n{fields}}}\n",
+            record.name
+        )
+    }
+}
+
+fn has_default(ty: &Type) -> bool {
+    match &ty.shape {
+        Shape::Tuple(parts) => parts.iter().all(has_default),
+        shape => !matches!(shape, Shape::Enum(_) | Shape::Record(_)),
+    }
+}
+
+fn choice(Enum { name, description, values }: &Enum) -> String {
+    let (doc, mut scope, mut variants) = (doc(description, ""), Scope::new(["Self"]), String::new());
+    for value in values {
+        let variant = scope.claim(&pascal(value));
+        variants += &format!("{}    {variant},\n", rename(&variant, value));
+    }
+    format!(
+        "\n{doc}#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, {SERDE}\npub enum {name} {{\n{variants}}}\n"
+    )
+}
+
+fn rename(identifier: &str, json: &str) -> String {
+    if identifier == json { String::new() } else { format!("    #[serde(rename = {json:?})]\n") }
+}
+
+/// A doc comment without HTML, links or code blocks. `cargo test` would run a code block.
+fn doc(description: &Option<String>, indent: &str) -> String {
+    let comment = |line: String| {
+        let words: String = line.split_whitespace().flat_map(|word| [" ", word]).collect();
+        let text = words.replace("``", "\\`\\`").replace('~', "\\~").replace('<', "\\<").replace('[', "\\[");
+        format!("{indent}///{text}\n")
+    };
+    description.iter().flat_map(|text| comment_lines(text)).map(comment).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_description_cannot_become_a_doctest() {
+        let doc = super::doc(&Some("`````\na()\n~~~\n\n    b()\n>     c()\n-\t\td()".to_owned()), "");
+        assert!(!["```", "~~~", "  ", "\t"].iter().any(|start| doc.contains(start)), "{doc}");
+    }
+}

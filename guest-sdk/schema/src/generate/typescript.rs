@@ -1,0 +1,209 @@
+//! Generates a TypeScript client over `quorate-client/typed`.
+
+use super::{HEADER, Options};
+use crate::{
+    Description, Method, MethodKind, Shape, Type,
+    naming::{Scope, camel, comment_lines, is_identifier, quoted},
+};
+
+/// The capitalized names that the generated code, or the compiler's output for it, relies on.
+const GLOBALS: [&str; 5] = ["Date", "Object", "Promise", "Record", "Uint8Array"];
+/// The members of the base class and of `Object`, and those that `await` and `JSON.stringify` call.
+const MEMBERS: &str = "constructor follow group hasOwnProperty isPrototypeOf isRejection propertyIsEnumerable then \
+                       toJSON toLocaleString toString valueOf watch";
+
+pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
+    let name = options.name.as_str();
+    if GLOBALS.contains(&name) {
+        return Err(format!("the client name {name} is reserved in TypeScript"));
+    }
+    let api = format!("{name}Api");
+    let file = File(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
+    let (types, interface, schema, methods) = (file.types(), file.interface(), file.schema(), file.methods());
+    Ok(format!(
+        r#"// {HEADER}
+
+import * as quorate from "quorate-client/typed";
+
+{types}/** The types for `follow`, `watch` and `isRejection`. */
+export interface {api} {interface}
+
+/** A typed handle to a group. */
+export class {name} extends quorate.TypedGroup<{api}> {{
+  constructor(group: quorate.Group) {{
+    super(group, schema);
+  }}
+{methods}}}
+
+const schema: quorate.Schema = {schema};
+"#
+    ))
+}
+
+struct File(Description);
+
+impl File {
+    fn types(&self) -> String {
+        let enums = self.0.enums.iter().map(|choice| {
+            let values = join(&choice.values, " | ", |value| quoted(value));
+            format!("{}export type {} = {values};\n\n", doc(choice.description.as_deref()), choice.name)
+        });
+        let records = self.0.records.iter().map(|record| {
+            let fields = record.fields.iter().map(|field| {
+                let default = field.default.as_ref().map(|value| format!("@defaultValue {value}"));
+                let notes: Vec<_> = field.description.iter().cloned().chain(default).collect();
+                let (mark, absent) = if field.optional { ("?", " | undefined") } else { ("", "") };
+                format!(
+                    "{}{}{mark}: {}{absent};",
+                    doc(Some(&notes.join("\n"))),
+                    key(&field.name),
+                    self.ty(&field.ty)
+                )
+            });
+            let definition = if record.fields.is_empty() {
+                format!("type {} = Record<string, never>;", record.name)
+            } else {
+                format!("interface {} {}", record.name, block(fields))
+            };
+            format!("{}export {definition}\n\n", doc(record.description.as_deref()))
+        });
+        enums.chain(records).collect()
+    }
+
+    fn interface(&self) -> String {
+        let queries = self.0.methods.iter().filter(|method| method.kind == MethodKind::Query).map(|query| {
+            format!(
+                "{}: {{ args: {}; result: {} }};",
+                query.name,
+                self.ty(&query.args),
+                self.ty(&query.result)
+            )
+        });
+        let events = self.0.events.iter().map(|event| {
+            format!("{}{}: {};", doc(event.description.as_deref()), event.name, self.ty(&event.payload))
+        });
+        let rejections = self.0.rejections.iter().map(|rejection| {
+            let data = rejection.data.as_ref().map_or("undefined".to_owned(), |data| self.ty(data));
+            format!("{}{}: {data};", doc(rejection.description.as_deref()), rejection.code)
+        });
+        block([
+            format!("queries: {};", block(queries)),
+            format!("events: {};", block(events)),
+            format!("rejections: {};", block(rejections)),
+        ])
+    }
+
+    fn methods(&self) -> String {
+        let mut members = Scope::new(MEMBERS.split(' '));
+        let methods =
+            self.0.methods.iter().map(|method| self.method(method, &members.claim(&camel(&method.name))));
+        methods.map(|method| format!("\n{}", indent(&method))).collect()
+    }
+
+    fn method(&self, method: &Method, name: &str) -> String {
+        let (call, options) = match method.kind {
+            MethodKind::Query => ("$query", "QueryOptions"),
+            _ => ("$submit", "SubmitOptions"),
+        };
+        let is_optional =
+            self.0.record(&method.args).is_some_and(|args| args.fields.iter().all(|field| field.optional));
+        let args = self.ty(&method.args) + if is_optional { " = {}" } else { "" };
+        let result =
+            if method.result.shape == Shape::Null { "void".to_owned() } else { self.ty(&method.result) };
+        format!(
+            "{}{name}(args: {args}, options?: quorate.{options}): Promise<{result}> {}",
+            doc(method.description.as_deref()),
+            block([format!("return this.{call}({}, args, options);", quoted(&method.name))])
+        )
+    }
+
+    fn ty(&self, ty: &Type) -> String {
+        match &ty.shape {
+            Shape::Any => "unknown".to_owned(),
+            Shape::Null => "null".to_owned(),
+            Shape::Boolean => "boolean".to_owned(),
+            Shape::Integer | Shape::Float => "number".to_owned(),
+            Shape::Text | Shape::Decimal => "string".to_owned(),
+            Shape::Int64 | Shape::Uint64 => "bigint".to_owned(),
+            Shape::Bytes => "Uint8Array".to_owned(),
+            Shape::Time => "Date".to_owned(),
+            Shape::Enum(_) | Shape::Record(_) => self.0.type_name(ty),
+            Shape::List(item) if matches!(item.shape, Shape::Nullable(_) | Shape::Union(_)) => {
+                format!("({})[]", self.ty(item))
+            }
+            Shape::List(item) => format!("{}[]", self.ty(item)),
+            Shape::Map(value) => format!("Record<string, {}>", self.ty(value)),
+            Shape::Tuple(parts) => format!("[{}]", join(parts, ", ", |part| self.ty(part))),
+            Shape::Nullable(inner) => format!("{} | null", self.ty(inner)),
+            Shape::Union(members) => join(members, " | ", |member| self.ty(member)),
+        }
+    }
+
+    /// The table from which the runtime decodes results, events and rejections.
+    fn schema(&self) -> String {
+        let entry = |name: &str, ty| format!("{name}: {},", self.shape(ty));
+        let results = self.0.methods.iter().map(|method| entry(&method.name, &method.result));
+        let events = self.0.events.iter().map(|event| entry(&event.name, &event.payload));
+        let rejections = self.0.rejections.iter().map(|rejection| match &rejection.data {
+            Some(data) => entry(&rejection.code, data),
+            None => format!("{}: \"json\",", rejection.code),
+        });
+        let enums = self.0.enums.iter().map(|choice| {
+            format!("{}: {{ enum: [{}] }},", choice.name, join(&choice.values, ", ", |value| quoted(value)))
+        });
+        let records = self.0.records.iter().map(|record| {
+            let fields = join(&record.fields, ", ", |field| {
+                let mark = if field.optional { ", \"optional\"" } else { "" };
+                format!("[{}, {}{mark}]", quoted(&field.name), self.shape(&field.ty))
+            });
+            format!("{}: {{ fields: [{fields}] }},", record.name)
+        });
+        block([
+            format!("results: {},", block(results)),
+            format!("events: {},", block(events)),
+            format!("rejections: {},", block(rejections)),
+            format!("types: {},", block(enums.chain(records))),
+        ])
+    }
+
+    fn shape(&self, ty: &Type) -> String {
+        match &ty.shape {
+            Shape::List(item) => format!("{{ list: {} }}", self.shape(item)),
+            Shape::Map(value) => format!("{{ map: {} }}", self.shape(value)),
+            Shape::Nullable(inner) => format!("{{ nullable: {} }}", self.shape(inner)),
+            Shape::Tuple(parts) => format!("{{ tuple: [{}] }}", join(parts, ", ", |part| self.shape(part))),
+            Shape::Union(members) => {
+                format!("{{ union: [{}] }}", join(members, ", ", |member| self.shape(member)))
+            }
+            _ => quoted(&self.0.type_name(ty)),
+        }
+    }
+}
+
+fn key(name: &str) -> String {
+    if is_identifier(name) { name.to_owned() } else { quoted(name) }
+}
+
+fn join<T>(items: &[T], separator: &str, text: impl Fn(&T) -> String) -> String {
+    items.iter().map(text).collect::<Vec<_>>().join(separator)
+}
+
+fn indent(text: &str) -> String {
+    text.lines().flat_map(|line| ["  ", line, "\n"]).collect()
+}
+
+fn block(items: impl IntoIterator<Item = String>) -> String {
+    let body: String = items.into_iter().map(|item| indent(&item)).collect();
+    if body.is_empty() { "{}".to_owned() } else { format!("{{\n{body}}}") }
+}
+
+fn doc(text: Option<&str>) -> String {
+    // The compiler obeys directives such as `@ts-expect-error` in comments.
+    match &comment_lines(&text.unwrap_or_default().replace("@ts-", "ts-"))[..] {
+        [] => String::new(),
+        [line] => format!("/** {line} */\n"),
+        lines => {
+            format!("/**\n{}\n */\n", join(lines, "\n", |line| format!(" * {line}").trim_end().to_owned()))
+        }
+    }
+}

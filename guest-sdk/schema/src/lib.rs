@@ -1,0 +1,24 @@
+//! Parses and compares the descriptions of typed plugins, and generates clients from them.
+//!
+//! `docs/reference/typed.md` specifies the format. A description is untrusted input. This crate does no I/O.
+
+mod compare;
+pub mod generate;
+pub mod json;
+mod listing;
+mod model;
+pub mod naming;
+mod parse;
+pub mod request;
+#[cfg(test)]
+mod tests;
+
+pub use compare::{BreakingChange, breaking_changes};
+pub use model::{
+    Constraints, Description, Enum, EnumId, Event, Field, Method, MethodKind, Record, RecordId, Rejection,
+    Shape, Table, Type,
+};
+pub use parse::{DESCRIPTION_BYTES_MAX, ParseError};
+
+/// The query that a typed plugin answers with its description.
+pub const DESCRIBE_QUERY: &[u8] = br#"{"method":"$describe"}"#;

@@ -1,0 +1,219 @@
+//! The normalized form of a description, which does not depend on the library that wrote the JSON Schemas.
+//!
+//! The names of methods, events, rejections and tables match `[A-Za-z][A-Za-z0-9_]*`, and type names match
+//! `[A-Z][A-Za-z0-9_]*`. Field names, enum values and descriptions are arbitrary text.
+
+use crate::naming::Scope;
+use serde_json::Value;
+use std::{collections::BTreeMap, fmt, ops::Index};
+
+/// The interface and the stored data of a typed plugin. Index it with a [`RecordId`] or an [`EnumId`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Description {
+    pub state_version: u64,
+    /// The commands and then the queries, each sorted by name.
+    pub methods: Vec<Method>,
+    /// The methods that only the scheduler calls.
+    pub scheduled: Vec<Method>,
+    pub events: Vec<Event>,
+    /// The plugin's own codes, without those that every plugin has.
+    pub rejections: Vec<Rejection>,
+    pub tables: Vec<Table>,
+    /// The records that are in use. No two records or enums have the same name, even ignoring case.
+    pub records: Vec<Record>,
+    pub enums: Vec<Enum>,
+    /// How many of the first records and enums are visible to clients.
+    pub(crate) public_types: (usize, usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MethodKind {
+    Command,
+    Query,
+    Scheduled,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Method {
+    pub name: String,
+    pub kind: MethodKind,
+    pub description: Option<String>,
+    /// Usually a record: see [`Description::record`].
+    pub args: Type,
+    /// [`Shape::Null`] if the method has no result.
+    pub result: Type,
+    pub routing_key: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Event {
+    pub name: String,
+    pub description: Option<String>,
+    pub payload: Type,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rejection {
+    pub code: String,
+    pub description: Option<String>,
+    pub data: Option<Type>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Table {
+    pub name: String,
+    pub key: Type,
+    pub row: Type,
+}
+
+/// An index into [`Description::records`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RecordId(pub usize);
+
+/// An index into [`Description::enums`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct EnumId(pub usize);
+
+/// An object with known fields. Records are the only types that can be recursive.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Record {
+    pub name: String,
+    pub description: Option<String>,
+    /// The required fields in declaration order, and then the optional ones by name.
+    pub fields: Vec<Field>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Field {
+    /// The key in JSON.
+    pub name: String,
+    pub description: Option<String>,
+    /// Never [`Shape::Nullable`] if the field is optional.
+    pub ty: Type,
+    /// Whether the field may be absent, in which case `null` also means absent.
+    pub optional: bool,
+    /// The value that the plugin uses if the field is absent. Never `null` if the field is optional.
+    pub default: Option<Value>,
+    /// Whether the field contains its own record other than through a list or map, and so needs a pointer.
+    pub recursive: bool,
+}
+
+/// A string with at least one permitted value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Enum {
+    pub name: String,
+    pub description: Option<String>,
+    /// Distinct values, in declaration order.
+    pub values: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Type {
+    pub shape: Shape,
+    pub constraints: Constraints,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Shape {
+    /// Any JSON value, or a schema that has no other shape.
+    Any,
+    Null,
+    Boolean,
+    /// A JSON number within ±(2⁵³ − 1).
+    Integer,
+    Float,
+    Text,
+    Int64,
+    Uint64,
+    Decimal,
+    Bytes,
+    Time,
+    Enum(EnumId),
+    Record(RecordId),
+    List(Box<Type>),
+    /// An object with arbitrary keys.
+    Map(Box<Type>),
+    /// An array with a fixed length of at least one.
+    Tuple(Vec<Type>),
+    /// The inner type is not `Any`, `Null` or `Nullable`.
+    Nullable(Box<Type>),
+    /// At least two alternatives, none of which is `Any`, `Null`, `Nullable` or `Union`.
+    Union(Vec<Type>),
+}
+
+/// The validation keywords that a shape does not express, such as `minimum` and `pattern`.
+///
+/// An integer's bounds are inclusive. An unsupported schema keeps all of its keywords here.
+pub type Constraints = BTreeMap<String, Value>;
+
+impl Description {
+    /// Finds a command or query.
+    #[must_use]
+    pub fn method(&self, name: &str) -> Option<&Method> {
+        self.methods.iter().find(|method| method.name == name)
+    }
+
+    /// Returns the definition of `ty` if it is a record.
+    #[must_use]
+    pub fn record(&self, ty: &Type) -> Option<&Record> {
+        match ty.shape {
+            Shape::Record(id) => Some(&self[id]),
+            _ => None,
+        }
+    }
+
+    /// Returns the part that clients see: no tables, no scheduled methods, and no types that only these use.
+    ///
+    /// Each type claims its name in `scope`, and is renamed if the name is taken.
+    #[must_use]
+    pub fn for_client(&self, scope: &mut Scope) -> Self {
+        let mut client = Self { scheduled: Vec::new(), tables: Vec::new(), ..self.clone() };
+        client.records.truncate(self.public_types.0);
+        client.enums.truncate(self.public_types.1);
+        let records = client.records.iter_mut().map(|record| &mut record.name);
+        for name in records.chain(client.enums.iter_mut().map(|choice| &mut choice.name)) {
+            *name = scope.claim(name);
+        }
+        client
+    }
+}
+
+impl Record {
+    /// Finds a field by its key in JSON.
+    #[must_use]
+    pub fn field(&self, name: &str) -> Option<&Field> {
+        self.fields.iter().find(|field| field.name == name)
+    }
+}
+
+impl Index<RecordId> for Description {
+    type Output = Record;
+
+    fn index(&self, id: RecordId) -> &Record {
+        &self.records[id.0]
+    }
+}
+
+impl Index<EnumId> for Description {
+    type Output = Enum;
+
+    fn index(&self, id: EnumId) -> &Enum {
+        &self.enums[id.0]
+    }
+}
+
+impl From<Shape> for Type {
+    fn from(shape: Shape) -> Self {
+        Self { shape, constraints: Constraints::new() }
+    }
+}
+
+impl fmt::Display for MethodKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Command => "command",
+            Self::Query => "query",
+            Self::Scheduled => "scheduled method",
+        })
+    }
+}

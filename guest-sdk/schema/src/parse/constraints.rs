@@ -1,0 +1,73 @@
+//! Keeps the validation keywords that matter when two versions are compared.
+
+use crate::{Shape, Type};
+use serde_json::Value;
+
+const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+/// A `type` array lists at most this many alternatives.
+const JSON_TYPES: usize = 7;
+
+/// Adds the keywords of `schema` that apply to the shape of `ty`.
+pub(super) fn add(ty: &mut Type, schema: &Value) {
+    let keywords: &[&str] = match &mut ty.shape {
+        Shape::Nullable(inner) => return add(inner, schema),
+        Shape::Union(members) if members.len() <= JSON_TYPES => {
+            return members.iter_mut().for_each(|member| add(member, schema));
+        }
+        Shape::Boolean => &["enum"],
+        Shape::Integer => &["enum", "multipleOf"],
+        Shape::Float => &["enum", "multipleOf", "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"],
+        Shape::Text => &["minLength", "maxLength", "pattern", "format"],
+        Shape::Bytes => &["minLength", "maxLength"],
+        // The patterns of these formats only restate them, differently in each library.
+        Shape::Int64 | Shape::Uint64 | Shape::Decimal => &["minimum", "maximum"],
+        Shape::List(_) => &["minItems", "maxItems", "uniqueItems"],
+        Shape::Map(_) => &["minProperties", "maxProperties", "propertyNames"],
+        _ => &[],
+    };
+    for &keyword in keywords {
+        let has_no_effect = |value: &Value| match keyword {
+            "minLength" | "minItems" | "minProperties" => *value == 0,
+            "uniqueItems" => *value == false,
+            "propertyNames" => *value == serde_json::json!({"type": "string"}),
+            _ => false,
+        };
+        if let Some(value) = schema.get(keyword).filter(|value| !has_no_effect(value)) {
+            ty.constraints.insert(keyword.to_owned(), value.clone());
+        }
+    }
+    if let Some(value) = schema.get("const").filter(|_| keywords.contains(&"enum")) {
+        ty.constraints.insert("enum".to_owned(), Value::Array(vec![value.clone()]));
+    }
+    // zod lists several patterns for one string in this way.
+    if ty.shape == Shape::Text && schema["allOf"].as_array().is_some_and(|all| all.len() > 1) {
+        ty.constraints.insert("allOf".to_owned(), schema["allOf"].clone());
+    }
+    if ty.shape == Shape::Integer {
+        add_integer_bounds(ty, schema);
+    }
+}
+
+fn add_integer_bounds(ty: &mut Type, schema: &Value) {
+    let (low, high): (f64, f64) = match schema["format"].as_str() {
+        Some("int32") => (i32::MIN.into(), i32::MAX.into()),
+        Some("uint32") => (0.0, u32::MAX.into()),
+        _ => (-SAFE_INTEGER_MAX, SAFE_INTEGER_MAX),
+    };
+    let number = |keyword: &str| schema[keyword].as_f64();
+    let lows =
+        [number("minimum").map(f64::ceil), number("exclusiveMinimum").map(|bound| bound.floor() + 1.0)];
+    let highs =
+        [number("maximum").map(f64::floor), number("exclusiveMaximum").map(|bound| bound.ceil() - 1.0)];
+    let low = lows.into_iter().flatten().fold(low, f64::max);
+    let high = highs.into_iter().flatten().fold(high, f64::min);
+    for (keyword, bound) in [("minimum", low), ("maximum", high)] {
+        if bound.abs() < SAFE_INTEGER_MAX {
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "the bound is a whole number within 53 bits"
+            )]
+            ty.constraints.insert(keyword.to_owned(), Value::from(bound as i64));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+use super::*;
+use crate::breaking_changes;
+
+fn changes(old: Value, new: Value) -> Vec<String> {
+    breaking_changes(&parse(old).unwrap(), Some(&parse(new).unwrap()))
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}
+
+/// Changes a schema in every place at once, and returns the first letter of each kind of subject that breaks.
+fn broken(old: &Value, new: &Value) -> String {
+    let everywhere = |schema| {
+        json!({
+            "commands": {"c": {"args": schema, "result": {}}},
+            "queries": {"q": {"args": {}, "result": schema}},
+            "scheduled": {"s": {"args": schema}},
+            "events": {"e": {"payload": schema}},
+            "rejections": {"R": {"data": schema}},
+            "tables": {"t": {"key": {}, "row": schema}},
+        })
+    };
+    changes(everywhere(old), everywhere(new)).iter().map(|change| &change[..1]).collect()
+}
+
+#[test]
+fn narrowing_breaks_inputs_and_widening_breaks_outputs() {
+    let variant = |tag| record(&[("kind", json!({"const": tag}))]);
+    let list = |item| json!({"type": "array", "items": item});
+    for (narrow, wide) in [
+        (of("integer"), of("number")),
+        (of("string"), json!({})),
+        (of("string"), json!({"type": ["string", "null"]})),
+        (of("string"), json!({"type": ["string", "boolean"]})),
+        (json!({"enum": ["a"]}), json!({"enum": ["b", "a"]})),
+        (list(json!({"enum": ["a"]})), list(of("string"))),
+        (json!({"type": "integer", "exclusiveMinimum": 0}), json!({"type": "integer", "minimum": 0})),
+        (json!({"type": "number", "exclusiveMaximum": 1}), json!({"type": "number", "maximum": 1})),
+        (json!({"type": "integer", "const": 1}), json!({"type": "integer", "enum": [1, 2]})),
+        (json!({"type": "string", "maxLength": 3}), json!({"type": "string", "maxLength": 4})),
+        (json!({"type": "string", "pattern": "^a"}), of("string")),
+        (json!({"not": of("string")}), json!(true)),
+        (record(&[("a", of("string"))]), record(&[("a?", of("string"))])),
+        (
+            json!({"oneOf": [variant("a"), variant("b")]}),
+            json!({"oneOf": [variant("c"), variant("b"), variant("a")]}),
+        ),
+    ] {
+        assert_eq!([broken(&wide, &narrow), broken(&narrow, &wide)], ["cst", "qer"], "{narrow} and {wide}");
+    }
+}
+
+#[test]
+fn fields_follow_the_rules_of_their_reader() {
+    let (none, optional, required) =
+        (record(&[]), record(&[("a?", of("string"))]), record(&[("a", of("string"))]));
+    assert_eq!(broken(&none, &optional), "");
+    assert_eq!(broken(&none, &required), "cst");
+    assert_eq!(broken(&optional, &none), "cqser");
+    assert_eq!(broken(&of("integer"), &json!({"type": "string", "format": "int64"})), "qer");
+    assert_eq!(broken(&none, &record(&[("a", json!({"type": ["string", "null"], "default": null}))])), "");
+    for name in ["a", "a?"] {
+        let defaulted = record(&[(name, json!({"type": "string", "default": ""}))]);
+        assert_eq!([broken(&none, &defaulted), broken(&defaulted, &defaulted)], ["", ""]);
+    }
+}
+
+#[test]
+fn equivalent_schemas_are_compatible() {
+    let zod = json!({"type": "integer", "exclusiveMinimum": 0, "maximum": 9_007_199_254_740_991_u64});
+    assert_eq!(broken(&zod, &json!({"type": "integer", "format": "int64", "minimum": 1})), "");
+    let renamed = String::from_utf8_lossy(AWKWARD).replace("Tree\"", "Node\"");
+    let [old, new] = [AWKWARD, renamed.as_bytes()].map(|json| Description::parse(json).unwrap());
+    assert_eq!(breaking_changes(&old, Some(&new)), []);
+    assert_eq!(breaking_changes(&old, None)[0].to_string(), "plugin: is no longer typed");
+}
+
+#[test]
+fn changes_of_the_interface_and_the_tables_are_named() {
+    let (method, table) = (json!({"args": {}, "result": {}}), json!({"key": of("string"), "row": {}}));
+    let old = json!({
+        "commands": {"gone": method, "routed": method, "swapped": method},
+        "scheduled": {"expire": method},
+        "events": {"sold": {"payload": {}}},
+        "rejections": {"TAKEN": {"data": {}}, "UNUSED": {}},
+        "tables": {"holds": table, "seats": table},
+    });
+    let mut new = json!({
+        "commands": {"added": method, "routed": {"args": {}, "result": {}, "routingKey": "show"}},
+        "queries": {"swapped": method},
+        "rejections": {"TAKEN": {}},
+        "tables": {"seats": {"key": of("integer"), "row": {}}},
+    });
+    let expected = [
+        "command gone: was removed",
+        "command routed: the routing key changed from (none) to show",
+        "command swapped: is now a query",
+        "scheduled method expire: was removed; pending calls may fail",
+        "event sold: was removed",
+        "rejection TAKEN: no longer has data",
+        "table holds: was removed without a new state version, so its rows become unreachable",
+        "table seats, key: the type changed from text to integer; stored rows need a new state version and a migration",
+    ];
+    assert_eq!(changes(old.clone(), new.clone()), expected);
+    new["stateVersion"] = 1.into();
+    assert_eq!(changes(old, new), expected[..6]);
+}
+
+#[test]
+fn a_comparison_that_exceeds_a_limit_does_not_pass() {
+    let fork =
+        |next: Value| json!({"anyOf": [record(&[("a", next.clone())]), record(&[("a", next)]), of("null")]});
+    let fields = |next: Value| record(&[("a", next)]);
+    let large = |value: &str| json!({"enum": [value.repeat(10_000)]});
+    let [old, new] = ["a", "b"].map(|value| chain(40, fork, large(value)).unwrap());
+    assert_eq!(breaking_changes(&old, Some(&new))[0].message, "is too complex to compare");
+    let [old, new] = ["string", "integer"].map(|last| chain(300, fields, of(last)).unwrap());
+    assert_eq!(breaking_changes(&old, Some(&new))[0].message, "is nested too deeply to compare");
+}
+
+#[test]
+fn an_unsupported_schema_breaks_unless_only_names_and_annotations_change() {
+    let version = |name: &str, field: Value, other: &str| {
+        json!({
+            "tables": {"t": {"key": {}, "row": {"anyOf": [{"allOf": [reference(name), {}]}, of(other)]}}},
+            "$defs": {name: record(&[("title", field), ("next?", reference(name))])},
+        })
+    };
+    let count = |new| changes(version("A", of("string"), "null"), new).len();
+    assert_eq!(count(version("B", json!({"type": "string", "description": "New."}), "null")), 0);
+    assert_eq!(count(version("A", of("integer"), "null")), 1);
+    assert_eq!(count(version("A", of("string"), "boolean")), 1);
+}

@@ -1,0 +1,47 @@
+use super::*;
+use crate::request::{find_method, from_json, from_pairs};
+
+fn build(line: &str) -> Result<String, String> {
+    let description = Description::parse(AWKWARD).unwrap();
+    let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
+    from_pairs(&description, find_method(&description, &words[0])?, &words[1..])
+}
+
+#[test]
+fn values_are_converted_by_their_type() {
+    for (line, args) in [
+        ("type limit=7 ctx=7 args=a=b", r#"{"args":"a=b","ctx":"7","limit":7}"#),
+        ("names date.value=true list={\"value\":\"\"}", r#"{"date":{"value":"true"},"list":{"value":""}}"#),
+        ("label a.b=9007199254740993", r#"{"a.b":"9007199254740993"}"#),
+        ("shapes nullable=null price=1.50 either=3", r#"{"either":3,"nullable":"null","price":"1.50"}"#),
+        ("shapes nullable= any.a=1.10 any.b=x", r#"{"any":{"a":1.10,"b":"x"},"nullable":""}"#),
+    ] {
+        let method = line.split(' ').next().unwrap();
+        assert_eq!(build(line).unwrap(), format!(r#"{{"method":"{method}","args":{args}}}"#));
+    }
+}
+
+#[test]
+fn mistakes_are_explained() {
+    for (line, expected) in [
+        ("shpes", "unknown method shpes; did you mean shapes?"),
+        ("expire", "scheduled method"),
+        ("type", "missing a value for ctx, args"),
+        ("type ctx", "expected NAME=VALUE"),
+        ("type limit=1.5", "limit: expected an integer"),
+        ("type ctx.a=1", "cannot reach into text"),
+        ("type ctx=a ctx=b", "set twice"),
+        ("names date={} date.value=b", "set twice"),
+        ("names date.value=b date={}", "set twice"),
+        ("names date.valeu=1", "date.valeu: unknown argument; did you mean value?"),
+        ("shapes documented=no", r#"expected one of "on", "off""#),
+        ("shapes single=[1],\"a\":[2]", "expected a JSON array"),
+        (&format!("shapes any{}=1", ".a".repeat(70)), "more than 62 parts"),
+    ] {
+        let error = build(line).unwrap_err();
+        assert!(error.contains(expected), "{line}: {error}");
+    }
+    let method = &Description::parse(AWKWARD).unwrap().methods[0];
+    assert!(from_json(method, "[]").unwrap_err().contains("must be a JSON object"));
+    assert!(from_json(method, r#"{},"method":"a""#).unwrap_err().contains("not valid JSON"));
+}

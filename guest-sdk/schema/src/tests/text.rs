@@ -1,0 +1,38 @@
+use super::*;
+use crate::{
+    json::{compact, indent},
+    naming::{Scope, camel, comment_lines, quoted, snake},
+};
+
+#[test]
+fn any_text_becomes_an_identifier_a_literal_and_a_comment() {
+    assert_eq!(
+        ["HTTPServer", "dark-green", "int64", "1st", "座"].map(snake),
+        ["http_server", "dark_green", "int64", "value_1st", "value"]
+    );
+    assert_eq!(camel("SOLD_OUT"), "soldOut");
+    let mut scope = Scope::new(["a", "a2"]);
+    assert_eq!(["a", "a", "a_", "b"].map(|name| scope.claim(name)), ["a_", "a3", "a__", "b"]);
+    assert_eq!(quoted("\"\\\n\u{9b}\u{2028}é"), r#""\"\\\n\u009b\u2028é""#);
+    assert_eq!(comment_lines("/*/ \\u000a\rb\r\nc"), [r"/ * / \\u000a b", "c"]);
+}
+
+#[test]
+fn reformatting_keeps_numbers_strings_and_key_order() {
+    let json = compact("{\"z\": [1.10, {}],\r\n \"a\": \"\\\" ,[\u{9b}\\\\\" }".as_bytes()).unwrap();
+    assert_eq!(json, r#"{"z":[1.10,{}],"a":"\" ,[\u009b\\"}"#);
+    assert_eq!(indent(&json), "{\n  \"z\": [\n    1.10,\n    {}\n  ],\n  \"a\": \"\\\" ,[\\u009b\\\\\"\n}");
+}
+
+#[test]
+fn a_listing_defines_the_public_types_and_is_safe_for_a_terminal() {
+    let listing = Description::parse(AWKWARD).unwrap().listing();
+    for line in
+        ["  pair() -> [int64, bytes]", "  class: ClassData", "  Link = {tree: Tree, next: Link | null}"]
+    {
+        assert!(listing.lines().any(|listed| listed == line), "{line}: {listing}");
+    }
+    assert!(listing.contains("limit?: integer = 10"), "{listing}");
+    assert!(!listing.contains("secret") && !listing.contains("TypeArgs"), "{listing}");
+    assert!(!listing.contains(['\u{1b}', '\0', '\r', '\u{202e}']), "{listing:?}");
+}
