@@ -80,6 +80,9 @@
               <include>*/src/**/*.java</include>
               <include>examples/*.java</include>
             </includes>
+            <excludes>
+              <exclude>**/generated/*.java</exclude>
+            </excludes>
             <palantirJavaFormat>
               <version>2.103.0</version>
             </palantirJavaFormat>
@@ -105,6 +108,7 @@
             <directory>acceptance/src</directory>
             <directory>examples</directory>
           </sourceDirectories>
+          <excludes>**/generated/*.java</excludes>
           <consoleOutput>true</consoleOutput>
         </configuration>
       </plugin>

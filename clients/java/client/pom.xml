@@ -13,9 +13,16 @@
     <grpc.version>1.85.1</grpc.version>
     <!-- The version that grpc-protobuf depends on. -->
     <protobuf.version>3.25.9</protobuf.version>
+    <!-- The version that grpc-core depends on. -->
+    <gson.version>2.14.0</gson.version>
     <quorate.protos>${project.basedir}/../../../proto/proto</quorate.protos>
   </properties>
   <dependencies>
+    <dependency>
+      <groupId>com.google.code.gson</groupId>
+      <artifactId>gson</artifactId>
+      <version>${gson.version}</version>
+    </dependency>
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>

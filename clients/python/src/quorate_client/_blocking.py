@@ -13,7 +13,7 @@ from ._client import TIMEOUT_S, WATCH_IDLE_TIMEOUT_S, AsyncClient
 from ._credentials import FilePath
 from ._group import AsyncGroup
 from ._types import Event, Gap, Progress, Snapshot
-from ._watch import AsyncItems, AsyncWatch
+from ._watch import AsyncReader, AsyncWatch
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -59,7 +59,7 @@ def _blocking(
 
 
 class _Items(Generic[T]):
-    def __init__(self, inner: AsyncItems[T]) -> None:
+    def __init__(self, inner: AsyncReader[T]) -> None:
         self._inner = inner
 
     def next(self, timeout: float | None = None) -> T:

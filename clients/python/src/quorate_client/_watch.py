@@ -16,7 +16,29 @@ from ._types import Event, Gap, Progress, Snapshot
 T = TypeVar("T")
 
 
-class AsyncItems(ABC, Generic[T]):
+class AsyncReader(ABC, Generic[T]):
+    """Provides `async for` and `async with` in terms of `next` and `close`."""
+
+    @abstractmethod
+    async def next(self, timeout: float | None = None) -> T: ...
+
+    @abstractmethod
+    async def close(self) -> None: ...
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        return await self.next()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class AsyncItems(AsyncReader[T]):
     """An asynchronous iterator for one reader. It ends when it or its client is closed."""
 
     def __init__(self, cluster: Cluster, subscription: Subscription) -> None:
@@ -75,18 +97,6 @@ class AsyncItems(ABC, Generic[T]):
 
     def _delivered(self) -> None:
         """Runs when the caller has received everything that was read."""
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> T:
-        return await self.next()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
 
 
 class AsyncWatch(AsyncItems[Event | Gap | Progress]):

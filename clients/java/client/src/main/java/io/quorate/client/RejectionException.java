@@ -3,7 +3,7 @@ package io.quorate.client;
 import com.google.protobuf.ByteString;
 
 /** The plugin rejected a command or query. The state is unchanged. */
-public final class RejectionException extends RuntimeException {
+public class RejectionException extends RuntimeException {
     private static final long serialVersionUID = 1;
     private static final int MESSAGE_BYTES_MAX = 200;
 
@@ -16,6 +16,11 @@ public final class RejectionException extends RuntimeException {
         this.payload = payload;
         this.index = index;
         this.repeated = repeated;
+    }
+
+    /** Copies a rejection, for a subclass that decodes its payload. */
+    protected RejectionException(RejectionException other) {
+        this(other.payload, other.index, other.repeated);
     }
 
     /** Returns the plugin-defined rejection. */

@@ -1,0 +1,79 @@
+// Package typed is the runtime of the clients that "quorate client generate" writes. Applications use its
+// error, item and value types. Its functions are meant for generated code.
+package typed
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	quorate "quorate/client"
+)
+
+// A Group is a group handle that knows its plugin's events and rejection codes. Once they are defined, it is
+// safe for concurrent use.
+type Group struct {
+	untyped    *quorate.Group
+	events     map[string]func(quorate.Event) (quorate.Item, error)
+	rejections map[string]func(*Rejection) error
+}
+
+// NewGroup returns a Group that knows only the rejection codes that every typed plugin has.
+func NewGroup(untyped *quorate.Group) *Group {
+	g := &Group{untyped, map[string]func(quorate.Event) (quorate.Item, error){}, map[string]func(*Rejection) error{}}
+	DefineRejection[InvalidArgumentsError](g, "INVALID_ARGUMENTS")
+	DefineRejection[UnknownMethodError](g, "UNKNOWN_METHOD")
+	return g
+}
+
+// Untyped returns the underlying handle.
+func (g *Group) Untyped() *quorate.Group { return g.untyped }
+
+// Submit calls a command. It fails like [quorate.Group.Submit], or with a [*DecodeError].
+func Submit[R any](ctx context.Context, g *Group, method string, args any, options ...quorate.SubmitOption) (R, error) {
+	return call[R](g, method, args, "the result of the applied command ", func(request []byte) (quorate.Reply, error) {
+		return g.untyped.Submit(ctx, request, options...)
+	})
+}
+
+// Query calls a query. It fails like [quorate.Group.Query], or with a [*DecodeError].
+func Query[R any](ctx context.Context, g *Group, method string, args any, options ...quorate.QueryOption) (R, error) {
+	return call[R](g, method, args, "the result of ", func(request []byte) (quorate.Reply, error) {
+		return g.untyped.Query(ctx, request, options...)
+	})
+}
+
+// NoResult drops an empty result.
+func NoResult(_ None, err error) error { return err }
+
+func call[R any](g *Group, method string, args any, role string, send func([]byte) (quorate.Reply, error)) (zero R, _ error) {
+	request, err := encodeRequest(method, args)
+	if err != nil {
+		return zero, err
+	}
+	reply, err := send(request)
+	if err != nil {
+		return zero, g.convertError(err)
+	}
+	return unmarshal[R](reply.Payload, role+method)
+}
+
+// encodeRequest returns the same bytes for equal arguments, as idempotency keys require.
+func encodeRequest(method string, args any) (request []byte, err error) {
+	if args, err = encode(reflect.ValueOf(args), "args", 0); err == nil {
+		request, err = json.Marshal(struct {
+			Method string `json:"method"`
+			Args   any    `json:"args"`
+		}{method, args})
+	}
+	if err != nil {
+		return nil, &quorate.Error{
+			Reason:  "INVALID_ARGUMENT",
+			Message: fmt.Sprintf("cannot call %s: %v", method, err),
+			Cause:   "an argument has no JSON form",
+			Remedy:  "correct the argument",
+		}
+	}
+	return request, nil
+}

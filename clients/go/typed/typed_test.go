@@ -1,0 +1,159 @@
+package typed_test
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"iter"
+	"math"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	quorate "quorate/client"
+	"quorate/client/internal/generated/awkward"
+	"quorate/client/internal/generated/probe"
+	"quorate/client/quoratetest"
+	"quorate/client/typed"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func equal[T any](t *testing.T, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func as[E error](t *testing.T, err error) E {
+	t.Helper()
+	found, ok := errors.AsType[E](err)
+	if !ok {
+		t.Fatalf("got %v, want a %T", err, found)
+	}
+	return found
+}
+
+type vector struct {
+	Field, Native, Path string
+	Input               json.RawMessage
+}
+
+func vectors(t *testing.T, kind string) []vector {
+	text, err := os.ReadFile(os.Getenv("QUORATE_VECTORS"))
+	if err != nil {
+		t.Fatal("set QUORATE_VECTORS to tests/typed/vectors.json, or run `cargo xtask clients test go`")
+	}
+	found := parse[map[string][]vector](text)[kind]
+	equal(t, len(found) > 0, true)
+	return found
+}
+
+func (v vector) values() (values probe.Values) {
+	signed := func(text string) int64 { return must(strconv.ParseInt(text, 10, 64)) }
+	parts := strings.FieldsFunc(v.Native, func(r rune) bool { return r == ',' || r == '=' })
+	switch v.Field {
+	case "text":
+		values.Text = new(string(must(hex.DecodeString(v.Native))))
+	case "bytes":
+		values.Bytes = must(hex.DecodeString(v.Native))
+	case "flag":
+		values.Flag = new(v.Native == "true")
+	case "integer":
+		values.Integer = new(int(signed(v.Native)))
+	case "int64":
+		values.Int64 = new(signed(v.Native))
+	case "uint64":
+		values.Uint64 = new(must(strconv.ParseUint(v.Native, 10, 64)))
+	case "float":
+		values.Float = new(math.Float64frombits(must(strconv.ParseUint(v.Native, 16, 64))))
+	case "decimal":
+		values.Decimal = new(typed.Decimal(v.Native))
+	case "time":
+		values.Time = new(time.UnixMilli(signed(v.Native)).UTC())
+	case "color":
+		values.Color = new(probe.ColorDarkGreen)
+	case "list":
+		values.List = []int64{}
+		for _, part := range parts {
+			values.List = append(values.List, signed(part))
+		}
+	case "map":
+		values.Map = map[string]int64{}
+		for i := 0; i < len(parts); i += 2 {
+			values.Map[parts[i]] = signed(parts[i+1])
+		}
+	case "items":
+		values.Items = []probe.Item{{Name: parts[0], Count: signed(parts[1])}}
+	}
+	return values
+}
+
+func TestProbe(t *testing.T) {
+	file := filepath.Join(os.Getenv("QUORATE_PLUGINS"), "probe-rust.wasm")
+	client, ctx := probe.NewProbe(quoratetest.Start(t).Deploy(t, "test/probe", file, nil)), t.Context()
+
+	t.Run("vectors", func(t *testing.T) {
+		watch := must(client.Watch(ctx))
+		defer watch.Close()
+		for _, v := range vectors(t, "valid") {
+			equal(t, must(client.Native(ctx, v.values())), v.Native)
+			equal(t, must(client.Echo(ctx, v.values())), v.values())
+			equal(t, must(watch.Next()).(probe.EchoedEvent).Value, v.values())
+		}
+	})
+
+	t.Run("errors", func(t *testing.T) {
+		_, err := client.Add(ctx, probe.AddArgs{Name: "a", Amount: -3})
+		equal(t, as[*probe.NegativeError](t, err).Data.Total, -3)
+		equal(t, as[*typed.Rejection](t, err).Code, "NEGATIVE")
+		equal(t, as[*quorate.RejectionError](t, err).Index > 0, true)
+		equal(t, as[*typed.InvalidArgumentsError](t, client.Cancel(ctx, probe.CancelArgs{})).Data.Field, "route")
+		as[*quorate.TrapError](t, client.Crash(ctx))
+	})
+
+	t.Run("options", func(t *testing.T) {
+		for range 2 {
+			equal(t, must(client.Add(ctx, probe.AddArgs{Name: "b", Amount: 2}, quorate.IdempotencyKey("once"))), 2)
+		}
+	})
+
+	t.Run("follow", func(t *testing.T) {
+		equal(t, client.Fill(ctx, probe.FillArgs{Route: "r", Name: "n", Start: 7, Count: 1, Value: "v"}), nil)
+		next, stop := iter.Pull2(client.FollowList(ctx, probe.ListArgs{Route: "r"}, "added"))
+		defer stop()
+		item, err, _ := next()
+		equal(t, must(item, err).(probe.ListSnapshot).Value.Rows[0].Key.Item1, 7)
+		must(client.Echo(ctx, probe.Values{}))
+		must(client.Add(ctx, probe.AddArgs{Name: "c", Amount: 4}))
+		item, err, _ = next()
+		equal(t, must(item, err).(probe.AddedEvent).Value.Total, 4)
+		for _, err = range client.FollowList(ctx, probe.ListArgs{}) {
+			break
+		}
+		as[*typed.InvalidArgumentsError](t, err)
+	})
+
+	t.Run("outdated client", func(t *testing.T) {
+		outdated := awkward.NewAwkward(client.Group())
+		as[*typed.UnknownMethodError](t, outdated.Wait(ctx))
+		watch := must(outdated.Watch(ctx))
+		defer watch.Close()
+		_, err := typed.Submit[string](ctx, typed.NewGroup(client.Group()), "add", probe.AddArgs{Name: "d", Amount: 1})
+		equal(t, string(as[*typed.DecodeError](t, err).Payload), "1")
+		next, stop := iter.Pull2(watch.All())
+		defer stop()
+		item, err, _ := next()
+		equal(t, must(item, err).(quorate.Event).Topic, "added")
+	})
+}

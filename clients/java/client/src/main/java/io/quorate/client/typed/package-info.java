@@ -1,0 +1,2 @@
+/** The runtime of the clients that {@code quorate client generate} writes. */
+package io.quorate.client.typed;

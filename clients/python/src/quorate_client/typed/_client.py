@@ -1,0 +1,115 @@
+"""The base classes of generated clients."""
+
+from collections.abc import Iterable
+from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Unpack
+
+from .._blocking import Group
+from .._errors import invalid
+from .._group import AsyncGroup
+from .._types import Consistency
+from ._messages import Decoder, Event, Method, Rejection, Snapshot
+from ._streams import AsyncStream, AsyncWatch, Stream, Watch
+
+E = TypeVar("E")
+G = TypeVar("G")
+T = TypeVar("T")
+
+
+class CommandOptions(TypedDict, total=False):
+    """The options of `Group.submit`."""
+
+    timeout: float | None
+    idempotency_key: str | None
+    session: bool
+    traceparent: str | None
+
+
+class QueryOptions(TypedDict, total=False):
+    """The options of `Group.query`."""
+
+    consistency: Consistency
+    max_staleness: float | None
+    timeout: float | None
+    traceparent: str | None
+
+
+class FollowOptions(TypedDict, total=False):
+    """The options of `Group.follow`."""
+
+    topics: str | Iterable[str]
+    timeout: float | None
+
+
+class WatchOptions(TypedDict, total=False):
+    """The options of `Group.watch`."""
+
+    after: str | None
+    after_index: int | None
+    from_oldest: bool
+    consumer: str | None
+    progress: bool
+    timeout: float | None
+
+
+class _Base(Generic[G]):
+    _group_type: ClassVar[type]
+    _events: ClassVar[Iterable[type[Event[Any]]]] = ()
+    _rejections: ClassVar[Iterable[type[Rejection[Any]]]] = ()
+
+    def __init__(self, group: G) -> None:
+        self.group = group
+        self._decoder = Decoder(self._events, self._rejections)
+        if not isinstance(group, self._group_type):
+            expected, found = self._group_type.__name__, type(group).__name__
+            raise invalid(f"{type(self).__name__} takes a group of type {expected}, not {found}")
+
+
+class Client(_Base[Group], Generic[E]):
+    """A blocking client over the untyped handle `group`. Its methods raise what the handle's methods raise.
+
+    A rejection is a `Rejection`, and a result of the wrong type is a `DecodeError`.
+    """
+
+    _group_type = Group
+
+    def watch(self, topics: str | Iterable[str] = (), **options: Unpack[WatchOptions]) -> Watch[E]:
+        """Starts a watch like `Group.watch`, and decodes its events."""
+        return Watch(AsyncWatch[E](self.group.watch(topics, **options)._inner, self._decoder))
+
+    def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+        with self._decoder.rejections():
+            return method.decode(self.group.submit(method.encode(args), **options).payload)
+
+    def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+        with self._decoder.rejections():
+            return method.decode(self.group.query(method.encode(args), **options).payload)
+
+    def _follow(self, method: Method[T], args: object, options: FollowOptions) -> Stream[Snapshot[T] | E]:
+        with self._decoder.rejections():
+            follower = self.group.follow(method.encode(args), **options)
+        return Stream(AsyncStream(follower._inner, self._decoder, method))
+
+
+class AsyncClient(_Base[AsyncGroup], Generic[E]):
+    """The asyncio form of `Client`."""
+
+    _group_type = AsyncGroup
+
+    async def watch(self, topics: str | Iterable[str] = (), **options: Unpack[WatchOptions]) -> AsyncWatch[E]:
+        """Starts a watch like `AsyncGroup.watch`, and decodes its events."""
+        return AsyncWatch(await self.group.watch(topics, **options), self._decoder)
+
+    async def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+        with self._decoder.rejections():
+            return method.decode((await self.group.submit(method.encode(args), **options)).payload)
+
+    async def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+        with self._decoder.rejections():
+            return method.decode((await self.group.query(method.encode(args), **options)).payload)
+
+    async def _follow(
+        self, method: Method[T], args: object, options: FollowOptions
+    ) -> AsyncStream[Snapshot[T] | E]:
+        with self._decoder.rejections():
+            follower = await self.group.follow(method.encode(args), **options)
+        return AsyncStream(follower, self._decoder, method)

@@ -1,0 +1,159 @@
+"""The generated clients in `generated/`, against the Rust probe."""
+
+import asyncio
+import dataclasses
+import json
+import os
+import pickle
+import struct
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, assert_type
+
+import pytest
+from generated import awkward
+from generated.probe import AddedEvent, AsyncProbe, EchoedEvent, Item, NegativeRejection, Probe, Values
+
+from quorate_client import AsyncClient, Group, QuorateError, Rejected, typed
+from quorate_client.pytest_plugin import GroupFactory
+from quorate_client.testing import DevServer
+
+WAIT_S = 30
+VECTORS = Path(os.environ.get("QUORATE_VECTORS") or Path(__file__).parents[3] / "tests/typed/vectors.json")
+
+
+@pytest.fixture
+def probe(quorate_group: GroupFactory) -> Probe:
+    return Probe(quorate_group(Path(os.environ["QUORATE_PLUGINS"], "probe-rust.wasm")))
+
+
+def from_native(field: str, text: str) -> Any:
+    parts = [part.split("=") for part in text.split(",") if part]
+    builders: dict[str, Any] = {
+        "text": lambda: bytes.fromhex(text).decode(),
+        "bytes": lambda: bytes.fromhex(text),
+        "flag": lambda: text == "true",
+        "float": lambda: struct.unpack(">d", bytes.fromhex(text))[0],
+        "decimal": lambda: Decimal(text),
+        "time": lambda: datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=int(text)),
+        "color": lambda: text,
+        "list": lambda: [int(number) for (number,) in parts],
+        "map": lambda: {key: int(number) for key, number in parts},
+        "items": lambda: [Item(name=name, count=int(count)) for name, count in parts],
+    }
+    return builders[field]() if field in builders else int(text)
+
+
+def test_the_vectors(probe: Probe) -> None:
+    with probe.watch() as watch:
+        for vector in json.loads(VECTORS.read_bytes())["valid"]:
+            args = {vector["field"]: from_native(vector["field"], vector["native"])}
+            assert probe.native(**args) == vector["native"]
+            # Unlike equality, `repr` distinguishes 3 from 3.0, and 19.9 from 19.90.
+            assert repr(probe.echo(**args)) == repr(Values(**args))
+            event = watch.next(WAIT_S)
+            assert isinstance(event, EchoedEvent)
+            assert (event.value, event.cursor) == (Values(**args), watch.cursor)
+
+
+def test_rejections_have_a_code_and_data(probe: Probe) -> None:
+    with pytest.raises(NegativeRejection) as negative:
+        probe.add(name="a", amount=-2)
+    assert assert_type(negative.value.data.total, int) == -2
+    assert vars(pickle.loads(pickle.dumps(negative.value))) == vars(negative.value)
+    with pytest.raises(typed.Rejection) as invalid:
+        probe.follow_list(route="r", limit=0)
+    assert (invalid.value.code, invalid.value.data) == ("INVALID_ARGUMENTS", {"field": "limit"})
+
+
+def test_an_untyped_rejection_is_unchanged(counter: Group) -> None:
+    with pytest.raises(Rejected) as caught:
+        Probe(counter).sign()
+    assert caught.type is Rejected
+
+
+def test_options_reach_the_group(probe: Probe) -> None:
+    assert [probe.add(name="a", amount=1, idempotency_key=key) for key in "xxy"] == [1, 1, 2]
+    with pytest.raises(QuorateError, match="max_staleness"):
+        probe.whoami(consistency="bounded")
+
+
+def test_invalid_values_are_not_sent(probe: Probe) -> None:
+    values: dict[str, Any] = {
+        "time": datetime(2026, 1, 1),
+        "integer": 2**53,
+        "uint64": -1,
+        "float": float("inf"),
+        "decimal": 1.5,
+        "text": "\ud800",
+        "list": "12",
+        "items": [{}],
+    }
+    for name, value in values.items():
+        with pytest.raises(QuorateError, match=f"invalid arguments for `echo`: {name}"):
+            probe.echo(**{name: value})
+
+
+def test_follow_yields_the_state_and_then_events(probe: Probe) -> None:
+    probe.fill(route="r", name="a", start=0, count=2, value="v")
+    with probe.follow_list(route="r", topics="added") as follower:
+        probe.echo()
+        probe.add(name="a", amount=3)
+        snapshot, event = follower.next(WAIT_S), follower.next(WAIT_S)
+    assert isinstance(snapshot, typed.Snapshot)
+    assert [row.key for row in snapshot.value.rows] == [("a", 0), ("a", 1)]
+    assert isinstance(event, AddedEvent)
+    assert event.value.total == 3
+    assert list(follower) == []
+
+
+def test_the_asyncio_client(probe: Probe, quorate_server: DevServer) -> None:
+    async def main() -> None:
+        async with asyncio.timeout(WAIT_S), AsyncClient(quorate_server.address) as client:
+            other = AsyncProbe(client.group(probe.group.name))
+            async with await other.follow_native(int64=2**60) as follower, await other.watch() as watch:
+                with pytest.raises(NegativeRejection):
+                    await other.add(name="a", amount=-1)
+                assert await other.add(name="a", amount=1) == 1
+                assert (await anext(follower)).value == await other.native(int64=2**60) == str(2**60)
+                assert isinstance(event := await anext(follower), AddedEvent)
+                assert await anext(watch) == event
+
+    asyncio.run(main())
+    with pytest.raises(QuorateError, match="of type AsyncGroup, not Group"):
+        AsyncProbe(probe.group)  # type: ignore[arg-type]
+
+
+def test_an_outdated_client_skips_new_topics_and_reports_changed_types(probe: Probe) -> None:
+    class OldEvent(typed.Event[str]):
+        topic = "added"
+
+    class Old(typed.Client[OldEvent]):
+        _events = (OldEvent,)
+
+    with Old(probe.group).watch() as watch:
+        probe.echo()
+        probe.add(name="a", amount=1)
+        with pytest.raises(typed.DecodeError, match="the event `added` does not match"):
+            watch.next(WAIT_S)
+
+
+def test_awkward_names_and_shapes_round_trip() -> None:
+    fields = json.loads(VECTORS.with_name("awkward.json").read_bytes())["$defs"]["Fields"]["properties"]
+    shapes = {"nullable": None, "json": [{"a": 1}], "single": ["1"], "empty": {}, "blobs": {"a": ["AA=="]}}
+    tree = {"id": "1", "children": [{"id": "2", "children": []}]}
+    for cls, value in [
+        (awkward.Fields, {name: str(number) for number, name in enumerate(fields)}),
+        (awkward.Shapes, shapes),
+        (awkward.Link, {"tree": tree, "next": None}),
+    ]:
+        method = typed.Method[object]("m", cls, cls)
+        decoded = method.decode(json.dumps(value).encode())
+        assert dataclasses.is_dataclass(decoded)
+        assert json.loads(method.encode(decoded))["args"] == value
+
+
+def test_a_retry_may_order_a_dict_differently(probe: Probe) -> None:
+    first = probe.echo(map={"a": 1, "b": 2}, idempotency_key="k")
+    assert probe.echo(map={"b": 2, "a": 1}, idempotency_key="k") == first
