@@ -76,6 +76,7 @@ mod seldom;
 mod session;
 mod together;
 mod transfer;
+pub mod typed;
 mod upgrade;
 mod watch;
 mod window;

@@ -1,6 +1,9 @@
-//! Sets `QUORATE_RELEASE` to the version and commit that `--version` prints.
+//! Sets `QUORATE_RELEASE` to the version and commit that `--version` prints, and embeds the plugin templates.
 //!
 //! Only this package depends on the commit, so a new commit recompiles no other crate of the product.
+
+#[path = "build/templates.rs"]
+mod templates;
 
 use std::{env, error::Error, path::Path, process::Command};
 
@@ -21,7 +24,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let suffix = commit.map(|commit| format!(" ({commit})")).unwrap_or_default();
     println!("cargo::rustc-env=QUORATE_RELEASE={}{suffix}", env::var("CARGO_PKG_VERSION")?);
-    Ok(())
+    templates::generate()
 }
 
 fn abbreviate(commit: &str) -> Option<String> {

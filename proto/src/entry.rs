@@ -1,6 +1,7 @@
 //! Entries of a group's raft log as plain Rust values, and the bytes they are kept and sent as
 //! (`quorate.log.v1`).
 
+mod callers;
 mod command;
 mod configuration;
 mod encoding;

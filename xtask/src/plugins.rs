@@ -26,6 +26,14 @@ const FOLDERS: [(&str, &str); 12] = [
 /// The plugins that are there in every language, in `examples/plugins/LANGUAGE`.
 const IN_EVERY_LANGUAGE: [&str; 2] = ["balance", "dictionary"];
 
+/// Typed plugins: the language that builds each, its directory, and the name of its component.
+const TYPED: [(&str, &str, &str); 4] = [
+    ("rust", "tests/typed/rust", "probe-rust"),
+    ("js", "tests/typed/typescript", "probe-typescript"),
+    ("python", "tests/typed/python", "probe-python"),
+    ("go", "tests/typed/go", "probe-go"),
+];
+
 /// Builds all, and returns the folder that holds `NAME.wasm` of each, and `LANGUAGE-NAME.wasm` of those that
 /// are there in every language. Where this machine cannot build a language, `LANGUAGE.skipped` holds the
 /// reason instead.
@@ -48,6 +56,9 @@ pub(crate) fn build() -> Result<PathBuf> {
             let component = folder.join(format!("{}-{name}.wasm", language.name));
             (format!("examples/plugins/{}/{name}", language.name), component)
         }));
+        for (_, source, name) in TYPED.into_iter().filter(|(needs, ..)| *needs == language.name) {
+            of_languages.push((source.to_owned(), folder.join(format!("{name}.wasm"))));
+        }
         // The corpus has the other languages as committed components. This one is too large for that.
         if language.name == "python" {
             of_languages

@@ -10,10 +10,11 @@ use std::process::Command;
 
 /// The product's own.
 pub(crate) const MAIN: &str = "Cargo.toml";
-/// Those of plugins.
-pub(crate) const OF_PLUGINS: [&str; 4] = [
+/// Those of plugins, and that of the typed Rust SDK with its probe.
+pub(crate) const OF_PLUGINS: [&str; 5] = [
     "plugins/Cargo.toml",
     "tests/plugins/Cargo.toml",
+    "guest-sdk/rust-typed/Cargo.toml",
     "examples/plugins/greeter/Cargo.toml",
     "examples/plugins/rust/Cargo.toml",
 ];

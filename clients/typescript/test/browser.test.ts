@@ -2,33 +2,25 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { build } from "esbuild";
-import { chromium } from "playwright-core";
 import type * as library from "quorate-client";
 import { startDevNode } from "quorate-client/testing";
-import { COUNTER, listen, RETAINED, startProxy } from "./support.js";
+import type { Probe } from "./generated/probe.js";
+import { launch, skip } from "./chromium.js";
+import { COUNTER, listen, PROBE, RETAINED, startProxy } from "./support.js";
 
 /** The bundled package, which is a global variable of the page. */
-declare const quorate: typeof library;
+declare const quorate: typeof library & { Probe: typeof Probe };
 
-const executablePath = process.env.QUORATE_CHROMIUM ?? "";
-/** Playwright disables background networking. The resolver rule keeps any remaining traffic on this machine. */
-const FLAGS = [
-  "--disable-gpu",
-  "--disable-quic",
-  "--no-proxy-server",
-  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-];
-
-await test("in Chromium", { skip: !executablePath && "QUORATE_CHROMIUM is not set", timeout: 180_000 }, async (t) => {
-  const stdin = { contents: 'export * from "quorate-client"', resolveDir: process.cwd() };
+await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
+  const contents = 'export * from "quorate-client"; export * from "./generated/probe.js"';
+  const stdin = { contents, resolveDir: import.meta.dirname };
   const bundle = await build({ stdin, bundle: true, globalName: "quorate", write: false });
   const site = createServer((_, response) => {
     response.setHeader("content-type", "text/html").end(`<script>${bundle.outputFiles[0]?.text ?? ""}</script>`);
   });
   const origin = `http://${await listen(t, site)}`;
   const node = await startDevNode(t, { origins: [origin] });
-  const browser = await chromium.launch({ executablePath, args: FLAGS });
-  t.after(() => browser.close());
+  const browser = await launch(t);
   const page = await browser.newPage();
   await page.goto(origin);
 
@@ -93,6 +85,16 @@ await test("in Chromium", { skip: !executablePath && "QUORATE_CHROMIUM is not se
       }
       await items.evaluate(async (items) => items.return(undefined));
     }
+  });
+
+  await t.test("a generated client converts native values", async () => {
+    await node.deploy("web/typed", PROBE);
+    const values = { int64: 2n ** 62n + 1n, time: new Date(1), bytes: new Uint8Array([251, 255]) };
+    const echoed = await page.evaluate(
+      ({ address, values }) => new quorate.Probe(new quorate.Client(address).group("web/typed")).echo(values),
+      { address: node.address, values },
+    );
+    assert.deepEqual(echoed, values);
   });
 
   await t.test("watches leave a connection for commands", async () => {

@@ -6,6 +6,7 @@ import type { TestContext } from "node:test";
 
 assert(process.env.QUORATE_PLUGINS, "set QUORATE_PLUGINS, or run `cargo xtask clients test typescript`");
 export const COUNTER = join(process.env.QUORATE_PLUGINS, "counter.wasm");
+export const PROBE = join(process.env.QUORATE_PLUGINS, "probe-rust.wasm");
 export const RETAINED = { limits: { event_retention_ms: 3_600_000n } };
 
 /** Listens on a free loopback port until the test ends, and returns the address. */

@@ -3,7 +3,7 @@
 use crate::division::{Data, Division};
 use crate::upgrade;
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
-use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits};
+use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits, reason};
 use std::time::Duration;
 use tokio::time::sleep;
 use tonic::Code;
@@ -11,6 +11,15 @@ use tonic::Code;
 /// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
 const VERSION: u32 = 2;
 const PAUSE: Duration = Duration::from_secs(1);
+/// Longer, because a node compiles the plugin for each attempt.
+const FINALIZATION_PAUSE: Duration = Duration::from_secs(5);
+const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
+    release, then run `quorate cluster finalize`";
+
+/// Whether an upload failed because the cluster does not offer `caller` yet. Older nodes do not know the import.
+fn needs_finalization(error: &ClientError) -> bool {
+    [reason::NOT_FINALIZED, reason::PLUGIN_FOREIGN_IMPORT].contains(&error.reason.as_str())
+}
 
 impl Data {
     /// The plugin that keeps it.
@@ -24,8 +33,14 @@ impl Data {
     /// Uploads the built-in plugin, and returns its reference.
     pub(crate) async fn upload(self, client: &Client, tenant: &str) -> Result<String, ClientError> {
         let plugin = format!("{tenant}/{}@{VERSION}", self.name());
-        client.upload_plugin(&plugin, self.component(), |_| {}).await?;
-        Ok(plugin)
+        match client.upload_plugin(&plugin, self.component(), |_| {}).await {
+            Err(mut error) if needs_finalization(&error) => {
+                error.message = format!("the cluster cannot run {plugin} yet");
+                error.cure = FINALIZE_REMEDY.to_owned();
+                Err(error)
+            }
+            uploaded => uploaded.map(|_| plugin),
+        }
     }
 
     /// Whether a group runs an earlier version of the built-in plugin.
@@ -50,6 +65,11 @@ pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Division) -> R
             Err(error) if error.outcome_unknown() || error.code == Code::Unavailable => {
                 tracing::warn!("waiting for the cluster: {error}");
                 sleep(PAUSE).await;
+            }
+            // A new cluster finalizes itself when its last node starts.
+            Err(error) if needs_finalization(&error) => {
+                tracing::warn!("waiting for the cluster: {FINALIZE_REMEDY}");
+                sleep(FINALIZATION_PAUSE).await;
             }
             done => return done,
         }

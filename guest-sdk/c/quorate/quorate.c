@@ -21,6 +21,11 @@ typedef struct {
     quorate_pair *pairs;
     size_t count;
 } pair_list;
+typedef struct {
+    uint8_t is_there;
+    optional_bytes tenant;
+    quorate_bytes name, role;
+} optional_identity;
 
 IMPORT("host", "group") void host_group(quorate_group *result);
 IMPORT("host", "log") void host_log(int level, const uint8_t *data, size_t length);
@@ -30,6 +35,7 @@ IMPORT("host", "random") uint64_t host_random(void);
 IMPORT("host", "propose") void host_propose(const uint8_t *data, size_t length);
 IMPORT("host", "set-timer") void host_set_timer(uint64_t id, uint64_t at_ms);
 IMPORT("host", "cancel-timer") void host_cancel_timer(uint64_t id);
+IMPORT("caller", "get") void caller_get(optional_identity *result);
 IMPORT("store", "get") void store_get(const uint8_t *key, size_t length, optional_bytes *result);
 IMPORT("store", "put")
 void store_put(const uint8_t *key, size_t key_length, const uint8_t *data, size_t length);
@@ -294,6 +300,15 @@ void quorate_emit(const char *topic, quorate_bytes payload) {
     host_emit((const uint8_t *)topic, strlen(topic), payload.data, payload.length);
 }
 
+bool quorate_caller(quorate_identity *caller) {
+    optional_identity found;
+    caller_get(&found);
+    if (!found.is_there) return false;
+    quorate_bytes tenant = found.tenant.is_there ? found.tenant.bytes : quorate_text("");
+    *caller = (quorate_identity){tenant, found.name, found.role};
+    return true;
+}
+
 uint64_t quorate_random(void) { return host_random(); }
 
 void quorate_propose(quorate_bytes command) { host_propose(command.data, command.length); }
@@ -350,6 +365,25 @@ quorate_scan quorate_reversed(quorate_scan scan) {
     return scan;
 }
 
+/* The default limit on keys, which also applies to the bounds of a scan. */
+#define KEY_BYTES_MAX 4096
+
+static void continue_after(quorate_scan *scan, quorate_bytes key) {
+    static const uint8_t zero;
+    /* A longer bound may exceed the group's limit, unless a longer key exists. */
+    if (key.length >= KEY_BYTES_MAX) {
+        quorate_scan prefix = quorate_prefix(key);
+        pair_list last;
+        store_scan(key.data, key.length, prefix.has_end, prefix.end.data, prefix.end.length, 1, true, &last);
+        if (!last.count || last.pairs[0].key.length == key.length) {
+            scan->start = prefix.end;
+            scan->done = !prefix.has_end;
+            return;
+        }
+    }
+    scan->start = quorate_join(key, (quorate_bytes){&zero, 1});
+}
+
 bool quorate_next(quorate_scan *scan, quorate_pair *pair) {
     if (scan->next == scan->count) {
         if (scan->done) return false;
@@ -369,9 +403,7 @@ bool quorate_next(quorate_scan *scan, quorate_pair *pair) {
             scan->end = last;
             scan->has_end = true;
         } else {
-            static const uint8_t zero;
-            /* The first key behind another is that key and a zero byte. */
-            scan->start = quorate_join(last, (quorate_bytes){&zero, 1});
+            continue_after(scan, last);
         }
     }
     *pair = scan->pairs[scan->next++];

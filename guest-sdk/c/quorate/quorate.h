@@ -85,9 +85,19 @@ typedef struct {
     quorate_bytes name; /* TENANT/NAME */
 } quorate_group;
 
+/* The token that authenticated a command or a query. A client cannot forge it. */
+typedef struct {
+    quorate_bytes tenant; /* empty for a token of the whole cluster */
+    quorate_bytes name;   /* not unique across tenants, so compare the tenant too */
+    quorate_bytes role;   /* such as "read" or "write" */
+} quorate_identity;
+
 typedef enum { QUORATE_TRACE, QUORATE_DEBUG, QUORATE_INFO, QUORATE_WARN, QUORATE_ERROR } quorate_level;
 
 quorate_group quorate_this_group(void);
+/* Gets the caller of the current command or query, which is valid until the call ends. Returns false, and leaves
+ * `caller` unchanged, without a token, for proposed commands, and outside apply and query. */
+bool quorate_caller(quorate_identity *caller);
 /* Writes a message to the node's log. Invalid UTF-8 is replaced with U+FFFD. */
 __attribute__((format(printf, 2, 3))) void quorate_log(quorate_level level, const char *format, ...);
 /* Emits an event to the group's watchers. Allowed only in apply and fired. The topic must be UTF-8. The event is

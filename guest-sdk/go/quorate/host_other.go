@@ -2,13 +2,19 @@
 
 package quorate
 
-// A host is there only in a component; what a machine has besides can be tested anywhere.
-const nowhere = "the host is available only in a component; run the plugin with `quorate plugin test`"
+import "quorate/internal/native"
 
-func group() Group            { panic(nowhere) }
-func random() uint64          { panic(nowhere) }
-func log(Level, []byte)       { panic(nowhere) }
-func emit([]byte, []byte)     { panic(nowhere) }
-func propose([]byte)          { panic(nowhere) }
-func setTimer(uint64, uint64) { panic(nowhere) }
-func cancelTimer(uint64)      { panic(nowhere) }
+func group() Group {
+	id, name := native.Current().Group()
+	return Group{id, name}
+}
+
+func random() uint64             { return native.Current().Random() }
+func log(_ Level, line []byte)   { native.Current().Log(string(line)) }
+func emit(topic, payload []byte) { native.Current().Emit(string(topic), payload) }
+func setTimer(id, atMs uint64)   { native.Current().SetTimer(id, atMs) }
+func cancelTimer(id uint64)      { native.Current().CancelTimer(id) }
+
+func propose([]byte) {
+	panic("Propose is available only in a component; run the plugin with `quorate plugin test`")
+}

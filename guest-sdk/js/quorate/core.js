@@ -1,5 +1,6 @@
 // The API shared by both kinds of machine. Import it through store.js or memory.js.
 
+import * as identity from "quorate:machine/caller@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
 import { getRandomBytes } from "wasi:random/random@0.2.0";
 
@@ -96,7 +97,8 @@ function shown(value) {
   }
 }
 
-function log(level, ...values) {
+/** Writes values to the node's log as one line. */
+export function log(level, ...values) {
   host.log(level, values.map(shown).join(" ").toWellFormed());
 }
 
@@ -106,6 +108,15 @@ export class Host {
   group() {
     const { id, name } = host.group();
     return { id: exact(id), name };
+  }
+
+  /** Returns the token that sent the request as `{ tenant, name, role }`, or undefined if there is none. A token of the
+   * whole cluster has no tenant. Requires `imports = ["caller"]` in quorate.toml. */
+  caller() {
+    const caller = identity.get();
+    if (!caller) return undefined;
+    const { tenant, name, role } = caller;
+    return typeof tenant === "string" ? { tenant, name, role } : { name, role };
   }
 
   /** Returns the next pseudorandom 64-bit BigInt. It is the same on every replica, so do not use it for secrets. */

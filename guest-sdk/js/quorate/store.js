@@ -33,11 +33,30 @@ export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./c
 
 /** The default number of pairs that a scan fetches per host call. */
 const PAGE_PAIRS = 100;
+/** The default limit on keys, which also applies to the bounds of a scan. */
+const KEY_BYTES_MAX = 4096;
 
 /** The bytes of a key. One that is missing, such as by a wrong name, is not the key without bytes. */
 function keyed(key) {
   if (key === undefined || key === null) throw new TypeError(`a key cannot be ${key}`);
   return bytes(key);
+}
+
+/** The first key after all keys with this prefix, or null if there is none. */
+function endOf(prefix) {
+  let length = prefix.length;
+  while (length && prefix[length - 1] === 0xff) length--;
+  if (!length) return null;
+  const end = prefix.slice(0, length);
+  end[length - 1]++;
+  return end;
+}
+
+/** Where a scan continues after `key`, or null if no key can follow. */
+function successor(key) {
+  // A longer bound may exceed the group's limit, unless a longer key exists.
+  const fits = key.length < KEY_BYTES_MAX || space.scan(key, endOf(key), 1, true)[0]?.key.length > key.length;
+  return fits ? join(key, new Uint8Array(1)) : endOf(key);
 }
 
 /** Read-only access to the store. */
@@ -56,27 +75,21 @@ class StoreView {
   *range(start, end, { reverse = false, page = PAGE_PAIRS } = {}) {
     let from = bytes(start);
     let to = end === undefined || end === null ? null : bytes(end);
-    for (;;) {
+    while (from) {
       const pairs = space.scan(from, to, page, reverse);
       yield* pairs;
       // A page may have ended early for its bytes, so only an empty one is the last.
       if (!pairs.length) return;
       const last = pairs[pairs.length - 1].key;
       if (reverse) to = last;
-      // The first key behind another is that key and a zero byte.
-      else from = join(last, new Uint8Array(1));
+      else from = successor(last);
     }
   }
 
   /** Yields the pairs whose keys start with `prefix`, in key order. */
   prefix(prefix, options) {
     const start = bytes(prefix);
-    let length = start.length;
-    while (length && start[length - 1] === 0xff) length--;
-    if (!length) return this.range(start, null, options);
-    const end = start.slice(0, length);
-    end[length - 1]++;
-    return this.range(start, end, options);
+    return this.range(start, endOf(start), options);
   }
 }
 

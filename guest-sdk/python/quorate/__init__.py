@@ -2,7 +2,7 @@
 
 Every replica applies the same committed commands in log order, so a state machine must be deterministic. In
 `machine.py`, define one subclass of `StoreMachine` (see `quorate.store`) or `MemoryMachine` (see `quorate.memory`). If
-in doubt, start with a store machine.
+in doubt, start with a store machine. For typed methods and tables instead of bytes, see `quorate.typed`.
 
 Commands, queries, keys and values arrive as `bytes`. Outputs can also be `str`, which is encoded as UTF-8. `apply` and
 `query` return the reply, or raise `Rejection` to reject the request. Any other exception fails the command with
@@ -13,9 +13,13 @@ A machine may depend only on its state, its parameters and its context. `time.ti
 and threads are unavailable.
 """
 
+import operator
+from dataclasses import dataclass
+
+from ._host import caller as _caller
 from ._host import host as _host
 
-__all__ = ["Callback", "Context", "Group", "Host", "Rejection", "as_bytes", "from_ordered", "ordered"]
+__all__ = ["Callback", "Caller", "Context", "Group", "Host", "Rejection", "as_bytes", "from_ordered", "ordered"]
 
 
 class Rejection(Exception):
@@ -53,6 +57,13 @@ def _check_result(result: object) -> None:
         raise TypeError(f"an exception was returned instead of raised: {result!r}")
 
 
+def _unsigned(name, value, bits=64):
+    """Checks an argument of a host function, because the bindings abort on an invalid one without a traceback."""
+    if not 0 <= operator.index(value) < 1 << bits:
+        raise ValueError(f"`{name}` must be an unsigned {bits}-bit integer, not {value}")
+    return value
+
+
 def ordered(number):
     """Encodes an unsigned integer as 8 big-endian bytes, so that keys sort in numeric order."""
     return number.to_bytes(8, "big")
@@ -73,6 +84,15 @@ class Group:
         self.name = name
 
 
+@dataclass(frozen=True)
+class Caller:
+    """The token that authenticated a request. A token of the whole cluster has no tenant."""
+
+    tenant: "str | None"
+    name: str
+    role: str
+
+
 class Host:
     """Host functions that are available in every call."""
 
@@ -81,6 +101,13 @@ class Host:
     def group(self):
         group = _host().group()
         return Group(group.id, group.name)
+
+    def caller(self):
+        """Returns the `Caller` of this command or query, which a client cannot forge. Returns None without
+        authentication, and in timers, migrations and callbacks. An untyped plugin must list "caller" under `imports`
+        in quorate.toml."""
+        found = _caller().get()
+        return None if found is None else Caller(found.tenant, found.name, found.role)
 
     def random(self):
         """Returns the next pseudorandom 64-bit integer. It is the same on every replica, so do not use it for
@@ -105,7 +132,7 @@ class Host:
 
     def _log(self, level, line):
         host = _host()
-        host.log(host.Level[level], str(line))
+        host.log(host.Level[level], str(line).encode(errors="backslashreplace").decode())
 
 
 class Context(Host):
@@ -123,15 +150,18 @@ class Context(Host):
 
     def emit(self, topic, payload=b""):
         """Emits an event to the group's watchers. It is discarded if the command is rejected or traps."""
+        if not isinstance(topic, str):
+            raise TypeError(f"a topic must be a str, not {type(topic).__name__}")
+        topic.encode()  # Raises for an unpaired surrogate, on which the bindings would abort.
         _host().emit(topic, as_bytes(payload))
 
     def set_timer(self, id, at_ms):
         """Schedules a call to `fired` at log time `at_ms`. Replaces any timer with the same ID."""
-        _host().set_timer(id, at_ms)
+        _host().set_timer(_unsigned("id", id), _unsigned("at_ms", at_ms))
 
     def cancel_timer(self, id):
         """Cancels a timer. Does nothing if the timer is not set."""
-        _host().cancel_timer(id)
+        _host().cancel_timer(_unsigned("id", id))
 
 
 class Callback(Host):

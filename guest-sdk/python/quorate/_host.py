@@ -2,9 +2,10 @@
 its own functions tried, by any Python."""
 
 import importlib
+from typing import Any
 
 
-def _interface(name):
+def _interface(name: str) -> Any:
     try:
         return importlib.import_module(f"wit_world.imports.{name}")
     except ImportError:
@@ -12,22 +13,28 @@ def _interface(name):
 
 
 # Imported while the component is made, not at the first call.
-_host, _store, _stream = (_interface(name) for name in ("host", "store", "snapshot_stream"))
+_host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
 
 
-def _there(interface):
+def _there(interface: Any) -> Any:
     if interface is None:
         raise RuntimeError("the host is available only in a component; run the plugin with `quorate plugin test`")
     return interface
 
 
-def host():
+def host() -> Any:
     return _there(_host)
 
 
-def store():
+def store() -> Any:
     return _there(_store)
 
 
-def stream():
+def caller() -> Any:
+    if _host is not None and _caller is None:
+        raise RuntimeError('caller() requires imports = ["caller"] under [plugin] in quorate.toml')
+    return _there(_caller)
+
+
+def stream() -> Any:
     return _there(_stream)

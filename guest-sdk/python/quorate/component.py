@@ -1,5 +1,8 @@
 """Internal: adapts the machine in `machine.py` to the WIT interfaces. Plugins should not import this module."""
 
+# The bindings exist only during the build.
+# mypy: ignore-errors
+
 import machine as _source
 from componentize_py_types import Err
 
@@ -10,11 +13,13 @@ def _machine():
     found = [
         value
         for value in vars(_source).values()
-        if isinstance(value, type) and value.__module__ == _source.__name__ and hasattr(value, "_applying")
+        if isinstance(value, type)
+        and value.__module__ == _source.__name__
+        and (hasattr(value, "_applying") or hasattr(value, "_quorate_dispatcher"))
     ]
     if len(found) != 1:
-        raise TypeError(f"machine.py defines {len(found)} subclasses of StoreMachine or MemoryMachine; expected one")
-    return found[0]()
+        raise TypeError(f"machine.py defines {len(found)} machines; expected one")
+    return getattr(found[0], "_quorate_dispatcher", found[0])()
 
 
 _machine = _machine()

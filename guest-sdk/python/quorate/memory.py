@@ -22,11 +22,12 @@
 A rejection must leave the state unchanged, so validate a command before modifying the state.
 """
 
-from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
+from . import Callback, Caller, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
 from ._host import stream as _stream
 
 __all__ = [
     "Callback",
+    "Caller",
     "Context",
     "Group",
     "Host",
@@ -51,7 +52,8 @@ class MemoryMachine:
         raise Rejection("this machine answers no queries")
 
     def save(self):
-        """Returns the whole state. It must return the same bytes on every replica."""
+        """Returns the whole state. It must return the same bytes on every replica. The default saves nothing, which
+        is correct only for a machine without state, so each checkpoint logs a warning until you override it."""
         return b""
 
     def load(self, saved: bytes):
@@ -100,6 +102,12 @@ class MemoryMachine:
         return ()
 
     def _write(self):
+        # A warning rather than an error, because a machine without state works with the default.
+        if getattr(self.save, "__func__", None) is MemoryMachine.save:
+            Host().warn(
+                f"{type(self).__name__} does not define `save`, so this checkpoint discards its state; define `save` and "
+                '`load`, or a `save` that returns b"" if the machine has no state'
+            )
         saved = as_bytes(self.save())
         for start in range(0, len(saved), CHUNK_BYTES_MAX):
             _stream().write(saved[start : start + CHUNK_BYTES_MAX])

@@ -13,11 +13,12 @@
 Do not keep state in variables between commands, because each log entry runs on a fresh instance.
 """
 
-from . import Callback, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
+from . import Callback, Caller, Context, Group, Host, Rejection, _check_result, _unsigned, as_bytes, from_ordered, ordered
 from ._host import store as _store
 
 __all__ = [
     "Callback",
+    "Caller",
     "Context",
     "Group",
     "Host",
@@ -32,6 +33,8 @@ __all__ = [
 
 #: The default number of pairs that a scan fetches per host call.
 PAGE_PAIRS = 100
+#: The default of a group's `key_bytes_max`, which also limits the bounds of a scan.
+KEY_BYTES_MAX = 4 << 10
 
 
 def _key(key):
@@ -39,6 +42,20 @@ def _key(key):
     if key is None:
         raise TypeError("a key cannot be None")
     return as_bytes(key)
+
+
+def _end_of(prefix):
+    """Returns the first key after all keys with this prefix, or None if there is none."""
+    head = prefix.rstrip(b"\xff")
+    return head[:-1] + bytes([head[-1] + 1]) if head else None
+
+
+def _successor(key):
+    """Returns where a scan continues after `key`, or None if no key can follow."""
+    # A longer bound may exceed the group's limit, unless a longer key exists.
+    if len(key) < KEY_BYTES_MAX or any(pair.key != key for pair in _store().scan(key, _end_of(key), 1, True)):
+        return key + b"\0"
+    return _end_of(key)
 
 
 class StoreView:
@@ -58,7 +75,8 @@ class StoreView:
         `reverse=True` for descending order."""
         start = as_bytes(start)
         end = None if end is None else as_bytes(end)
-        while True:
+        page, reverse = _unsigned("page", page, 32), bool(reverse)
+        while start is not None:
             pairs = _store().scan(start, end, page, reverse)
             # A page may have ended early for its bytes, so only an empty one is the last.
             if not pairs:
@@ -68,15 +86,12 @@ class StoreView:
             if reverse:
                 end = pairs[-1].key
             else:
-                # The first key behind another is that key and a zero byte.
-                start = pairs[-1].key + b"\0"
+                start = _successor(pairs[-1].key)
 
     def prefix(self, prefix, *, reverse=False, page=PAGE_PAIRS):
         """Yields the pairs whose keys start with `prefix`, in key order."""
         start = as_bytes(prefix)
-        head = start.rstrip(b"\xff")
-        end = head[:-1] + bytes([head[-1] + 1]) if head else None
-        return self.range(start, end, reverse=reverse, page=page)
+        return self.range(start, _end_of(start), reverse=reverse, page=page)
 
 
 class Store(StoreView):

@@ -35,17 +35,22 @@ def _refuse(why):
 
 
 def _is_machine(value):
-    return isinstance(value, type) and value.__module__ == _source.__name__ and hasattr(value, "_applying")
+    is_own_class = isinstance(value, type) and value.__module__ == _source.__name__
+    return is_own_class and (hasattr(value, "_applying") or hasattr(value, "_quorate_dispatcher"))
 
 
 def _check(machines):
-    base = {"store": "StoreMachine", "memory": "MemoryMachine"}[KIND]
+    base = {"store": "StoreMachine", "memory": "MemoryMachine", "typed": "Machine"}[KIND]
     if len(machines) != 1:
         _refuse(f"machine.py defines {len(machines)} machines; define exactly one `class NAME({base}):`")
     (machine,) = machines
     own = [value for value in machine.__mro__ if not value.__module__.startswith("quorate.") and value is not object]
-    if all(value.__name__ != base for value in machine.__mro__):
+    if all(value.__name__ != base or value in own for value in machine.__mro__):
         _refuse(f'quorate.toml sets kind = "{KIND}", but {machine.__name__} in machine.py is not a {base}; change one of them')
+    if KIND == "typed":
+        if "lifecycle" in LISTED:
+            _refuse('a typed machine has no lifecycle callbacks; remove "lifecycle" from quorate.toml')
+        return
     required = ("apply", "query", "save", "load") if KIND == "memory" else ("apply", "query")
     for method in (*required, *(method for name in LISTED for method in _PARTS[name])):
         code = getattr(getattr(machine, method, None), "__code__", None)
@@ -109,3 +114,9 @@ for _interface in (Lifecycle, Machine, Snapshot, Timers, Upgrade):
     for _name, _method in list(vars(_interface).items()):
         if not _name.startswith("_"):
             setattr(_interface, _name, _explained(_method))
+
+# Tests also run this module on the local interpreter, which has files and must not abort.
+if sys.platform == "wasi":
+    import quorate_sandbox
+
+    quorate_sandbox.prepare()

@@ -23,6 +23,17 @@ pub struct Group {
     pub name: String,
 }
 
+/// The token that authenticated a command or a query. The host supplies it, so a client cannot forge it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// The token's tenant, or `None` for a token of the whole cluster.
+    pub tenant: Option<String>,
+    /// The token's name. Tokens of different tenants can share a name, so compare the tenant too.
+    pub name: String,
+    /// The token's role when the request was accepted, such as `read` or `write`.
+    pub role: String,
+}
+
 /// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
@@ -51,6 +62,16 @@ impl Host {
     #[must_use]
     pub fn group(&self) -> Group {
         backend::group()
+    }
+
+    /// Returns the caller of the current command or query. A command has the same caller on every replica.
+    ///
+    /// Returns `None` if the request was not authenticated, for commands from [`Callback::propose`], and in
+    /// timers and lifecycle callbacks. Only a plugin that uses this method imports `caller`, which requires a
+    /// cluster at level 13.
+    #[must_use]
+    pub fn caller(&self) -> Option<Caller> {
+        backend::caller()
     }
 
     /// Returns the next pseudorandom number, derived from the group and the command's log position. It is the

@@ -161,7 +161,7 @@ pub mod testing;
 mod timers;
 mod upgrade;
 
-pub use context::{Callback, Context, Group, Host, Level, Position};
+pub use context::{Callback, Caller, Context, Group, Host, Level, Position};
 pub use lifecycle::Lifecycle;
 pub use machine::{MemoryMachine, StoreMachine};
 pub use outcome::{Rejection, Reply};

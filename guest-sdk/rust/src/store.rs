@@ -5,6 +5,8 @@ use std::ops::Deref;
 
 /// How many pairs a [`Range`] asks the host for at a time, unless told.
 const PAGE_PAIRS: u32 = 64;
+/// The default limit on keys, which also applies to the bounds of a scan.
+const KEY_BYTES_MAX: usize = 4096;
 
 /// A key and its value.
 #[derive(Clone, PartialEq, Eq)]
@@ -144,10 +146,10 @@ impl Range<'_> {
         match page.last() {
             None => self.done = true,
             Some(last) if self.reverse => self.end = Some(last.key.clone()),
-            Some(last) => {
-                self.start.clone_from(&last.key);
-                self.start.push(0);
-            }
+            Some(last) => match successor(&last.key) {
+                Some(start) => self.start = start,
+                None => self.done = true,
+            },
         }
         self.fetched = page.into();
     }
@@ -162,6 +164,18 @@ impl Iterator for Range<'_> {
         }
         self.fetched.pop_front()
     }
+}
+
+/// Where a scan continues after `key`, if any key can follow.
+fn successor(key: &[u8]) -> Option<Vec<u8>> {
+    // A longer bound may exceed the group's limit, unless a longer key exists.
+    if key.len() >= KEY_BYTES_MAX {
+        let end = end_of_prefix(key);
+        if backend::store_scan(key, end.as_deref(), 1, true).iter().all(|last| last.key == key) {
+            return end;
+        }
+    }
+    Some([key, &[0]].concat())
 }
 
 /// The first key behind all those that begin with `prefix`, if any can be.

@@ -1,3 +1,4 @@
+use crate::MethodCall;
 use bytes::Bytes;
 use serde::Deserialize;
 use std::fmt;
@@ -12,7 +13,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 #[serde(
     untagged,
-    expecting = "text, { hex = \"00ff\" }, { repeat = \"v\", times = 1000 } or { join = [...] }"
+    expecting = "text, { method = \"add\", args = {...} }, { hex = \"00ff\" }, { repeat = \"v\", times = 1000 } or { join = [...] }"
 )]
 pub enum Data {
     /// Text.
@@ -26,6 +27,8 @@ pub enum Data {
     Repeat { repeat: String, times: usize },
     /// One after the other.
     Join { join: Vec<Data> },
+    /// A request for a typed plugin.
+    Call(MethodCall),
 }
 
 impl Data {
@@ -37,6 +40,7 @@ impl Data {
         let too_many = || format!("the data expands to more than {BYTES_MAX} bytes");
         match self {
             Self::Text(text) => Ok(text.clone().into()),
+            Self::Call(call) => Ok(call.request()),
             Self::Hex { hex } => from_hex(hex)
                 .ok_or_else(|| format!("invalid hex value {hex:?}: expected pairs of hexadecimal digits")),
             Self::Repeat { repeat, times } => {

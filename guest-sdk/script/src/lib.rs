@@ -13,6 +13,7 @@ mod replica;
 mod runner;
 mod script;
 mod step_log;
+mod typed;
 
 pub use data::Data;
 pub use failure::{CaseFailure, ScriptError};
@@ -20,3 +21,4 @@ pub use replica::{ScriptReplica, TIME_MS};
 pub use runner::{Subject, Summary, run, run_and_log, run_case};
 pub use script::{Case, Expected, FormerState, Script, Step};
 pub use step_log::StepLog;
+pub use typed::{MethodCall, same_json};

@@ -6,8 +6,11 @@ use quorate_replica::interception::{InterceptedPlugin, Interceptor, Request};
 use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };
-use quorate_replica::{CheckpointResult, EntryBody, EntryResult, Replica, ReplicaFault, ReplicaStart};
-use quorate_types::{PluginDigest, Position};
+use quorate_replica::{
+    CheckpointResult, Command, EntryBody, EntryResult, Replica, ReplicaFault, ReplicaStart,
+};
+use quorate_types::{Caller, PluginDigest, Position};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The log's time before the first entry.
@@ -19,6 +22,7 @@ pub struct ScriptReplica {
     /// What the plugin logs while its state is saved or loaded.
     log: MemoryLog,
     time_ms: u64,
+    caller: Option<Caller>,
     /// Whether a checkpoint follows each entry.
     takes_checkpoints: bool,
 }
@@ -47,7 +51,7 @@ impl ScriptReplica {
         let (disk, log) = (MemoryDisk::default(), MemoryLog::default());
         let start = ReplicaStart { log_sink: Arc::new(log.clone()), ..disk.start(plugin, digest, limits) };
         let memory = InMemoryReplica::open_on(start, disk)?;
-        Ok(Self { memory, log, time_ms: TIME_MS, takes_checkpoints: false })
+        Ok(Self { memory, log, time_ms: TIME_MS, caller: None, takes_checkpoints: false })
     }
 
     /// Opens such a replica that takes a checkpoint after each entry, of which its plugin is not to notice.
@@ -76,13 +80,32 @@ impl ScriptReplica {
         &self.memory.replica
     }
 
+    /// The caller of commands and queries. There is none at first.
+    #[must_use]
+    pub fn caller(&self) -> Option<&Caller> {
+        self.caller.as_ref()
+    }
+
+    /// Sets the caller of later commands and queries.
+    pub fn set_caller(&mut self, caller: Option<Caller>) {
+        self.caller = caller;
+    }
+
+    /// Returns the contents of a store machine's store.
+    #[must_use]
+    pub fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
+        self.memory.disk.state.pairs()
+    }
+
     /// Applies the commands as one entry, a millisecond after the one before.
     ///
     /// # Errors
     /// When the host fails.
     pub fn entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(1);
-        Ok(self.append(EntryBody::commands(self.time_ms, commands))?.commands)
+        let commands = commands.into_iter().map(|bytes| Command::new(bytes).with_caller(self.caller.clone()));
+        let body = EntryBody::commands(self.time_ms, commands);
+        Ok(self.append(body)?.commands)
     }
 
     /// Lets time pass, and the timers fire that are due by then.
@@ -99,7 +122,7 @@ impl ScriptReplica {
     /// # Errors
     /// When the host fails.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
-        self.memory.query(request)
+        self.memory.query_as(request, self.caller.as_ref())
     }
 
     /// Tells the plugin of its replica's life.

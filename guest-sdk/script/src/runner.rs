@@ -3,14 +3,14 @@
 use crate::data::Shown;
 use crate::replica::{ScriptReplica, TIME_MS};
 use crate::script::Answer;
-use crate::{Case, CaseFailure, Expected, FormerState, Script, Step, StepLog};
+use crate::{Case, CaseFailure, Expected, FormerState, Script, Step, StepLog, typed};
 use bytes::Bytes;
 use quorate_replica::in_memory::{MemoryStore, group};
 use quorate_replica::ports::{
     AppliedPoint, Call, CallFailure, EmptyView, GroupLimits, HostFault, LogLine, Outcome, Plugin, StateStore,
 };
 use quorate_replica::{CheckpointResult, Configuration, Overlay, ReplicaFault};
-use quorate_types::{MachineKind, PluginDigest, Position};
+use quorate_types::{Caller, MachineKind, PluginDigest, Position};
 use std::fmt::Write as _;
 use std::io::Cursor;
 use std::sync::Arc;
@@ -167,6 +167,10 @@ fn perform(
             seen.lines.extend_from_slice(&call.logs);
             compare(expected, &[call])
         }
+        Step::Caller(caller) => {
+            replica.set_caller(Some(caller.clone()));
+            Ok(())
+        }
         Step::Tell(event) => {
             let callback = replica.tell(event)?;
             seen.lines.extend_from_slice(&callback.logs);
@@ -204,13 +208,13 @@ fn perform(
             }
         }
         Step::Load { state, query } => {
-            let call = load(subject, state, query.as_ref(), &mut seen.lines)
+            let call = load(subject, state, query.as_ref(), replica.caller(), &mut seen.lines)
                 .map_err(|fault| ReplicaFault::Host { doing: "loading a state", fault })?;
             seen.lines.extend_from_slice(&call.logs);
             compare(expected, &[call])
         }
         Step::Migrate { state, from, query } => {
-            let call = migrate(subject, state, *from, query.as_ref(), &mut seen.lines)
+            let call = migrate(subject, state, *from, query.as_ref(), replica.caller(), &mut seen.lines)
                 .map_err(|fault| ReplicaFault::Host { doing: "migrating a state", fault })?;
             seen.lines.extend_from_slice(&call.logs);
             compare(expected, &[call])
@@ -225,6 +229,7 @@ fn migrate(
     state: &FormerState,
     from: u32,
     query: Option<&Bytes>,
+    caller: Option<&Caller>,
     lines: &mut Vec<LogLine>,
 ) -> Result<Call, HostFault> {
     if !subject.plugin.migrates() {
@@ -255,6 +260,7 @@ fn migrate(
             migrated
         }
     };
+    instance.set_caller(caller);
     answered(migrated, query, |request| instance.query(at, request, store.view()?))
 }
 
@@ -264,12 +270,14 @@ fn load(
     subject: &Subject,
     state: &Bytes,
     query: Option<&Bytes>,
+    caller: Option<&Caller>,
     lines: &mut Vec<LogLine>,
 ) -> Result<Call, HostFault> {
     let mut instance = subject.plugin.start(&group(), &subject.limits)?;
     let at = Position { index: 1, ordinal: 0, time_ms: TIME_MS };
     let loaded = instance.load(at, Box::new(Cursor::new(state.clone())));
     lines.append(&mut instance.take_logs());
+    instance.set_caller(caller);
     answered(loaded?, query, |request| instance.query(at, request, Arc::new(EmptyView)))
 }
 
@@ -312,6 +320,8 @@ fn compare_answer(answer: &Answer, call: &Call) -> Done {
     let same = match (answer, &call.outcome) {
         (Answer::Reply(wanted), Outcome::Reply(found))
         | (Answer::Rejected(wanted), Outcome::Rejection(found)) => wanted == found,
+        (Answer::Result(wanted), Outcome::Reply(found)) => typed::has_result(found, wanted),
+        (Answer::Code(wanted), Outcome::Rejection(found)) => typed::has_code(found, wanted),
         (Answer::Trapped(words), Outcome::Trapped(trap)) => {
             trap.to_string().contains(words) || call.logs.iter().any(|line| line.message.contains(words))
         }
@@ -323,6 +333,8 @@ fn compare_answer(answer: &Answer, call: &Call) -> Done {
     let wanted = match answer {
         Answer::Reply(bytes) => format!("the reply {}", Shown(bytes)),
         Answer::Rejected(bytes) => format!("the rejection {}", Shown(bytes)),
+        Answer::Result(value) => format!("the result {}", Shown(value.to_string().as_bytes())),
+        Answer::Code(code) => format!("a rejection with the code {code:?}"),
         Answer::Trapped(words) => format!("a trap containing {words:?}"),
     };
     Err(format!("expected {wanted}, found {}{}", shown(&call.outcome), logged(&call.logs)))
@@ -376,6 +388,7 @@ fn action(step: &Step) -> String {
         },
         Step::Query(request) => format!("query {}", Shown(request)),
         Step::Pass(milliseconds) => format!("advance time by {milliseconds} ms"),
+        Step::Caller(caller) => format!("call as {:?}", caller.name()),
         Step::Tell(event) => format!("tell {event:?}"),
         Step::Checkpoint => "checkpoint".into(),
         Step::Restart => "restart".into(),

@@ -1,7 +1,7 @@
-use crate::{Data, ScriptError};
+use crate::{Data, ScriptError, typed::Json};
 use bytes::Bytes;
 use quorate_replica::ports::LifecycleEvent;
-use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{Caller, Member, MemberRole, NodeId, ReplicaId};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -28,6 +28,8 @@ pub enum Step {
     Query(Bytes),
     /// The log's time goes on by so many milliseconds, and the timers fire that are due by then.
     Pass(u64),
+    /// Later commands and queries come from this caller.
+    Caller(Caller),
     /// The plugin is told of its replica's life.
     Tell(LifecycleEvent),
     /// A memory machine saves its state and goes on from what it saved.
@@ -81,6 +83,10 @@ pub enum Answer {
     Reply(Bytes),
     /// With this rejection.
     Rejected(Bytes),
+    /// With this result of a typed method.
+    Result(serde_json::Value),
+    /// With a typed rejection that has this code.
+    Code(String),
     /// In a trap, of which the plugin or the host said this.
     Trapped(String),
 }
@@ -127,6 +133,7 @@ struct StepTable {
     entry: Option<Vec<Data>>,
     query: Option<Data>,
     pass_ms: Option<u64>,
+    caller: Option<CallerTable>,
     tell: Option<String>,
     checkpoint: Option<bool>,
     restart: Option<bool>,
@@ -137,6 +144,8 @@ struct StepTable {
 
     reply: Option<Data>,
     rejected: Option<Data>,
+    result: Option<Json>,
+    code: Option<String>,
     trapped: Option<String>,
     answers: Option<Vec<AnswerTable>>,
     events: Option<Vec<Data>>,
@@ -145,22 +154,37 @@ struct StepTable {
     saved: Option<Data>,
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CallerTable {
+    tenant: Option<String>,
+    name: String,
+    role: String,
+}
+
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct AnswerTable {
     reply: Option<Data>,
     rejected: Option<Data>,
+    result: Option<Json>,
+    code: Option<String>,
     trapped: Option<String>,
 }
 
 impl AnswerTable {
     fn read(self) -> Result<Option<Answer>, String> {
-        match (self.reply, self.rejected, self.trapped) {
-            (None, None, None) => Ok(None),
-            (Some(reply), None, None) => Ok(Some(Answer::Reply(reply.bytes()?))),
-            (None, Some(rejected), None) => Ok(Some(Answer::Rejected(rejected.bytes()?))),
-            (None, None, Some(words)) => Ok(Some(Answer::Trapped(words))),
-            _ => Err("set only one of `reply`, `rejected` and `trapped`".into()),
+        let answers = [
+            self.reply.map(|reply| reply.bytes()).transpose()?.map(Answer::Reply),
+            self.rejected.map(|rejected| rejected.bytes()).transpose()?.map(Answer::Rejected),
+            self.result.map(|result| Answer::Result(result.0)),
+            self.code.map(Answer::Code),
+            self.trapped.map(Answer::Trapped),
+        ];
+        let mut answers = answers.into_iter().flatten();
+        match (answers.next(), answers.next()) {
+            (answer, None) => Ok(answer),
+            _ => Err("set only one of `reply`, `rejected`, `result`, `code` and `trapped`".into()),
         }
     }
 }
@@ -203,6 +227,9 @@ impl StepTable {
             (None, None, None, None) => {}
         }
         steps.extend(self.pass_ms.map(Step::Pass));
+        if let Some(CallerTable { tenant, name, role }) = self.caller {
+            steps.push(Step::Caller(Caller::new(tenant.as_deref(), &name, &role)));
+        }
         if let Some(line) = self.tell {
             let event = event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;
             steps.push(Step::Tell(event));
@@ -213,15 +240,16 @@ impl StepTable {
             1 => steps.remove(0),
             0 => return Err(
                 "the step has no action; set `apply`, `entry`, `query`, `pass-ms`, `tell`, `checkpoint`, \
-                 `restart`, `load`, `migrate` or `migrate-store`"
+                 `caller`, `restart`, `load`, `migrate` or `migrate-store`"
                     .into(),
             ),
             _ => return Err("the step has more than one action; split it into separate steps".into()),
         };
-        let one = AnswerTable { reply: self.reply, rejected: self.rejected, trapped: self.trapped }.read()?;
+        let Self { reply, rejected, result, code, trapped, .. } = self;
+        let one = AnswerTable { reply, rejected, result, code, trapped }.read()?;
         let answers = match (one, self.answers) {
             (Some(_), Some(_)) => {
-                return Err("`answers` cannot be combined with `reply`, `rejected` or `trapped`".into());
+                return Err("`answers` cannot be combined with another expected outcome".into());
             }
             (Some(answer), None) => Some(vec![answer]),
             (None, Some(answers)) => {

@@ -16,6 +16,7 @@ pub(crate) enum Language {
     Go,
     JavaScript,
     Python,
+    TypeScript,
 }
 
 /// Where a plugin keeps its state.
@@ -24,6 +25,24 @@ pub(crate) enum Language {
 pub(crate) enum Kind {
     Store,
     Memory,
+    /// A store machine that is written with the typed SDK.
+    Typed,
+}
+
+/// An optional interface that a plugin imports. Older nodes refuse a plugin that has one.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Import {
+    Caller,
+}
+
+impl Import {
+    /// Its name in quorate.toml, and in the contract.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Caller => "caller",
+        }
+    }
 }
 
 /// What a plugin may export beside what its kind asks.
@@ -53,6 +72,9 @@ pub(crate) struct Description {
     pub(crate) language: Language,
     /// Only of languages whose toolchain cannot tell it from the code.
     pub(crate) kind: Option<Kind>,
+    /// The optional imports, including those that [`Kind::Typed`] implies.
+    pub(crate) imports: BTreeSet<Import>,
+    /// The optional exports, including those that [`Kind::Typed`] implies.
     pub(crate) exports: BTreeSet<Export>,
     /// Whether the plugin requests retries of trapped timers.
     pub(crate) retry_timers: bool,
@@ -72,6 +94,7 @@ struct PluginTable {
     name: String,
     language: Language,
     kind: Option<Kind>,
+    imports: Option<BTreeSet<Import>>,
     exports: Option<BTreeSet<Export>>,
     #[serde(default)]
     retry_timers: bool,
@@ -90,35 +113,45 @@ pub(crate) fn read(folder: &Path) -> Result<Description, BuildError> {
 
 fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
     let File { plugin } = toml::from_str(text).map_err(|error| error.to_string())?;
-    let PluginTable { name, language, kind, exports, retry_timers } = plugin;
+    let PluginTable { name, language, kind, imports, exports, retry_timers } = plugin;
     let formed =
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     if !formed {
         return Err(format!("invalid name {name:?}: use only letters, digits, - and _"));
     }
-    match language {
-        Language::C | Language::Go if kind.is_some() || exports.is_some() => {
-            Err("in this language, the source code determines `kind` and `exports`; remove these keys".into())
+    let kind = match language {
+        Language::C | Language::Go if kind.is_some() || imports.is_some() || exports.is_some() => {
+            return Err("in this language, the source code determines `kind`, `imports` and `exports`; \
+                        remove these keys"
+                .into());
         }
-        Language::JavaScript | Language::Python if kind.is_none() => Err(
-            "missing `kind`, which selects where the plugin keeps its state; add kind = \"store\" or kind \
-                 = \"memory\""
-                .into(),
-        ),
-        _ => Ok(Description {
-            name,
-            language,
-            kind,
-            exports: exports.unwrap_or_default(),
-            retry_timers,
-            folder,
-        }),
+        Language::JavaScript | Language::Python if kind.is_none() => {
+            return Err("missing `kind`, which selects where the plugin keeps its state; add kind = \
+                        \"store\", kind = \"memory\" or kind = \"typed\""
+                .into());
+        }
+        Language::TypeScript => kind.or(Some(Kind::Typed)),
+        _ => kind,
+    };
+    let (mut imports, mut exports) = (imports.unwrap_or_default(), exports.unwrap_or_default());
+    if kind == Some(Kind::Typed) {
+        if exports.contains(&Export::Lifecycle) {
+            return Err(
+                "a typed plugin has no lifecycle callbacks; remove \"lifecycle\" from `exports`, or \
+                        use kind = \"store\""
+                    .into(),
+            );
+        }
+        imports.insert(Import::Caller);
+        exports.extend([Export::Timers, Export::Upgrade]);
     }
+    Ok(Description { name, language, kind, imports, exports, retry_timers, folder })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::World;
 
     fn parsed(text: &str) -> Result<Description, String> {
         parse(&format!("[plugin]\n{text}"), "/p".into())
@@ -134,12 +167,31 @@ mod tests {
     }
 
     #[test]
+    fn only_typed_plugins_import_the_caller_by_default() {
+        let world = |text: &str| {
+            let world = World::of(&parsed(&format!("name = 'b'\n{text}")).unwrap());
+            [world.imports, world.exports].map(|names| Vec::from_iter(names).join(" "))
+        };
+        let typed = ["caller host store", "machine timers upgrade"];
+        assert_eq!(world("language = 'typescript'"), typed);
+        assert_eq!(world("language = 'python'\nkind = 'typed'"), typed);
+        assert_eq!(world("language = 'typescript'\nkind = 'store'"), ["host store", "machine"]);
+        assert_eq!(
+            world("language = 'javascript'\nkind = 'store'\nimports = ['caller']"),
+            ["caller host store", "machine"]
+        );
+    }
+
+    #[test]
     fn what_is_wrong_is_named() {
         for (text, said) in [
             ("name = 'b'", "missing field `language`"),
             ("name = 'b'\nlanguage = 'cobol'", "unknown variant `cobol`"),
             ("name = 'b'\nlanguage = 'c'\nkind = 'store'", "remove these keys"),
             ("name = 'b'\nlanguage = 'javascript'", "add kind"),
+            ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
+            ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected `caller`"),
+            ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {

@@ -43,7 +43,7 @@ pub(crate) fn build(
     let mut built = match plugin.language {
         Language::C => c::build(&plugin, progress),
         Language::Go => go::build(&plugin, cache, progress),
-        Language::JavaScript => javascript::build(&plugin, cache, progress),
+        Language::JavaScript | Language::TypeScript => javascript::build(&plugin, cache, progress),
         Language::Python => python::build(&plugin, cache, progress),
     }?;
     if plugin.retry_timers {
@@ -61,15 +61,24 @@ pub(crate) fn compile(
     concern: fn(&str) -> String,
 ) -> Result<(), BuildError> {
     // Where a tool of ours was when it gave up helps nobody here.
-    let Err(output) = said(command.env("RUST_BACKTRACE", "0"), "") else { return Ok(()) };
+    said(command.env("RUST_BACKTRACE", "0"), "").map_err(|output| failure(&output, plugin, compiler, concern))
+}
+
+/// The error for the output of a compiler that failed. `concern` is as for [`compile`].
+pub(crate) fn failure(
+    output: &str,
+    plugin: &Description,
+    compiler: &str,
+    concern: fn(&str) -> String,
+) -> BuildError {
     let package = plugin.name.clone();
-    Err(match output.lines().find_map(|line| line.split_once(REFUSED)) {
+    match output.lines().find_map(|line| line.split_once(REFUSED)) {
         Some((_, problem)) => {
             let source = ComponentError::Unexported { problem: problem.to_owned() };
             BuildError::Component { package, source }
         }
-        None => BuildError::Compile { package, compiler: compiler.to_owned(), output: concern(&output) },
-    })
+        None => BuildError::Compile { package, compiler: compiler.to_owned(), output: concern(output) },
+    }
 }
 
 /// What a tool wrote for us.

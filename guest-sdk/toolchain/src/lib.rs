@@ -27,6 +27,7 @@ mod component;
 mod description;
 mod error;
 pub mod go;
+mod inputs;
 mod installed;
 pub mod javascript;
 mod kept;
@@ -43,6 +44,7 @@ mod world;
 pub use cache::cache_folder;
 pub use component::componentize;
 pub use error::{BuildError, ComponentError, SysrootError, ToolchainError};
+pub use inputs::{is_data_directory, source_paths};
 pub use progress::Progress;
 
 use sha2::{Digest, Sha256};

@@ -23,6 +23,8 @@ const SOURCE: &str = "machine.py";
 /// What makes a component of it, once it fits quorate.toml.
 const ENTRY: &str = include_str!("../../python/toolchain/entry.py");
 const ENTRY_MODULE: &str = "quorate_entry";
+/// Embeds what the standard library would load from files, and formats tracebacks. The entry module imports it.
+const SANDBOX: &str = include_str!("../../python/toolchain/sandbox.py");
 /// Exact versions with their checksums.
 const LOCK: &str = include_str!("../../python/toolchain/requirements.txt");
 /// The oldest version of Python 3 that the package installs on.
@@ -106,6 +108,7 @@ pub(crate) fn build(
     staged.add(".wit/plugin.wit", World::of(plugin).text().as_bytes())?;
     staged.add(".wit/deps/machine/machine.wit", CONTRACT.as_bytes())?;
     staged.add(&format!("{ENTRY_MODULE}.py"), entry(plugin).as_bytes())?;
+    staged.add("quorate_sandbox.py", SANDBOX.as_bytes())?;
     let key = staged.key(&[RECIPE, LOCK]);
     let compiler = format!("componentize-py, {}", python.version);
     let component = kept(cache, &key, progress, |progress| {
@@ -128,7 +131,11 @@ pub(crate) fn build(
 
 /// The entry module of this plugin.
 fn entry(plugin: &Description) -> String {
-    let kind = if plugin.kind == Some(Kind::Memory) { "memory" } else { "store" };
+    let kind = match plugin.kind {
+        Some(Kind::Memory) => "memory",
+        Some(Kind::Typed) => "typed",
+        Some(Kind::Store) | None => "store",
+    };
     let listed: Vec<String> = plugin.exports.iter().map(|export| format!("\"{}\"", export.name())).collect();
     format!("KIND = \"{kind}\"\nLISTED = [{}]\n{ENTRY}", listed.join(", "))
 }
@@ -136,13 +143,14 @@ fn entry(plugin: &Description) -> String {
 /// The traceback of the plugin's own error, without the calls that led to the plugin.
 fn concern(output: &str) -> String {
     const BEGIN: &str = "AssertionError: Traceback (most recent call last):\n";
+    const INTERNAL: [&str; 3] = ["/quorate/component.py\"", "/quorate/typed/", "/python/contextlib.py\""];
     let Some((_, error)) = output.split_once(BEGIN) else { return output.to_owned() };
     let error = error.split("\n\nCaused by:").next().unwrap_or(error);
     let mut ours = false;
     let lines = error.lines().filter(|line| {
         if line.starts_with("  File ") {
-            ours =
-                line.contains(&format!("/{ENTRY_MODULE}.py\"")) || line.contains("/quorate/component.py\"");
+            ours = line.contains(&format!("/{ENTRY_MODULE}.py\""))
+                || INTERNAL.iter().any(|path| line.contains(path));
         } else if !line.starts_with("    ") {
             ours = false;
         }
@@ -167,6 +175,7 @@ mod tests {
             name: "sum".into(),
             language: Language::Python,
             kind: Some(Kind::Memory),
+            imports: [].into(),
             exports: exports.iter().copied().collect(),
             retry_timers: false,
             folder: folder.path().into(),
@@ -218,6 +227,7 @@ mod tests {
             name: "eval".into(),
             language: Language::Python,
             kind: Some(Kind::Store),
+            imports: [].into(),
             exports: [Export::Timers].into(),
             retry_timers: false,
             folder: folder.path().into(),

@@ -23,14 +23,19 @@ pub(crate) struct Staged {
 impl Staged {
     /// Copies what the plugin is built from: all but hidden files and components.
     pub(crate) fn of(plugin: &Description) -> Result<Self, BuildError> {
+        let mut staged = Self::empty()?;
+        staged.copy(&plugin.folder, Path::new(""), 0)?;
+        Ok(staged)
+    }
+
+    /// Creates a directory without any of the plugin's files.
+    pub(crate) fn empty() -> Result<Self, BuildError> {
         let folder = tempfile::tempdir().map_err(|source| BuildError::Io {
             what: "create a temporary directory in",
             path: std::env::temp_dir(),
             source,
         })?;
-        let mut staged = Self { folder, digest: Sha256::new(), bytes: 0 };
-        staged.copy(&plugin.folder, Path::new(""), 0)?;
-        Ok(staged)
+        Ok(Self { folder, digest: Sha256::new(), bytes: 0 })
     }
 
     /// Where the copy is.
@@ -85,7 +90,7 @@ impl Staged {
             return Ok(());
         }
         // Links to nothing, as editors and moved folders leave them, sockets and pipes.
-        if !from.is_dir() {
+        if !from.is_dir() || crate::is_data_directory(from) {
             return Ok(());
         }
         if depth > DEPTH_MAX {
@@ -126,6 +131,7 @@ mod tests {
             name: "p".into(),
             language: Language::JavaScript,
             kind: Some(Kind::Store),
+            imports: [].into(),
             exports: BTreeSet::new(),
             retry_timers: false,
             folder: folder.to_path_buf(),

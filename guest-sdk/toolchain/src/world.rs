@@ -28,13 +28,14 @@ impl World {
     /// neither.
     pub(crate) fn of(plugin: &Description) -> Self {
         let (state, saving) = match plugin.kind {
-            Some(Kind::Store) => (Some("store"), None),
+            Some(Kind::Store | Kind::Typed) => (Some("store"), None),
             Some(Kind::Memory) => (Some("snapshot-stream"), Some("snapshot")),
             None => (None, None),
         };
+        let optional = plugin.imports.iter().map(|import| import.name());
         let more = plugin.exports.iter().map(|export| export.name());
         Self {
-            imports: ["host"].into_iter().chain(state).map(str::to_owned).collect(),
+            imports: ["host"].into_iter().chain(state).chain(optional).map(str::to_owned).collect(),
             exports: ["machine"].into_iter().chain(saving).chain(more).map(str::to_owned).collect(),
         }
     }

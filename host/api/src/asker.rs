@@ -67,6 +67,11 @@ impl Asker {
         self.caller
     }
 
+    /// The caller as plugins see it. Streams look it up for each message, because a token's role can change.
+    pub(super) fn identity(&self) -> Result<Option<quorate_types::Caller>, ApiError> {
+        Ok(self.node.rights.identity(&self.caller)?)
+    }
+
     /// The tenant of which alone it is shown anything; none: it is shown all.
     pub(super) fn only(&self) -> Option<&TenantName> {
         self.only.as_ref()

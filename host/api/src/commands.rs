@@ -28,6 +28,7 @@ impl v1::commands_server::Commands for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let command = validate::command(request.command, request.ticket, &key?)?;
             let group = asker.resolve(&request.group, deadline).await?;
+            let command = command.with_caller(asker.identity()?);
             Ok(convert::submitted(self.node.requests.submit(group, command, deadline).await?))
         })
         .await
@@ -105,8 +106,12 @@ impl v1::commands_server::Commands for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let consistency = validate::consistency(request.consistency, request.max_staleness_ms)?;
             let group = asker.resolve(&request.group, deadline).await?;
+            let caller = asker.identity()?;
             Ok(convert::queried(
-                self.node.requests.query(group, request.request, consistency, deadline).await?,
+                self.node
+                    .requests
+                    .query(group, request.request, caller.as_ref(), consistency, deadline)
+                    .await?,
             ))
         })
         .await

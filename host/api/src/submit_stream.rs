@@ -97,12 +97,16 @@ impl AtNode {
 impl Submit for AtNode {
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome> {
         // Commands are let through by what whoever opened the stream may do now.
-        if let Err(error) = self.check_group() {
-            return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
-        }
+        let caller = match self.check_group().and_then(|()| self.asker.identity()) {
+            Ok(caller) => caller,
+            Err(error) => {
+                return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
+            }
+        };
         let now = Instant::now();
         let batched = commands.into_iter().map(|Placed { place, command, timeout_ms }| {
             let deadline = now + deadline::allowed_ms(timeout_ms, &self.node.config.current());
+            let command = command.with_caller(caller.clone());
             BatchedCommand { sequence: place, command, deadline, span: None }
         });
         let refused = self.batches.submit(self.group, batched.collect());

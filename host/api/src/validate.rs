@@ -293,7 +293,7 @@ pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>, key: &str) -> Re
         return Err(invalid("ticket.answered_below", "must not exceed the command's own sequence number"));
     }
     let ticket = Ticket { session: session(id)?, sequence, answered_below };
-    Ok(Command::Apply { bytes, ticket: Some(ticket) })
+    Ok(Command::Apply { bytes, ticket: Some(ticket), caller: None })
 }
 
 /// The settings that a request changes.

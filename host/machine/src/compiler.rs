@@ -1,7 +1,8 @@
 //! Compiles components, and gives back the memory that this took.
 
-use crate::{EngineConfig, depth, execution::Rules, settings};
+use crate::{EngineConfig, depth, execution::Rules, function_cache::FunctionCache, settings};
 use quorate_types::ExecutionVersion;
+use std::{sync::Arc, thread};
 use wasmtime::{Engine, Result, component::Component};
 
 /// Compiles a component for this engine, which was made with this configuration.
@@ -12,18 +13,49 @@ use wasmtime::{Engine, Result, component::Component};
 pub(crate) fn compile(
     engine: &Engine,
     config: &EngineConfig,
+    functions: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
 ) -> Result<Component> {
-    let code = precompile(config, version, bytes);
+    let code = precompile(config, functions, version, bytes);
+    if let Some(total) = functions.map(|cache| cache.lookups()) {
+        tracing::debug!(total.hits, total.misses, "compiled with the function cache");
+    }
     // SAFETY: the bytes are those that wasmtime has just made.
     let component = code.and_then(|code| unsafe { Component::deserialize(engine, code) });
     return_free_memory();
     component
 }
 
-fn precompile(config: &EngineConfig, version: ExecutionVersion, bytes: &[u8]) -> Result<Vec<u8>> {
-    let compiler = Engine::new(&settings::config(config, version)?)?;
+/// Fills an empty function cache in the background, from a plugin whose code was loaded from disk. Otherwise the first
+/// edit after a restart would compile every function.
+pub(crate) fn warm_up(
+    config: &EngineConfig,
+    functions: &Arc<FunctionCache>,
+    version: ExecutionVersion,
+    bytes: &[u8],
+) {
+    if functions.claim_warm_up() {
+        let (config, functions, bytes) = (config.clone(), functions.clone(), bytes.to_vec());
+        // A failure only makes the next compilation slower.
+        let _ = thread::Builder::new().name("warm-up".to_owned()).spawn(move || {
+            let _ = precompile(&config, Some(&functions), version, &bytes);
+            return_free_memory();
+        });
+    }
+}
+
+pub(crate) fn precompile(
+    config: &EngineConfig,
+    functions: Option<&Arc<FunctionCache>>,
+    version: ExecutionVersion,
+    bytes: &[u8],
+) -> Result<Vec<u8>> {
+    let mut settings = settings::config(config, version)?;
+    if let Some(functions) = functions {
+        settings.enable_incremental_compilation(functions.clone())?;
+    }
+    let compiler = Engine::new(&settings)?;
     if Rules::of(version).counts_depth {
         return compiler.precompile_component(&depth::instrument(bytes)?);
     }

@@ -33,6 +33,9 @@ pub struct EngineConfig {
     pub memory_keep_resident_bytes: usize,
     /// Where compiled code is kept, if it is.
     pub code_cache: Option<CodeCacheConfig>,
+    /// Memory for compiled functions, which speeds up compiling a plugin that resembles an earlier one. `None` disables
+    /// this cache. All tenants share it, and could detect each other's code by timing.
+    pub function_cache_bytes_max: Option<usize>,
     /// Compile one plugin on several threads.
     pub parallel_compilation: bool,
     /// After how many ticks of the engine the watchdog stops a command. A watchdog's stop is a fault of the
@@ -61,6 +64,7 @@ impl Default for EngineConfig {
             table_elements_max: TABLE_ELEMENTS_MAX,
             memory_keep_resident_bytes: 512 * KIB,
             code_cache: None,
+            function_cache_bytes_max: None,
             parallel_compilation: true,
             apply_ticks_max: 600,
             query_ticks_max: 100,

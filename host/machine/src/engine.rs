@@ -2,7 +2,9 @@ use crate::{
     CheckedPlugin, CodeCacheConfig, CompiledPlugin, EngineConfig, EngineFingerprint, PluginLimits,
     PluginRefusal, WASMTIME_VERSION, check,
     code_cache::CodeCache,
-    compiler, imports,
+    compiler,
+    function_cache::FunctionCache,
+    imports,
     instance_pool::InstancePool,
     map_limit,
     memory::MemoryByTenant,
@@ -38,6 +40,7 @@ struct EngineInner {
     fingerprint: EngineFingerprint,
     instance_pool: Arc<InstancePool>,
     code_cache: Option<CodeCache>,
+    function_cache: Option<Arc<FunctionCache>>,
 }
 
 /// Why an engine cannot be made.
@@ -97,6 +100,7 @@ impl Engine {
                 slots,
                 fingerprint,
                 instance_pool: Arc::new(InstancePool::new(&config)),
+                function_cache: config.function_cache_bytes_max.map(FunctionCache::new).map(Arc::new),
                 config: Arc::new(config),
                 code_cache,
             }),
@@ -233,11 +237,14 @@ impl Engine {
         checked: &CheckedPlugin,
         execution: ExecutionVersion,
     ) -> wasmtime::Result<(Component, CodeOrigin)> {
-        let EngineInner { slots, config, code_cache, .. } = self.inner.as_ref();
+        let EngineInner { slots, config, code_cache, function_cache, .. } = self.inner.as_ref();
         let engine = &slots.of(checked.kind, execution).engine;
         let code = CodeId { plugin: checked.digest, execution };
         let cached = || code_cache.as_ref()?.load(engine, code);
         if let Some(component) = cached() {
+            if let Some(functions) = function_cache {
+                compiler::warm_up(config, functions, execution, bytes);
+            }
             return Ok((component, CodeOrigin::Cached));
         }
         let _one_at_a_time = self.compiling.lock().unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +252,7 @@ impl Engine {
         if let Some(component) = cached() {
             return Ok((component, CodeOrigin::Cached));
         }
-        let component = compiler::compile(engine, config, execution, bytes)?;
+        let component = compiler::compile(engine, config, function_cache.as_ref(), execution, bytes)?;
         if let Some(cache) = code_cache {
             cache.keep(code, &component);
         }

@@ -16,6 +16,7 @@ mod engine;
 mod execution;
 mod fingerprint;
 mod fuel;
+mod function_cache;
 mod imports;
 mod instance;
 mod instance_pool;

@@ -201,6 +201,10 @@ impl Plugin for CompiledPlugin {
         self.inner.checked.has_timers
     }
 
+    fn imports_caller(&self) -> bool {
+        self.inner.checked.imports_caller
+    }
+
     fn state_version(&self) -> u32 {
         self.inner.state_version.get().copied().unwrap_or_default()
     }

@@ -6,7 +6,7 @@ use quorate_replica::{
     Overlay,
     ports::{Event, GroupInfo, GroupLimits, HostFault, LogLevel, LogLine, TimerChanges, Trap, TrapKind},
 };
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 use std::{
     io::{Read, Write},
     sync::{Arc, atomic::AtomicU64},
@@ -64,6 +64,10 @@ pub(crate) struct State {
     pub(crate) memory: MemoryLimiter,
     pub(crate) phase: Phase,
     pub(crate) position: Position,
+    /// The caller of the call in progress.
+    pub(crate) caller: Option<Caller>,
+    /// Taken when a call begins, so that no call inherits the caller of an earlier one.
+    pub(crate) next_caller: Option<Caller>,
     pub(crate) random: Option<RandomStream>,
     pub(crate) logs: Vec<LogLine>,
     printed: Printed,
@@ -100,6 +104,8 @@ impl State {
             memory,
             phase: Phase::Start,
             position: Position::default(),
+            caller: None,
+            next_caller: None,
             random: None,
             logs: Vec::new(),
             printed: Printed::default(),
@@ -120,6 +126,7 @@ impl State {
     pub(crate) fn begin(&mut self, phase: Phase, position: Position) {
         self.phase = phase;
         self.position = position;
+        self.caller = self.next_caller.take();
         self.random = None;
         self.logs.clear();
         self.printed.clear();

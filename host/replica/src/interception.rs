@@ -8,7 +8,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use quorate_types::{ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -60,6 +60,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
         self.plugin.has_timers()
     }
 
+    fn imports_caller(&self) -> bool {
+        self.plugin.imports_caller()
+    }
+
     fn state_version(&self) -> u32 {
         self.plugin.state_version()
     }
@@ -100,6 +104,10 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
 
     fn set_limits(&mut self, limits: &GroupLimits) {
         self.instance.set_limits(limits);
+    }
+
+    fn set_caller(&mut self, caller: Option<&Caller>) {
+        self.instance.set_caller(caller);
     }
 
     fn apply(

@@ -7,7 +7,7 @@ use crate::{
     replica::MemoryPoint,
 };
 use bytes::Bytes;
-use quorate_types::{PluginDigest, Position};
+use quorate_types::{Caller, PluginDigest, Position};
 use std::sync::Arc;
 
 /// The most queries that one instance of a store machine answers: a plugin that frees nothing has more memory after
@@ -104,14 +104,29 @@ impl Observer {
 
     /// Answers a query as of `at` or, where a memory machine's observer has gone further already, later.
     pub fn query(&mut self, at: &ReadPoint, request: &Bytes) -> Result<Call, ReplicaFault> {
-        let answered = self.query_sharing(at, request);
+        self.query_as(at, request, None)
+    }
+
+    /// Like [`Observer::query`], for a caller.
+    pub fn query_as(
+        &mut self,
+        at: &ReadPoint,
+        request: &Bytes,
+        caller: Option<&Caller>,
+    ) -> Result<Call, ReplicaFault> {
+        let answered = self.query_sharing(at, request, caller);
         self.end_sharing();
         answered
     }
 
     /// Answers one of several queries that wait together: to make and drop an instance of a store machine costs more
     /// than most queries do, so it stays for the next one, until [`Observer::end_sharing`]. Each sees its own moment.
-    pub fn query_sharing(&mut self, at: &ReadPoint, request: &Bytes) -> Result<Call, ReplicaFault> {
+    pub fn query_sharing(
+        &mut self,
+        at: &ReadPoint,
+        request: &Bytes,
+        caller: Option<&Caller>,
+    ) -> Result<Call, ReplicaFault> {
         let start = &at.start;
         // Observers on other cores count the references to the same.
         if !Arc::ptr_eq(&self.start, start) {
@@ -122,10 +137,10 @@ impl Observer {
             return Ok(trapped);
         }
         let call = if at.memory.is_none() {
-            self.ask_shared(at, request)?
+            self.ask_shared(at, request, caller)?
         } else {
             self.run(at, |instance, position| {
-                let call = ask(instance, position, at, request)?;
+                let call = ask(instance, position, at, request, caller)?;
                 let trapped = matches!(call.outcome, Outcome::Trapped(_));
                 Ok((call, trapped))
             })?
@@ -134,7 +149,12 @@ impl Observer {
     }
 
     /// Asks a store machine, if possible on the instance that has answered the query before this one.
-    fn ask_shared(&mut self, at: &ReadPoint, request: &Bytes) -> Result<Call, ReplicaFault> {
+    fn ask_shared(
+        &mut self,
+        at: &ReadPoint,
+        request: &Bytes,
+        caller: Option<&Caller>,
+    ) -> Result<Call, ReplicaFault> {
         loop {
             // One that is of no more use goes first: there may be no room for another beside it.
             let kept = self.shared.take().filter(|shared| shared.may_answer(at));
@@ -143,7 +163,7 @@ impl Observer {
                 Some(shared) => shared,
                 None => SharedInstance::start(&at.start)?,
             };
-            let call = ask(shared.instance.as_mut(), at.applied.position(), at, request)?;
+            let call = ask(shared.instance.as_mut(), at.applied.position(), at, request, caller)?;
             match &call.outcome {
                 // No answer may depend on what the queries before it did to the instance.
                 Outcome::Trapped(trap) if trap.kind.depends_on_history() && !was_fresh => {}
@@ -262,7 +282,9 @@ fn ask(
     position: Position,
     at: &ReadPoint,
     request: &Bytes,
+    caller: Option<&Caller>,
 ) -> Result<Call, ReplicaFault> {
+    instance.set_caller(caller);
     let call = instance.query(position, request, at.view.clone());
     call.map_err(ReplicaFault::while_doing("answering a query"))
 }

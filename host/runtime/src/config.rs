@@ -26,6 +26,8 @@ const MIB: u64 = 1024 * 1024;
 
 /// How many election timeouts a node that starts waits for the catalog before it serves the groups it knows.
 const CATALOG_ELECTIONS_MAX: u32 = 4;
+/// How often a development node deletes unused plugins.
+const DEVELOPMENT_REMOVAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Whether a row of `node_config!` has this flag.
 macro_rules! has_flag {
@@ -90,6 +92,9 @@ macro_rules! node_config {
             pub release: &'static str,
             /// Whether an upgrade of Quorate is finalized without an operator, as in `quorate dev`.
             pub finalizes_upgrades: bool,
+            /// Whether this is a single node that gets a new plugin version on every save. It then caches compiled
+            /// functions, and deletes unused plugins within minutes instead of hours.
+            pub develops_plugin: bool,
             /// The keys that are set to `"auto"`. Their fields hold the defaults until the node starts.
             pub auto: BTreeSet<&'static str>,
             /// Whether `plugin_instances_max` was set explicitly. If not, it is lowered to fit the address space.
@@ -140,6 +145,7 @@ macro_rules! node_config {
                     traces_begun_per_million: 0,
                     release: env!("CARGO_PKG_VERSION"),
                     finalizes_upgrades: false,
+                    develops_plugin: false,
                     auto: BTreeSet::new(),
                     plugin_instances_fixed: false,
                     $($($field: <$type as Setting>::of($default),)+)+
@@ -262,11 +268,15 @@ impl NodeConfig {
 
     /// How the node decides.
     pub(super) fn control(&self) -> ControlPolicy {
+        let default = ControlPolicy::default();
+        let removal_interval =
+            if self.develops_plugin { DEVELOPMENT_REMOVAL_INTERVAL } else { default.removal_interval };
         ControlPolicy {
+            removal_interval,
             catalog_patience: self.election_timeout * CATALOG_ELECTIONS_MAX,
             rebuild_replicas: self.rebuild_replicas,
             finalizes_upgrades: self.finalizes_upgrades,
-            ..ControlPolicy::default()
+            ..default
         }
     }
 }

@@ -35,8 +35,10 @@ impl Level {
     pub const BACKUPS: Self = Self(11);
     /// Groups can retain events, consumers and idempotency keys.
     pub const RETENTION: Self = Self(12);
+    /// Commands carry their caller, and plugins can import `caller`.
+    pub const CALLERS: Self = Self(13);
     /// What this version reads.
-    pub const READ: Self = Self::RETENTION;
+    pub const READ: Self = Self::CALLERS;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

@@ -6,6 +6,7 @@
 mod attestation;
 mod backoff;
 mod byte_order_mark;
+mod caller;
 mod cluster;
 mod consumer;
 mod cursor;
@@ -33,6 +34,7 @@ mod usage;
 pub use attestation::Attestation;
 pub use backoff::Backoff;
 pub use byte_order_mark::{BYTE_ORDER_MARK, is_marked_as_utf_16};
+pub use caller::Caller;
 pub use cluster::{ClusterId, ClusterIdError, ClusterIdentity};
 pub use consumer::{ConsumerName, ConsumerNameError};
 pub use cursor::{Cursor, CursorError};

@@ -4,9 +4,9 @@ use crate::keys;
 use crate::record::{Clock, line, read};
 use change_index::Entry;
 use nacos_rules::config::{
-    About, Answer, By, CONTENT_BYTES_MAX, Change, ConfigName, Head, Past, Refusal, Refused,
+    About, Answer, Author, By, CONTENT_BYTES_MAX, Change, ConfigName, Head, Past, Refusal, Refused,
 };
-use quorate_guest::{Context, Store};
+use quorate_guest::{Caller, Context, Store};
 
 /// The one timer: for the history that is old first.
 const TIMER: u64 = 0;
@@ -115,7 +115,8 @@ impl<'call> Configs<'call> {
 
     fn remember(&mut self, change: Change, by: By, head: Head, content: &[u8]) {
         let id = self.next_id();
-        self.add_to_history(&Past { id, change, at_ms: self.context.time_ms(), by, head }, content);
+        let author = self.context.caller().map(|Caller { tenant, name, role }| Author { tenant, name, role });
+        self.add_to_history(&Past { id, change, at_ms: self.context.time_ms(), by, author, head }, content);
     }
 }
 

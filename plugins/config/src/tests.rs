@@ -1,4 +1,6 @@
 use crate::{Config, history};
+use nacos_rules::config::{History, Past};
+use quorate_guest::Caller;
 use quorate_guest::testing::StoreHarness;
 use serde_json::{Value, json};
 
@@ -171,4 +173,21 @@ fn whoever_missed_an_event_can_ask_what_changed() {
         "it has left no trace"
     );
     assert_eq!(changes(&mut config, 4), json!({ "revision": 4, "names": [] }));
+}
+
+#[test]
+fn the_history_records_the_verified_author_beside_the_claimed_user() {
+    let mut config = Harness::new();
+    publish(&mut config, "a");
+    config.set_caller(Some(Caller { tenant: Some("shop".into()), name: "ada".into(), role: "write".into() }));
+    publish_as(&mut config, &json!({ "by": { "user": "bob" } }), "b");
+    apply(&mut config, &json!({ "remove": { "config": { "data_id": "app" } } }));
+    let (history, _) = query(&mut config, &json!({ "past": { "config": { "data_id": "app" }, "limit": 9 } }));
+    let ada = json!({ "tenant": "shop", "name": "ada", "role": "write" });
+    assert_eq!(
+        [0, 1, 2].map(|entry| history["entries"][entry].get("author")),
+        [Some(&ada), Some(&ada), None]
+    );
+    let history: History = serde_json::from_value(history).unwrap();
+    assert_eq!(history.entries.iter().map(Past::user).collect::<Vec<_>>(), ["ada", "bob", ""]);
 }

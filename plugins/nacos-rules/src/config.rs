@@ -80,6 +80,18 @@ pub struct By {
     pub ip: String,
 }
 
+/// The token that made a change. Unlike [`By`], it is verified by the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Author {
+    /// The token's tenant. Absent for a token of the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// The token's name.
+    pub name: String,
+    /// The token's role at the time.
+    pub role: String,
+}
+
 /// A command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -304,11 +316,22 @@ pub struct Past {
     pub change: Change,
     /// When it was done: milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Who did it.
+    /// Who did it, according to the client.
     #[serde(default)]
     pub by: By,
+    /// The verified caller. Absent without a token, and in entries from earlier plugin versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<Author>,
     /// What was published by that, if it was new; otherwise what was there before.
     pub head: Head,
+}
+
+impl Past {
+    /// The user that the client named, or else the name of the author's token. Empty if there is neither.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        self.author.as_ref().filter(|_| self.by.user.is_empty()).map_or(&self.by.user, |author| &author.name)
+    }
 }
 
 /// What was done to a configuration.

@@ -1,9 +1,9 @@
 //! Commands as entries of the log hold them.
 
-use super::{ConsumerCommand, EntryError, KeyedCommand};
+use super::{ConsumerCommand, EntryError, KeyedCommand, callers::CALLER_FRAME_BYTES_MAX};
 use crate::log::v1 as wire;
 use bytes::Bytes;
-use quorate_types::{IdempotencyKey, Level, SessionId};
+use quorate_types::{Caller, IdempotencyKey, Level, SessionId};
 
 /// What a client has a group do, by way of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub enum Command {
         bytes: Bytes,
         /// A command with a ticket is applied once, however often it is in the log.
         ticket: Option<Ticket>,
+        /// The token that submitted the command.
+        caller: Option<Caller>,
     },
     /// Bytes for the group's machine, with an idempotency key. Boxed to keep all other commands small.
     ApplyKeyed(Box<KeyedCommand>),
@@ -61,13 +63,46 @@ impl Command {
     /// A command for the machine that is applied as often as it is in the log.
     #[must_use]
     pub fn new(bytes: impl Into<Bytes>) -> Self {
-        Self::Apply { bytes: bytes.into(), ticket: None }
+        Self::Apply { bytes: bytes.into(), ticket: None, caller: None }
     }
 
     /// A command for the machine that is applied once while the group retains `key`.
     #[must_use]
     pub fn keyed(bytes: impl Into<Bytes>, key: IdempotencyKey) -> Self {
-        Self::ApplyKeyed(Box::new(KeyedCommand { bytes: bytes.into(), key, routing_key: Bytes::new() }))
+        Self::ApplyKeyed(Box::new(KeyedCommand {
+            bytes: bytes.into(),
+            key,
+            routing_key: Bytes::new(),
+            caller: None,
+        }))
+    }
+
+    /// The token that submitted the command, if the leader recorded one.
+    #[must_use]
+    pub fn caller(&self) -> Option<&Caller> {
+        match self {
+            Self::Apply { caller, .. } => caller.as_ref(),
+            Self::ApplyKeyed(keyed) => keyed.caller.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Replaces the caller. Operations on sessions and consumers never reach the plugin, and have none.
+    ///
+    /// A caller must not enter the log before [`Level::CALLERS`].
+    pub fn set_caller(&mut self, new: Option<Caller>) {
+        match self {
+            Self::Apply { caller, .. } => *caller = new,
+            Self::ApplyKeyed(keyed) => keyed.caller = new,
+            _ => {}
+        }
+    }
+
+    /// The command after [`set_caller`](Self::set_caller).
+    #[must_use]
+    pub fn with_caller(mut self, caller: Option<Caller>) -> Self {
+        self.set_caller(caller);
+        self
     }
 
     /// The level that the cluster must have reached before this kind of command is proposed.
@@ -76,14 +111,16 @@ impl Command {
         if matches!(self, Self::ApplyKeyed(_) | Self::Consumer(_)) { Level::RETENTION } else { Level::FIRST }
     }
 
-    /// The size of all variable-length fields, in bytes: the payload, keys and names.
+    /// The size of all variable-length fields, in bytes: the payload, keys and names. A caller counts in full,
+    /// although commands of one entry may share it.
     #[must_use]
     pub fn stored_size(&self) -> usize {
-        match self {
+        let own = match self {
             Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len() + keyed.routing_key.len(),
             Self::Consumer(consumer) => consumer.name.as_str().len(),
             _ => self.size(),
-        }
+        };
+        own + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 
     /// The bytes for the machine; none if the command manages a session or a consumer.
@@ -145,8 +182,8 @@ impl From<&Command> for wire::SessionCommand {
     fn from(command: &Command) -> Self {
         use wire::session_command::What;
         let what = match command {
-            Command::Apply { bytes, ticket: None } => What::Plain(bytes.clone()),
-            Command::Apply { bytes, ticket: Some(Ticket { session, sequence, answered_below }) } => {
+            Command::Apply { bytes, ticket: None, .. } => What::Plain(bytes.clone()),
+            Command::Apply { bytes, ticket: Some(Ticket { session, sequence, answered_below }), .. } => {
                 What::Once(wire::CommandOnce {
                     session: Some((*session).into()),
                     sequence: *sequence,
@@ -183,7 +220,7 @@ impl TryFrom<wire::SessionCommand> for Command {
             What::Consumer(consumer) => Self::Consumer(consumer.try_into()?),
             What::Once(wire::CommandOnce { session: id, sequence, answered_below, command: bytes }) => {
                 let ticket = Ticket { session: session(id)?, sequence, answered_below };
-                Self::Apply { bytes, ticket: Some(ticket) }
+                Self::Apply { bytes, ticket: Some(ticket), caller: None }
             }
             What::Open(wire::OpenSession { timeout_ms, scope }) => Self::OpenSession { timeout_ms, scope },
             What::Keep(wire::KeepSession { session: id, answered_below }) => {

@@ -1,6 +1,6 @@
 //! The bytes of an entry: its format, its kind, and a protobuf message of that kind.
 
-use super::{Command, EntryBody, EntryError, command::SESSION_FRAME_BYTES_MAX};
+use super::{Command, EntryBody, EntryError, callers, command::SESSION_FRAME_BYTES_MAX};
 use crate::log::v1 as wire;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::{Message, encoding::decode_varint};
@@ -23,7 +23,7 @@ const KIND_SESSION_COMMANDS: u8 = 11;
 const HEADER_BYTES: usize = 2;
 /// Field 1, a varint.
 const TIME_TAG: u8 = 1 << 3;
-/// What protobuf adds to a command: a tag and a length of at most five bytes.
+/// What protobuf adds to a command: a tag, a length of at most four bytes, and a byte if only others have a caller.
 const COMMAND_FRAME_BYTES_MAX: usize = 6;
 /// What an entry of commands holds besides them: the header, and the time with its tag.
 const COMMANDS_FRAME_BYTES_MAX: usize = HEADER_BYTES + 11;
@@ -35,12 +35,14 @@ impl EntryBody {
         match self {
             Self::Empty => Bytes::new(),
             Self::Commands { time_ms, commands } if commands.iter().any(Command::has_session) => {
+                let callers = callers::encode(commands);
                 let commands = commands.iter().map(Into::into).collect();
-                framed(KIND_SESSION_COMMANDS, &wire::SessionCommands { time_ms: *time_ms, commands })
+                framed(KIND_SESSION_COMMANDS, &wire::SessionCommands { time_ms: *time_ms, commands, callers })
             }
             Self::Commands { time_ms, commands } => {
+                let callers = callers::encode(commands);
                 let commands = commands.iter().filter_map(Command::bytes).cloned().collect();
-                framed(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands })
+                framed(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers })
             }
             Self::Checkpoint { time_ms } => framed(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms }),
             Self::BackgroundCheckpoint { time_ms } => {
@@ -75,19 +77,20 @@ impl EntryBody {
         let message = data.slice(HEADER_BYTES..);
         match kind {
             KIND_COMMANDS => {
-                let wire::Commands { time_ms, commands } = read(message)?;
+                let wire::Commands { time_ms, commands, callers } = read(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
-                Ok(Self::commands(time_ms, commands))
+                let commands = commands.into_iter().map(Command::new).collect();
+                Ok(Self::Commands { time_ms, commands: callers::decode(commands, callers)? })
             }
             KIND_SESSION_COMMANDS => {
-                let wire::SessionCommands { time_ms, commands } = read(message)?;
+                let wire::SessionCommands { time_ms, commands, callers } = read(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
                 let commands = commands.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
-                Ok(Self::Commands { time_ms, commands })
+                Ok(Self::Commands { time_ms, commands: callers::decode(commands, callers)? })
             }
             KIND_CHECKPOINT => {
                 let wire::Checkpoint { time_ms } = read(message)?;

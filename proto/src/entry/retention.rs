@@ -3,7 +3,7 @@
 use super::{EntryError, command::damaged};
 use crate::log::v1::{self as wire, consumer_command::Change};
 use bytes::Bytes;
-use quorate_types::{ConsumerName, Cursor, IdempotencyKey};
+use quorate_types::{Caller, ConsumerName, Cursor, IdempotencyKey};
 
 /// A command for the plugin that is applied once while the group retains its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub struct KeyedCommand {
     pub key: IdempotencyKey,
     /// The part of the state that the key's record is stored under. Empty for the whole group.
     pub routing_key: Bytes,
+    /// The token that submitted the command.
+    pub caller: Option<Caller>,
 }
 
 /// A change of one consumer. The plugin is not called.
@@ -40,7 +42,7 @@ pub enum ConsumerChange {
 }
 
 impl From<&KeyedCommand> for wire::KeyedCommand {
-    fn from(KeyedCommand { bytes, key, routing_key }: &KeyedCommand) -> Self {
+    fn from(KeyedCommand { bytes, key, routing_key, .. }: &KeyedCommand) -> Self {
         Self { key: key.to_string(), routing_key: routing_key.clone(), command: bytes.clone() }
     }
 }
@@ -50,7 +52,7 @@ impl TryFrom<wire::KeyedCommand> for KeyedCommand {
 
     fn try_from(message: wire::KeyedCommand) -> Result<Self, EntryError> {
         let key = message.key.parse().map_err(|_| damaged("invalid idempotency key"))?;
-        Ok(Self { bytes: message.command, key, routing_key: message.routing_key })
+        Ok(Self { bytes: message.command, key, routing_key: message.routing_key, caller: None })
     }
 }
 

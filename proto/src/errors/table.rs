@@ -142,6 +142,11 @@ errors! {
         cause: "the node or the group is slow or busy, or the timeout is too short",
         remedy: "try again, or increase the timeout (`--timeout`)",
     }
+    /// A typed plugin's description cannot be read.
+    DESCRIPTION_INVALID {
+        cause: "the description is malformed, exceeds a limit, or has a format from a later release",
+        remedy: "fix the definition that the message names, or use a later release of `quorate`",
+    }
     /// The requested events are no longer retained.
     EVENTS_GONE {
         code: FAILED_PRECONDITION,
@@ -233,7 +238,8 @@ errors! {
     /// The idempotency key was already used for a different command.
     IDEMPOTENCY_KEY_REUSED {
         code: INVALID_ARGUMENT,
-        cause: "a retry must contain exactly the bytes of the first attempt",
+        cause: "a retry must contain exactly the bytes of the first attempt, and have the same caller if the \
+            plugin imports `caller`",
         remedy: "use a new key for each new command",
     }
     /// A node refused the state of a restore or fork. No existing group was changed.
@@ -462,6 +468,11 @@ errors! {
         cause: "this plugin version was never uploaded, or was removed",
         remedy: "list the plugins with `quorate plugin list`, or upload it with `quorate plugin upload`",
     }
+    /// The command needs a typed plugin.
+    PLUGIN_NOT_TYPED {
+        cause: "the plugin did not answer the query `$describe` with a description",
+        remedy: "use `quorate submit` and `quorate query`, or create a typed plugin with `quorate plugin new --typed`",
+    }
     /// The file is not valid WebAssembly.
     PLUGIN_NOT_WASM {
         code: INVALID_ARGUMENT,
@@ -571,7 +582,7 @@ errors! {
     /// The sequence number was already used for a different command in this session.
     SEQUENCE_REUSED {
         code: INVALID_ARGUMENT,
-        cause: "two parts of a program share a session, or the sequence counter was reset",
+        cause: "two callers or two parts of a program share a session, or the sequence counter was reset",
         remedy: "use a unique sequence number for each command, and a separate session for each part of the \
             program",
     }
@@ -703,8 +714,8 @@ errors! {
         remedy: "check the address (`--server` or `QUORATE_SERVER`) and that the node is running; `quorate dev` \
             starts a local node",
     }
-    /// Upgrade verification found that the new version gives different results from the current one, or cannot
-    /// migrate the state.
+    /// Upgrade verification found that the new version gives different results from the current one, has breaking
+    /// changes, or cannot migrate the state.
     UPGRADE_DIFFERS {
         cause: "the new version was tested on a copy of the group, and the report lists the first differences",
         remedy: "fix the plugin and upload it as a new version, or pass --accept-differences",

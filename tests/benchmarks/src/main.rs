@@ -1,5 +1,5 @@
 //! What is measured: `cargo xtask bench load | clients | failover | density | growth | snapshot | backup | threads |
-//! metrics | protection | floor | nacos | neighbour | shares` and `cargo xtask endurance` on real processes, `machine`
+//! metrics | protection | floor | nacos | neighbour | shares | dev` and `cargo xtask endurance` on real processes, `machine`
 //! within this one. `cargo xtask dashboard` draws instead.
 //!
 //! Every figure is a ratio to another of the same run, or stands beside one: absolute times are those of a
@@ -9,6 +9,7 @@ mod backup;
 mod clients;
 mod dashboard;
 mod density;
+mod dev;
 mod endurance;
 mod failover;
 mod figures;
@@ -49,6 +50,8 @@ enum Command {
     Failover(failover::Arguments),
     /// Measure the resource usage of many idle groups
     Density(density::Arguments),
+    /// Measure the time from a save to the first answer of the new code in `quorate dev`
+    Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
     Growth(growth::Arguments),
     /// Register instances as Nacos clients do, and measure the push latency to subscribers
@@ -93,6 +96,7 @@ async fn main() -> ExitCode {
         Command::Clients(arguments) => clients::run(&arguments).await,
         Command::Failover(arguments) => failover::run(&arguments).await,
         Command::Density(arguments) => density::run(&arguments).await,
+        Command::Dev(arguments) => dev::run(&arguments).await,
         Command::Nacos(arguments) => nacos::run(&arguments).await,
         Command::Neighbour(arguments) => neighbour::run(&arguments).await,
         Command::NeighbourProgram(arguments) => neighbour::program::run(&arguments),

@@ -1,7 +1,7 @@
 //! A component from the bodies of its functions.
 
 use crate::{
-    parts::{HOST, HOST_FUNCTIONS, LIBC, PRELUDE, STORE, STREAM},
+    parts::{CALLER, HOST, HOST_FUNCTIONS, LIBC, PRELUDE, STORE, STREAM, WITH_CALLER},
     wat,
 };
 
@@ -11,6 +11,7 @@ pub struct Guest {
     store: bool,
     snapshot: bool,
     lifecycle: bool,
+    caller: bool,
     apply: String,
     query: String,
     save: String,
@@ -30,6 +31,7 @@ impl Guest {
             store,
             snapshot: !store,
             lifecycle: false,
+            caller: false,
             apply: "(call $ok (local.get $ptr) (local.get $len))".into(),
             query: "(call $ok (local.get $ptr) (local.get $len))".into(),
             save: "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))".into(),
@@ -51,6 +53,13 @@ impl Guest {
     /// A memory machine that answers a command or query with itself, and saves nothing.
     pub fn memory() -> Self {
         Self::new(false)
+    }
+
+    /// Imports `caller`, and answers commands and queries with `tenant/name/role`, `name/role` or nothing. Other
+    /// bodies can call `$with_caller`, which replies with that text if its parameter is 0, and rejects with it if 1.
+    pub fn caller(self) -> Self {
+        const REPLY: &str = "(call $with_caller (i32.const 0))";
+        Self { caller: true, ..self }.apply(REPLY).query(REPLY)
     }
 
     /// The body of apply: parameters `$index $ordinal $time $ptr $len`, result the address of the answer.
@@ -144,6 +153,12 @@ impl Guest {
                 r#"(import "stream" "write" (func $write (param i32 i32)))
                 (import "stream" "read" (func $read (param i32 i32))){prelude}"#
             );
+        }
+        if self.caller {
+            imports += CALLER;
+            lowered += &lower("caller", &["get"]);
+            with += &self::with("caller", &["get"]);
+            prelude = format!(r#"(import "caller" "get" (func $caller (param i32))){prelude}{WITH_CALLER}"#);
         }
         let libc = LIBC.replace("PAGES", &self.pages.to_string());
         let Self { apply, query, save, load, module, top, .. } = self;

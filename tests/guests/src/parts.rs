@@ -57,6 +57,30 @@ pub(crate) const STORE: &str = r#"
             (param "reverse" bool) (result (list $pair))))))
 "#;
 
+pub(crate) const CALLER: &str = r#"
+    (import "quorate:machine/caller@0.1.0" (instance $caller
+        (type $identity' (record (field "tenant" (option string)) (field "name" string) (field "role" string)))
+        (export "identity" (type $identity (eq $identity')))
+        (export "get" (func (result (option $identity))))))
+"#;
+
+/// Defines `$with_caller`, which uses the addresses from 480 to 1024.
+pub(crate) const WITH_CALLER: &str = r#"
+    (func $append (param $end i32) (param $string i32) (result i32)
+        (memory.copy (local.get $end) (i32.load (local.get $string)) (i32.load offset=4 (local.get $string)))
+        (local.set $end (i32.add (local.get $end) (i32.load offset=4 (local.get $string))))
+        (i32.store8 (local.get $end) (i32.const 47))
+        (i32.add (local.get $end) (i32.const 1)))
+    (func $with_caller (param $tag i32) (result i32) (local $end i32)
+        (call $caller (i32.const 480))
+        (if (i32.eqz (i32.load8_u (i32.const 480)))
+            (then (return (call $answer (local.get $tag) (i32.const 0) (i32.const 0)))))
+        (local.set $end (i32.const 512))
+        (if (i32.load8_u (i32.const 484)) (then (local.set $end (call $append (local.get $end) (i32.const 488)))))
+        (local.set $end (call $append (call $append (local.get $end) (i32.const 496)) (i32.const 504)))
+        (call $answer (local.get $tag) (i32.const 512) (i32.sub (local.get $end) (i32.const 513))))
+"#;
+
 pub(crate) const STREAM: &str = r#"
     (import "quorate:machine/snapshot-stream@0.1.0" (instance $stream
         (export "write" (func (param "chunk" (list u8))))

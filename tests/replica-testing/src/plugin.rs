@@ -8,7 +8,7 @@ use quorate_replica::{
         LifecycleEvent, LogLevel, LogLine, Outcome, Plugin, StoreView, TimerChanges, Trap, TrapKind,
     },
 };
-use quorate_types::{ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     collections::BTreeMap,
     io::{Read, Write},
@@ -29,7 +29,7 @@ use std::{
 /// digit says: 1 rejects, 2 traps, 3 sets itself again in 100 ms, 4 cancels the next number, 5 burns more
 /// than it has, all others nothing more. Queries: `get NAME`, `sum`, `burn FUEL`, `trap`, `take BYTES`. A
 /// replica that becomes leader proposes `add leaders TERM`. Everything else is rejected. Saving, loading and
-/// migrating are logged.
+/// migrating are logged. `$caller` stands for the caller's name, if there is one.
 #[derive(Clone, Copy, Debug)]
 pub struct NativePlugin {
     kind: MachineKind,
@@ -81,6 +81,10 @@ impl Plugin for NativePlugin {
         true
     }
 
+    fn imports_caller(&self) -> bool {
+        true
+    }
+
     fn state_version(&self) -> u32 {
         self.state_version
     }
@@ -96,6 +100,7 @@ impl Plugin for NativePlugin {
             numbers: BTreeMap::new(),
             heap: Heap::default(),
             logs: Vec::new(),
+            caller: None,
             is_dead: false,
         }))
     }
@@ -129,6 +134,8 @@ struct NativeInstance {
     heap: Heap,
     /// What the last call logged that gives no lines back.
     logs: Vec<LogLine>,
+    /// The caller of the next command or query.
+    caller: Option<Caller>,
     is_dead: bool,
 }
 
@@ -346,6 +353,14 @@ impl NativeInstance {
         Ok(())
     }
 
+    /// Replaces `$caller` in the input. The caller also affects fuel, so a replay that loses it diverges.
+    fn read_caller(&mut self, input: &Bytes) -> Bytes {
+        let Some(caller) = self.caller.take() else { return input.clone() };
+        self.heap.touch(caller.name().as_bytes());
+        str::from_utf8(input)
+            .map_or_else(|_| input.clone(), |text| text.replace("$caller", caller.name()).into())
+    }
+
     /// Logs this in a call that gives no lines back.
     fn log(&mut self, message: &str) {
         self.logs = vec![LogLine { level: LogLevel::Info, message: message.to_owned() }];
@@ -373,6 +388,10 @@ impl Instance for NativeInstance {
         self.limits = limits.clone();
     }
 
+    fn set_caller(&mut self, caller: Option<&Caller>) {
+        self.caller = caller.cloned();
+    }
+
     fn apply(
         &mut self,
         position: Position,
@@ -380,6 +399,7 @@ impl Instance for NativeInstance {
         mut store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.enter()?;
+        let command_bytes = &self.read_caller(command_bytes);
         let mut running =
             Running::new(&mut self.heap, &self.limits, self.limits.fuel_per_command, command_bytes);
         let mut numbers = match self.kind {
@@ -419,6 +439,7 @@ impl Instance for NativeInstance {
     ) -> Result<Call, HostFault> {
         self.enter()?;
         let numbers = self.all_numbers(store.as_ref())?;
+        let request = &self.read_caller(request);
         let mut running = Running::new(&mut self.heap, &self.limits, self.limits.fuel_per_query, request);
         let ended = query(&mut running, &numbers, &words(request));
         let call = running.end(ended)?;

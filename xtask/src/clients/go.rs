@@ -1,11 +1,11 @@
-//! The Go client library.
+//! The Go client library, and the native checks of the typed Go SDK, which use the same tools.
 
 use super::{
     Client, Language, Server,
     availability::{download, require},
     workspace::{self, Workspace},
 };
-use crate::cargo::run;
+use crate::{cargo::run, place};
 use anyhow::{Context, Result, ensure};
 use std::{
     env,
@@ -22,6 +22,9 @@ pub(super) const LANGUAGE: Language =
 const VERSION_MIN: (u32, u32) = (1, 26);
 /// The package of the generated code.
 const GENERATED: &str = "quoratev1";
+/// The typed SDK's probe, which also contains the SDK's tests.
+const PROBE: &str = "tests/typed/go";
+const SDK: &str = "guest-sdk/go";
 const PROTOS: [&str; 5] = ["commands", "consumers", "groups", "plugins", "quorate"];
 
 /// A command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
@@ -48,20 +51,37 @@ fn ready() -> Result<()> {
 
 fn check(workspace: &Workspace) -> Result<()> {
     let source = workspace.copy_sources()?;
-    let format = program("gofmt", &source).args(["-s", "-d", "."]).output().context("cannot start gofmt")?;
+    let directories = ["clients/go", SDK, PROBE];
+    let format = program("gofmt", place::checkout())
+        .args(["-s", "-d"])
+        .args(directories)
+        .output()
+        .context("cannot start gofmt")?;
     ensure!(
         format.status.success() && format.stdout.is_empty(),
-        "run `gofmt -s -w clients/go`:\n{}",
+        "run `gofmt -s -w {}`:\n{}",
+        directories.join(" "),
         String::from_utf8_lossy(&[format.stdout, format.stderr].concat())
     );
     download(&mut go(&source, &["mod", "download"]))?;
     let tools = build_tools(workspace)?;
     workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED))?;
-    for module in [source.join("tools"), source] {
-        run(&mut go(&module, &["vet", "./..."]))?;
-        run(program(tools.join("staticcheck"), &module).arg("./..."))?;
-    }
-    Ok(())
+    let lint = |module: &Path, packages: &[&str]| {
+        run(go(module, &["vet"]).args(packages))?;
+        run(program(tools.join("staticcheck"), module).args(packages))
+    };
+    let [probe, template] = typed_plugins(workspace)?;
+    // Parts of the SDK's other packages are unused outside WebAssembly.
+    lint(&probe, &[".", "quorate/caller", "quorate/internal/...", "quorate/typed/..."])?;
+    [source.join("tools"), source, template].iter().try_for_each(|module| lint(module, &["./..."]))
+}
+
+/// Returns the modules of the probe and of a project that is made from the typed template.
+fn typed_plugins(workspace: &Workspace) -> Result<[PathBuf; 2]> {
+    let (sdk, project) = (place::checkout().join(SDK), workspace.cache.join("template"));
+    workspace::mirror(&sdk.join("template/typed"), &project)?;
+    workspace::mirror(&sdk.join("quorate"), &project.join("quorate"))?;
+    Ok([place::checkout().join(PROBE), project])
 }
 
 /// Builds the tools that `tools/go.mod` pins, and returns their directory.
@@ -110,7 +130,11 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
-    // Go's test cache does not notice a new server binary.
-    let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off", "quorate/client/..."];
-    run(server.provide(&mut go(&workspace.cache.join("application"), &arguments)))
+    // Go's test cache does not notice a new server binary or new vectors.
+    let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off"];
+    for module in typed_plugins(workspace)? {
+        run(&mut go(&module, &arguments))?;
+    }
+    let mut tests = go(&workspace.cache.join("application"), &arguments);
+    run(server.provide(tests.arg("quorate/client/...")))
 }

@@ -57,6 +57,9 @@ pub(crate) struct Server {
     pub(crate) plugins: PathBuf,
 }
 
+/// The codec vectors that every typed SDK and generated client must pass.
+const VECTORS: &str = "tests/typed/vectors.json";
+
 impl Server {
     /// Builds whatever the environment does not provide.
     fn find_or_build() -> Result<Self> {
@@ -82,7 +85,10 @@ impl Server {
     }
 
     pub(crate) fn provide<'a>(&self, command: &'a mut Command) -> &'a mut Command {
-        command.env("QUORATE_BINARY", &self.binary).env("QUORATE_PLUGINS", &self.plugins)
+        command
+            .env("QUORATE_BINARY", &self.binary)
+            .env("QUORATE_PLUGINS", &self.plugins)
+            .env("QUORATE_VECTORS", place::checkout().join(VECTORS))
     }
 }
 

@@ -1,11 +1,14 @@
-//! The Python client: ruff, mypy, and pytest against the installed wheel.
+//! The Python client: ruff, mypy, and pytest against the installed wheel. The guest SDK shares these tools.
 
 use super::{
     Client, Language, Server,
     availability::{download, require, unavailable},
     workspace::{self, Workspace},
 };
-use crate::cargo::{run, succeeds};
+use crate::{
+    cargo::{run, succeeds},
+    place,
+};
 use anyhow::{Context, Result};
 use std::{
     fs,
@@ -20,6 +23,18 @@ pub(super) const LANGUAGE: Language =
 const TOOLS: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const INSTALLED: &str = "test";
+/// The annotated parts of the guest SDK, relative to its directory.
+const SDK_SOURCES: [&str; 8] = [
+    "quorate/typed",
+    "quorate/__init__.pyi",
+    "quorate/memory.pyi",
+    "quorate/store.pyi",
+    "toolchain/sandbox.py",
+    "tests",
+    "../../tests/typed/python/library.py",
+    "../../tests/typed/python/machine.py",
+];
+const SDK_TEMPLATE: &str = "template/typed";
 
 fn ready() -> Result<()> {
     require("Python", Command::new("python3").arg("--version"), (3, 11))?;
@@ -34,7 +49,32 @@ fn check(workspace: &Workspace) -> Result<()> {
     run(python(&tools, &workspace.source).args(["tools/generate.py", "--check"]))?;
     run(python(&tools, &copy).args(["-m", "ruff", "format", "--check"]))?;
     run(python(&tools, &copy).args(["-m", "ruff", "check"]))?;
-    run(python(&tools, &copy).args(["-m", "mypy"]))
+    run(python(&tools, &copy).args(["-m", "mypy"]))?;
+    check_sdk(workspace, &tools)
+}
+
+fn check_sdk(workspace: &Workspace, tools: &Path) -> Result<()> {
+    for task in [&["format", "--check"][..], &["check"]] {
+        run(sdk_tool(tools, "ruff")
+            .args(task)
+            .args(["--no-cache", "--config=pyproject.toml", SDK_TEMPLATE])
+            .args(SDK_SOURCES))?;
+    }
+    // Separate runs, because the probe and the template each have a module `machine`.
+    for sources in [&SDK_SOURCES[..], &[SDK_TEMPLATE]] {
+        run(sdk_tool(tools, "mypy")
+            .args(["--strict", "--cache-dir"])
+            .arg(workspace.cache.join("sdk-mypy"))
+            .args(sources))?;
+    }
+    Ok(())
+}
+
+/// Runs a tool in the guest SDK's directory, without writing bytecode to the checkout.
+fn sdk_tool(interpreter: &Path, module: &str) -> Command {
+    let mut command = python(interpreter, &place::checkout().join("guest-sdk/python"));
+    command.args(["-B", "-m", module]);
+    command
 }
 
 fn generate(workspace: &Workspace) -> Result<()> {
@@ -69,6 +109,7 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     let (installed, copy) = (environment(workspace, INSTALLED)?, workspace.copy_sources()?);
+    run(sdk_tool(&installed, "pytest").args(["--quiet", "-p", "no:cacheprovider"]))?;
     run(server.provide(python(&installed, &copy).args(["-m", "pytest", "--quiet"])))
 }
 

@@ -1,5 +1,7 @@
 //! The TypeScript client: an npm package, tested in Node.js and in Chromium.
 
+mod sdk;
+
 use super::{
     Client, Language, Server,
     availability::{download, require},
@@ -7,7 +9,7 @@ use super::{
 };
 use crate::{
     cargo::{self, say},
-    setup,
+    place, setup,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -57,7 +59,8 @@ fn build(workspace: &Workspace) -> Result<PathBuf> {
 
 fn check(workspace: &Workspace) -> Result<()> {
     let source = build(workspace)?;
-    workspace.if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))
+    workspace.if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
+    sdk::check(workspace)
 }
 
 fn install(workspace: &Workspace) -> Result<Vec<Client>> {
@@ -91,9 +94,12 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
+    sdk::test(workspace)?;
     let mut tests = Command::new("node");
     tests.current_dir(workspace.cache.join(APPLICATION));
-    tests.args(["--test", "--test-reporter=spec", "test/node.test.js", "test/browser.test.js"]);
+    tests.args(["--test", "--test-reporter=spec"]);
+    tests.args(["node", "browser", "typed", "tutorial"].map(|name| format!("test/{name}.test.js")));
+    tests.env("QUORATE_CHECKOUT", place::checkout());
     match chromium() {
         Ok(path) => {
             tests.env(CHROMIUM, path);

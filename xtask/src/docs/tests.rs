@@ -4,11 +4,15 @@ use anyhow::Result;
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// The summary itself, stubs at the former paths of pages, and the templates of `quorate plugin new`.
-const NOT_IN_THE_MANUAL: [&str; 6] = [
+const NOT_IN_THE_MANUAL: [&str; 10] = [
     "docs/SUMMARY.md",
     "docs/book",
     "docs/decisions",
     "docs/errors",
+    "guest-sdk/go/template",
+    "guest-sdk/js/template",
+    "guest-sdk/python/template",
+    "guest-sdk/rust-typed/template",
     "guest-sdk/rust/template",
     "guest-sdk/template",
 ];

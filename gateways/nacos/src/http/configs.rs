@@ -73,7 +73,7 @@ fn remembered(past: &Past, content: &str) -> Value {
         "md5": past.head.md5,
         "content": content,
         "srcIp": past.by.ip,
-        "srcUser": past.by.user,
+        "srcUser": past.user(),
         "opType": change,
         "createdTime": past.head.created_ms,
         "lastModifiedTime": past.at_ms,

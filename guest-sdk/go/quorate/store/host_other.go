@@ -2,11 +2,20 @@
 
 package store
 
-// A store is there only in a component; what a machine has besides can be tested anywhere.
-const nowhere = "the store is available only in a component; run the plugin with `quorate plugin test`"
+import (
+	"bytes"
 
-func get([]byte) ([]byte, bool)                { panic(nowhere) }
-func put([]byte, []byte)                       { panic(nowhere) }
-func remove([]byte)                            { panic(nowhere) }
-func removeRange([]byte, []byte)               { panic(nowhere) }
-func scan([]byte, []byte, uint32, bool) []Pair { panic(nowhere) }
+	"quorate/internal/native"
+)
+
+func get(key []byte) ([]byte, bool) { return native.Current().Get(key) }
+func put(key, value []byte)         { native.Current().Put(key, value) }
+func remove(key []byte)             { removeRange(key, append(bytes.Clone(key), 0)) }
+func removeRange(start, end []byte) { native.Current().DeleteRange(start, end) }
+
+func scan(start, end []byte, limit uint32, reverse bool) (pairs []Pair) {
+	for _, pair := range native.Current().Scan(start, end, int(limit), reverse) {
+		pairs = append(pairs, Pair{pair[0], pair[1]})
+	}
+	return pairs
+}

@@ -43,6 +43,12 @@ func (View) Has(key []byte) bool {
 	return found
 }
 
+// Scan returns up to limit pairs from start (inclusive) to end (exclusive, or unbounded if nil), in one host call.
+// It returns fewer if they would exceed 1 MiB, but at least one unless the range is empty.
+func (View) Scan(start, end []byte, limit uint32, reverse bool) []Pair {
+	return scan(start, end, limit, reverse)
+}
+
 // pagePairs are asked of the host at a time.
 const pagePairs = 100
 
@@ -77,12 +83,28 @@ func pairs(start, end []byte, reverse bool) iter.Seq[Pair] {
 			last := page[len(page)-1].Key
 			if reverse {
 				end = last
+			} else if next := successor(last); next != nil {
+				start = next
 			} else {
-				// The first key behind another is that key and a zero byte.
-				start = append(bytes.Clone(last), 0)
+				return
 			}
 		}
 	}
+}
+
+// maxKeyBytes is the default of a group's key_bytes_max, which also limits the bounds of a scan.
+const maxKeyBytes = 4 << 10
+
+// successor returns where a scan continues after key, or nil if no key can follow.
+func successor(key []byte) []byte {
+	if len(key) >= maxKeyBytes {
+		// A longer bound may exceed the group's limit, unless a longer key exists.
+		end := endOf(key)
+		if last := scan(key, end, 1, true); len(last) == 0 || len(last[0].Key) == len(key) {
+			return end
+		}
+	}
+	return append(bytes.Clone(key), 0)
 }
 
 // endOf is behind the last key with a prefix; nil when that is the last of all.

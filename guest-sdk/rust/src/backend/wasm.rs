@@ -1,9 +1,14 @@
+use crate::bindings::caller::quorate::machine::caller;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
-use crate::{Group, Level, Pair};
+use crate::{Caller, Group, Level, Pair};
 
 pub(crate) fn group() -> Group {
     let group = host::group();
     Group { id: group.id, name: group.name }
+}
+
+pub(crate) fn caller() -> Option<Caller> {
+    caller::get().map(|caller::Identity { tenant, name, role }| Caller { tenant, name, role })
 }
 
 pub(crate) fn random() -> u64 {

@@ -1,5 +1,6 @@
 //! Generated from the contract by `tests/bindings.rs`.
 
+pub mod caller;
 pub mod imports;
 pub mod lifecycle;
 pub mod machine;

@@ -1,7 +1,7 @@
 //! What both harnesses have in common.
 
-use super::host::MemoryHost;
-use crate::Position;
+use super::host::{MemoryHost, Phase, lend};
+use crate::{Caller, Position};
 
 /// The time of the first command: some day in 2024, so that a machine that takes 0 for "never" is not helped.
 const FIRST_TIME_MS: u64 = 1_720_000_000_000;
@@ -10,6 +10,8 @@ const FIRST_TIME_MS: u64 = 1_720_000_000_000;
 pub(super) struct Harness {
     pub(super) host: MemoryHost,
     pub(super) leads: bool,
+    /// The caller of subsequent commands and queries.
+    pub(super) caller: Option<Caller>,
 }
 
 impl Harness {
@@ -17,7 +19,7 @@ impl Harness {
         let mut host = MemoryHost::default();
         // The first entry of a group is never a client's.
         host.position = Position { index: 1, ordinal: 0, time_ms: FIRST_TIME_MS };
-        Self { host, leads: false }
+        Self { host, leads: false, caller: None }
     }
 
     /// The timer that fires next, if one is due, in the order of a group.
@@ -56,12 +58,21 @@ impl Harness {
         mut apply: impl FnMut(&mut Self, Command) -> Outcome,
     ) -> Vec<Outcome> {
         self.next_entry();
+        self.host.caller = self.caller.clone();
         let mut outcomes = Vec::new();
         for command in commands {
             outcomes.push(apply(self, command));
             self.host.position.ordinal += 1;
         }
+        self.host.caller = None;
         outcomes
+    }
+
+    pub(super) fn query<Outcome>(&mut self, query: impl FnOnce() -> Outcome) -> Outcome {
+        self.host.caller = self.caller.clone();
+        let outcome = lend(&mut self.host, Phase::Query, query);
+        self.host.caller = None;
+        outcome
     }
 }
 
@@ -78,6 +89,11 @@ macro_rules! common_methods {
         pub fn in_group(mut self, id: u64, name: &str) -> Self {
             self.harness.host.group = Group { id, name: name.to_owned() };
             self
+        }
+
+        /// Sets the caller of subsequent commands and queries. Initially, there is none.
+        pub fn set_caller(&mut self, caller: Option<$crate::Caller>) {
+            self.harness.caller = caller;
         }
 
         /// Advances the log time for subsequent commands.
@@ -115,10 +131,13 @@ macro_rules! common_methods {
             &self.harness.host.proposals
         }
 
-        /// Applies the pending proposals, each in its own log entry.
+        /// Applies the pending proposals, each in its own log entry and without a caller.
         pub fn apply_proposals(&mut self) -> Vec<Outcome> {
             let proposals = std::mem::take(&mut self.harness.host.proposals);
-            proposals.into_iter().map(|command| self.apply(command)).collect()
+            let caller = self.harness.caller.take();
+            let outcomes = proposals.into_iter().map(|command| self.apply(command)).collect();
+            self.harness.caller = caller;
+            outcomes
         }
     };
 }

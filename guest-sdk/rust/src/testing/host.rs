@@ -1,6 +1,6 @@
 //! The in-memory host: what a harness lends to the machine while it runs it.
 
-use crate::{Group, Level, Pair, Position};
+use crate::{Caller, Group, Level, Pair, Position};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::mem;
@@ -53,6 +53,8 @@ pub(crate) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryHost {
     pub(crate) group: Group,
+    /// The caller of the command or query in progress.
+    pub(crate) caller: Option<Caller>,
     pub(crate) phase: Phase,
     pub(crate) position: Position,
     pub(crate) pairs: Pairs,
@@ -70,6 +72,7 @@ impl Default for MemoryHost {
     fn default() -> Self {
         Self {
             group: Group { id: 1, name: "test/group".into() },
+            caller: None,
             phase: Phase::default(),
             position: Position::default(),
             pairs: Pairs::new(),
@@ -113,6 +116,10 @@ fn with<Answer>(act: impl FnOnce(&mut MemoryHost) -> Answer) -> Answer {
 
 pub(crate) fn group() -> Group {
     with(|host| host.group.clone())
+}
+
+pub(crate) fn caller() -> Option<Caller> {
+    with(|host| host.caller.clone())
 }
 
 /// SplitMix64.

@@ -98,9 +98,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
         let machine = &self.machine;
-        lend(&mut self.harness.host, Phase::Query, || {
-            Outcome::of(|| machine.query(&Host::new(), request.as_ref()))
-        })
+        self.harness.query(|| Outcome::of(|| machine.query(&Host::new(), request.as_ref())))
     }
 
     /// Saves the state and returns the snapshot.

@@ -70,7 +70,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
 
     /// Runs a query and returns its outcome.
     pub fn query(&mut self, request: impl AsRef<[u8]>) -> Outcome {
-        lend(&mut self.harness.host, Phase::Query, || {
+        self.harness.query(|| {
             Outcome::of(|| Machine::default().query(&Host::new(), &StoreView::new(), request.as_ref()))
         })
     }

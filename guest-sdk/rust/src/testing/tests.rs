@@ -1,5 +1,6 @@
 //! The harnesses, by machines made to misbehave.
 
+mod caller;
 mod timers;
 
 use super::*;

@@ -29,6 +29,16 @@ fn a_step_says_what_happens_and_what_must_come_of_it() {
 }
 
 #[test]
+fn typed_requests_and_results_are_written_in_toml() {
+    let (found, expected) =
+        step("{ apply = { method = 'plan', args = { at = 2026-01-02T03:04:05Z } }, result = [1] }").unwrap();
+    assert_eq!(found, Step::Apply(vec![r#"{"method":"plan","args":{"at":"2026-01-02T03:04:05Z"}}"#.into()]));
+    assert_eq!(expected.answers, Some(vec![Answer::Result(serde_json::json!([1]))]));
+    assert!(step("{ apply = { method = 'plan', arg = {} } }").is_err());
+    assert!(step("{ apply = { method = 'plan' }, result = 1, code = 'A' }").is_err());
+}
+
+#[test]
 fn what_makes_no_sense_is_refused_with_its_place() {
     for (text, said) in [
         ("{ }", "has no action"),

@@ -63,9 +63,10 @@ pub(crate) fn build(
         problem: format!("failed to parse cargo's metadata ({error})"),
     })?;
     let sources = Sources::of(&metadata, &manifest.path, &target)?;
-    if !sources.stale().is_empty() {
+    let stale = sources.take_stale();
+    if !stale.is_empty() {
         let mut command = cargo(&["clean", "--release", "--target", TARGET]);
-        for package in sources.stale() {
+        for package in stale {
             command.args(["--package", package]);
         }
         let cleaned = command.output().map_err(broken)?;
@@ -96,10 +97,11 @@ pub(crate) fn build(
         }
     })
     .map_err(broken)?;
+    let recorded = sources.record();
     if !outcome.success {
         return Err(failed(outcome.output));
     }
-    sources.built()?;
+    recorded?;
     module.ok_or(BuildError::NoModule { package: manifest.package.clone(), output: outcome.output })
 }
 

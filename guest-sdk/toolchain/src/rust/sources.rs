@@ -1,34 +1,40 @@
-//! Whether the packages of a plugin that lie in folders of this machine are still what was built last.
+//! Finds changes in a plugin's local packages that cargo would miss.
 //!
-//! Cargo goes by times, which a copy or an archive brings along from elsewhere: what is older than the last
-//! build it takes for built.
+//! Cargo compares modification times, so it ignores a changed file that a copy or an archive dated before the last
+//! build. Only packages with such a file are cleaned, which keeps the build after an ordinary edit short.
 
 use super::dependencies::needed;
 use crate::error::BuildError;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
-/// Where the digest of what was built last stands, in cargo's target folder.
+/// The file in cargo's target directory that lists the digests of the last build's sources, one per line.
 const RECORD: &str = "sources.sha256";
-/// Deeper folders are not looked into.
+/// Deeper directories are ignored.
 const DEPTH_MAX: usize = 32;
 
-/// The sources, as they are now.
+/// The current sources.
 pub(super) struct Sources {
     record: PathBuf,
+    /// The files of each package, by its ID.
+    packages: Vec<(String, Vec<SourceFile>)>,
+}
+
+struct SourceFile {
+    /// Covers the path and the contents.
     digest: String,
-    packages: Vec<String>,
+    modified: SystemTime,
 }
 
 impl Sources {
-    /// Those of the package with this manifest, and of what it needs that has no source but a folder, by what
-    /// cargo says.
+    /// Reads the package with this manifest and its path dependencies.
     pub(super) fn of(metadata: &Value, manifest: &Path, target: &Path) -> Result<Self, BuildError> {
         let needed = needed(metadata, manifest);
-        let mut digest = Sha256::new();
         let mut packages = Vec::new();
         for package in metadata["packages"].as_array().into_iter().flatten() {
             let (Some(id), Some(manifest)) = (package["id"].as_str(), package["manifest_path"].as_str())
@@ -38,51 +44,56 @@ impl Sources {
             if !package["source"].is_null() || !needed.contains(id) {
                 continue;
             }
-            packages.push(id.to_owned());
             let manifest = Path::new(manifest);
             let folder = manifest.parent().unwrap_or(manifest);
+            let mut files = Vec::new();
             for path in [manifest.to_path_buf(), folder.join("build.rs"), folder.join("src")] {
-                note(&mut digest, folder, &path, 0).map_err(|source| BuildError::Io {
+                collect(&mut files, &path, 0).map_err(|source| BuildError::Io {
                     what: "read",
                     path,
                     source,
                 })?;
             }
+            packages.push((id.to_owned(), files));
         }
-        let digest = digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-        Ok(Self { record: target.join(RECORD), digest, packages })
+        Ok(Self { record: target.join(RECORD), packages })
     }
 
-    /// The packages that cargo must not take for built, because something about them is not what was built
-    /// last.
-    pub(super) fn stale(&self) -> &[String] {
-        match fs::read_to_string(&self.record) {
-            Ok(last) if last == self.digest => &[],
-            _ => &self.packages,
-        }
+    /// Returns the packages to clean before the build. Removes the record, so that all are cleaned after an
+    /// interrupted build.
+    pub(super) fn take_stale(&self) -> Vec<&str> {
+        let built = fs::metadata(&self.record).and_then(|record| record.modified()).ok();
+        let record = fs::read_to_string(&self.record).unwrap_or_default();
+        fs::remove_file(&self.record).ok();
+        let known: BTreeSet<&str> = record.lines().collect();
+        let is_missed = |file: &SourceFile| {
+            !known.contains(file.digest.as_str()) && built.is_none_or(|built| file.modified <= built)
+        };
+        let stale = self.packages.iter().filter(|(_, files)| files.iter().any(is_missed));
+        stale.map(|(id, _)| id.as_str()).collect()
     }
 
-    /// They are built.
-    pub(super) fn built(&self) -> Result<(), BuildError> {
-        crate::cache::write_whole(&self.record, self.digest.as_bytes())
+    /// Records that cargo has run on these sources, successfully or not.
+    pub(super) fn record(&self) -> Result<(), BuildError> {
+        let files = self.packages.iter().flat_map(|(_, files)| files);
+        let lines: Vec<&str> = files.map(|file| file.digest.as_str()).collect();
+        crate::cache::write_whole(&self.record, lines.join("\n").as_bytes())
     }
 }
 
-/// A file, or all in a folder that is not hidden; what is not there is nothing.
-fn note(digest: &mut Sha256, root: &Path, path: &Path, depth: usize) -> io::Result<()> {
+/// Adds the file at `path`, or all files below it that are not hidden.
+fn collect(files: &mut Vec<SourceFile>, path: &Path, depth: usize) -> io::Result<()> {
     if path.is_file() {
-        let name = path.strip_prefix(root).unwrap_or(path).as_os_str().as_encoded_bytes();
-        for part in [name, &fs::read(path)?] {
-            digest.update(part.len().to_le_bytes());
-            digest.update(part);
-        }
+        let name = path.as_os_str().as_encoded_bytes();
+        let digest = Sha256::digest([name, b"\0", &fs::read(path)?].concat());
+        let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        files.push(SourceFile { digest, modified: fs::metadata(path)?.modified()? });
     } else if path.is_dir() && depth < DEPTH_MAX {
-        let mut names = fs::read_dir(path)?
-            .map(|entry| entry.map(|entry| entry.file_name()))
-            .collect::<io::Result<Vec<_>>>()?;
-        names.sort();
-        for name in names.iter().filter(|name| !name.as_encoded_bytes().starts_with(b".")) {
-            note(digest, root, &path.join(name), depth + 1)?;
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+                collect(files, &entry.path(), depth + 1)?;
+            }
         }
     }
     Ok(())
@@ -92,21 +103,24 @@ fn note(digest: &mut Sha256, root: &Path, path: &Path, depth: usize) -> io::Resu
 mod tests {
     use super::*;
     use serde_json::json;
+    use std::time::Duration;
 
     #[test]
-    fn sources_are_told_by_what_they_say() {
+    fn only_packages_with_backdated_changes_are_stale() {
         let (folder, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let source = folder.path().join("src/deep/lib.rs");
         fs::create_dir_all(source.parent().unwrap()).unwrap();
         let manifest = folder.path().join("Cargo.toml");
         fs::write(&manifest, "[package]").unwrap();
         fs::write(&source, "1").unwrap();
+        let other = target.path().join("Cargo.toml");
+        fs::write(&other, "[package]").unwrap();
         let metadata = json!({
             "packages": [
                 { "id": "mine", "manifest_path": manifest, "source": null },
-                { "id": "sdk", "manifest_path": "/sdk/Cargo.toml", "source": null },
-                { "id": "theirs", "manifest_path": "/registry/theirs/Cargo.toml", "source": "registry" },
-                { "id": "beside", "manifest_path": "/beside/Cargo.toml", "source": null },
+                { "id": "sdk", "manifest_path": other, "source": null },
+                { "id": "theirs", "manifest_path": other, "source": "registry" },
+                { "id": "beside", "manifest_path": other, "source": null },
             ],
             "resolve": { "nodes": [
                 { "id": "mine", "dependencies": ["theirs"] },
@@ -114,16 +128,24 @@ mod tests {
             ] },
         });
         let now = || Sources::of(&metadata, &manifest, target.path()).unwrap();
-        assert_eq!(now().stale(), ["mine", "sdk"], "nothing is known of an earlier build");
-        now().built().unwrap();
-        assert!(now().stale().is_empty());
-        let written = fs::metadata(&source).unwrap().modified().unwrap();
-        fs::write(&source, "2").unwrap();
-        fs::File::options().append(true).open(&source).unwrap().set_modified(written).unwrap();
-        assert_eq!(now().stale(), ["mine", "sdk"], "whenever it was written");
-        now().built().unwrap();
-        assert!(now().stale().is_empty());
+        let build = || {
+            let stale = now().take_stale().join(" ");
+            now().record().unwrap();
+            stale
+        };
+        let edit = |text, time| {
+            fs::write(&source, text).unwrap();
+            fs::File::options().append(true).open(&source).unwrap().set_modified(time).unwrap();
+        };
+        assert_eq!(build(), "mine sdk", "there is no record");
+        assert_eq!(build(), "");
+        edit("2", SystemTime::UNIX_EPOCH);
+        assert_eq!(build(), "mine");
         fs::rename(&source, source.with_file_name("other.rs")).unwrap();
-        assert_eq!(now().stale(), ["mine", "sdk"]);
+        assert_eq!(build(), "mine");
+        edit("3", SystemTime::now() + Duration::from_secs(1));
+        assert_eq!(build(), "", "cargo detects this edit");
+        now().take_stale();
+        assert_eq!(build(), "mine sdk", "the last build was interrupted");
     }
 }

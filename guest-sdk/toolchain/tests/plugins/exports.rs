@@ -26,11 +26,12 @@ pub(crate) fn built(
     let folder = tempfile::tempdir().unwrap();
     let plugin = folder.path().join("plugin");
     fs::create_dir(&plugin).unwrap();
-    let sdk = if language == "javascript" { "js" } else { language };
+    let sdk = if matches!(language, "javascript" | "typescript") { "js" } else { language };
     let sdk = repository().join("guest-sdk").join(sdk).join("quorate").canonicalize().unwrap();
     symlink(sdk, plugin.join("quorate")).unwrap();
     let description = format!("[plugin]\nname = 'tried'\nlanguage = '{language}'\n{more}");
     for (name, text) in files.iter().chain(&[("quorate.toml", description.as_str())]) {
+        fs::create_dir_all(plugin.join(name).parent().unwrap()).unwrap();
         fs::write(plugin.join(name), text).unwrap();
     }
     let out = folder.path().join("tried.wasm");

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, and what helps them")]
 
+mod bundling;
 mod determinism;
 mod exports;
 mod failures;

@@ -85,6 +85,8 @@ func main() {}
 fn what_javascript_lets_pass_traps_and_says_why() {
     let source = r#"
 import { ordered, storeMachine } from "./quorate/store.js";
+import legacy from "legacy";
+import { get as caller } from "quorate:machine/caller@0.1.0";
 
 async function write(store) { store.put("a", "1"); throw new Error("too late"); }
 const helpers = {
@@ -96,7 +98,13 @@ const helpers = {
 const curried = async ([first]) => async (second) => ({ first, second });
 const early = await curried([1]).then((inner) => inner(2));
 
+class Host {}
+console.log("top-level output is discarded");
+
 const commands = {
+  legacy: () => `${legacy.host("https://example.com:443/")} ${Host.name}`,
+  caller,
+  topic: (context) => context.emit(1, ""),
   unawaited: (context, store) => void write(store),
   waiting: (context, store) => void helpers.wait(store),
   parameters: () => void helpers.finish(),
@@ -137,6 +145,15 @@ steps = [
 ]
 
 [[case]]
+name = "bundling"
+steps = [
+    { apply = "legacy", reply = "example.com Host" },
+    { apply = "unawaited", trapped = "at write (machine.js:6)" },
+    { apply = "caller", trapped = 'add imports = ["caller"] to quorate.toml' },
+    { apply = "topic", trapped = "topic must be a well-formed string" },
+]
+
+[[case]]
 name = "promises"
 steps = [
     { apply = "unawaited", trapped = "unhandled promise rejection: Error: too late" },
@@ -152,5 +169,7 @@ steps = [
 ]
 "#;
     let more = "kind = 'store'\nexports = ['upgrade']";
-    follows(built("javascript", javascript::ready, more, &[("machine.js", source)]), script);
+    let legacy = "try { require('fs'); } catch {}\nexports.host = (url) => new URL(url).host;";
+    let files = [("machine.js", source), ("node_modules/legacy/index.js", legacy)];
+    follows(built("javascript", javascript::ready, more, &files), script);
 }

@@ -187,13 +187,17 @@ impl BatchStream {
     }
 
     fn submit(&mut self, group: u32, mut commands: Vec<BatchedCommand>) {
-        let name = match self.group(group, Act::Submit) {
-            Ok(name) => name,
+        let allowed = self.group(group, Act::Submit).and_then(|name| Ok((name, self.asker.identity()?)));
+        let (name, caller) = match allowed {
+            Ok(allowed) => allowed,
             Err(error) => {
                 self.answers.extend(commands.iter().map(|command| failed(command.sequence, &error)));
                 return;
             }
         };
+        for batched in &mut commands {
+            batched.command.set_caller(caller.clone());
+        }
         // By its name every time: the group may have been deleted, and another created.
         let known = self.node.groups.known(&name);
         let alone = commands
@@ -233,6 +237,7 @@ impl BatchStream {
             validate::consistency(first.consistency, first.max_staleness_ms).and_then(|consistency| {
                 Ok(Queries {
                     group: self.group(first.group, Act::Query)?,
+                    caller: self.asker.identity()?,
                     consistency,
                     deadline: Deadline::after(self.allowed(first.timeout_ms)),
                     sequences: alike.iter().map(|query| query.sequence).collect(),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_catalog::Allowed;
 use quorate_proto::v1;
 use quorate_runtime::{Consistency, Deadline, NodeHandle, RequestError};
-use quorate_types::GroupName;
+use quorate_types::{Caller, GroupName};
 
 /// More are asked side by side, so that several threads can answer them.
 pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
@@ -16,6 +16,7 @@ pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
 /// Queries that are asked together; at least one.
 pub(super) struct Queries {
     pub(super) group: Allowed<GroupName>,
+    pub(super) caller: Option<Caller>,
     pub(super) consistency: Consistency,
     pub(super) deadline: Deadline,
     /// What the client calls each of the requests.
@@ -40,7 +41,11 @@ impl Queries {
     /// Has the first of them answered, and as many behind it as take no more than a moment.
     pub(super) async fn ask(mut self, node: NodeHandle) -> Answered {
         let answered = match node.groups.resolve(&self.group, self.deadline).await {
-            Ok(group) => node.requests.queries(group, &self.requests, self.consistency, self.deadline).await,
+            Ok(group) => {
+                node.requests
+                    .queries(group, &self.requests, self.caller.as_ref(), self.consistency, self.deadline)
+                    .await
+            }
             Err(error) => Err(error),
         };
         let sequences = self.sequences.iter().copied();
@@ -66,6 +71,6 @@ impl Queries {
 
     fn split_off(&mut self, place: usize) -> Self {
         let (sequences, requests) = (self.sequences.split_off(place), self.requests.split_off(place));
-        Self { group: self.group.clone(), sequences, requests, ..*self }
+        Self { group: self.group.clone(), caller: self.caller.clone(), sequences, requests, ..*self }
     }
 }

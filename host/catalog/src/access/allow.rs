@@ -119,6 +119,8 @@ pub enum Denied {
     Paused { name: GroupName },
 }
 
+const REVOKED: Denied = Denied::TokenInvalid { why: "it was revoked" };
+
 impl CatalogState {
     /// Whether a caller may do this to something now.
     pub fn allow<T: Named>(&self, caller: &Caller, act: Act, on: T, at: &At) -> Result<Allowed<T>, Denied> {
@@ -152,14 +154,21 @@ impl CatalogState {
             Who::Anyone if self.security(at).step == SecurityStep::Required => Err(Denied::TokenMissing),
             Who::Anyone => Ok(None),
             Who::Token(id) => {
-                let gone = Denied::TokenInvalid { why: "it was revoked" };
-                let token = self.access().token(id).ok_or(gone)?;
+                let token = self.access().token(id).ok_or(REVOKED)?;
                 if token.expires_ms.is_some_and(|expires_ms| expires_ms <= at.time_ms) {
                     return Err(Denied::TokenInvalid { why: "it has expired" });
                 }
                 Ok(Some(&token.grant))
             }
         }
+    }
+
+    /// The caller as plugins see it; `None` without a token. A revoked token is an error, and never anonymous.
+    pub fn identity(&self, caller: &Caller) -> Result<Option<quorate_types::Caller>, Denied> {
+        let Who::Token(id) = caller.who else { return Ok(None) };
+        let token = self.access().token(id).ok_or(REVOKED)?;
+        let tenant = token.grant.tenant().map(TenantName::as_str);
+        Ok(Some(quorate_types::Caller::new(tenant, &token.name, token.grant.role_name())))
     }
 
     /// Whether a caller may have a group run this plugin: one of its own tenant, or of one that shares them.

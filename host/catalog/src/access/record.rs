@@ -40,7 +40,28 @@ pub enum Grant {
     Admin,
 }
 
+impl TenantRole {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Publish => "publish",
+            Self::Admin => "admin",
+        }
+    }
+}
+
 impl Grant {
+    /// The name of the role, without the tenant.
+    pub(super) fn role_name(&self) -> &'static str {
+        match self {
+            Self::Tenant { role, .. } => role.name(),
+            Self::Operator => "operator",
+            Self::Backup { .. } => "backup",
+            Self::Admin => "admin",
+        }
+    }
+
     /// The tenant outside of which it may do nothing.
     #[must_use]
     pub fn tenant(&self) -> Option<&TenantName> {
@@ -54,12 +75,7 @@ impl Grant {
 
 impl fmt::Display for TenantRole {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::Publish => "publish",
-            Self::Admin => "admin",
-        })
+        formatter.write_str(self.name())
     }
 }
 

@@ -29,7 +29,7 @@ fn packed(effects: &[Effect]) -> Vec<usize> {
 fn propose_once(request: u64, bytes: usize) -> Input {
     let session = SessionId { term: 2, number: 1 };
     let ticket = Ticket { session, sequence: request, answered_below: 0 };
-    let command = Command::Apply { bytes: vec![7; bytes].into(), ticket: Some(ticket) };
+    let command = Command::Apply { bytes: vec![7; bytes].into(), ticket: Some(ticket), caller: None };
     Input::command(GROUP, RequestId(request), command)
 }
 

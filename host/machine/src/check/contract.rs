@@ -76,6 +76,11 @@ pub(crate) const HOST: Interface = Interface {
     ],
 };
 
+pub(crate) const CALLER: Interface = Interface {
+    name: "caller",
+    functions: &[("get", "func() -> option<record { tenant: option<string>, name: string, role: string }>")],
+};
+
 pub(crate) const STORE: Interface = Interface {
     name: "store",
     functions: &[
@@ -96,7 +101,7 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 };
 
 /// What the host offers.
-pub(crate) const IMPORTS: &[Interface] = &[HOST, STORE, SNAPSHOT_STREAM];
+pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, STORE, SNAPSHOT_STREAM];
 
 /// What a plugin may export; other exports mean nothing to the host.
 pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE];

@@ -13,7 +13,9 @@ mod type_text;
 mod tests;
 
 pub use composition::newest_execution_version;
-pub(crate) use contract::{HOST, LIFECYCLE, MACHINE, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE};
+pub(crate) use contract::{
+    CALLER, HOST, LIFECYCLE, MACHINE, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE,
+};
 pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
 pub use timer_retries::requests_timer_retries;
@@ -41,6 +43,8 @@ pub struct CheckedPlugin {
     pub has_timers: bool,
     /// Whether it takes over states of other versions.
     pub has_upgrade: bool,
+    /// Whether it imports `caller`.
+    pub imports_caller: bool,
     /// The newest execution version that can run it.
     pub newest_execution: ExecutionVersion,
 }
@@ -66,6 +70,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         has_lifecycle: plugin.exports.contains(&LIFECYCLE.full_name()),
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
+        imports_caller: plugin.imports.contains(&CALLER.full_name()),
         newest_execution: newest_execution_version(bytes),
     })
 }

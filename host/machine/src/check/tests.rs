@@ -389,6 +389,7 @@ fn the_contract_is_that_of_the_wit_file() {
             let line = line.expect(name).trim().trim_end_matches(';');
             let named = function
                 .replace("record { id: u64, name: string }", "group-info")
+                .replace("record { tenant: option<string>, name: string, role: string }", "identity")
                 .replace("enum { trace, debug, info, warn, error }", "level")
                 .replace("record { key: list<u8>, value: list<u8> }", "pair");
             assert_eq!(line, format!("{name}: {named}"));

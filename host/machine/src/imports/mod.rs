@@ -1,5 +1,6 @@
 //! The functions of the host that plugins import.
 
+mod caller;
 mod host;
 mod snapshot_stream;
 mod store;
@@ -17,6 +18,7 @@ use wasmtime::{
 pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     let mut linker = Linker::new(engine);
     host::add(&mut linker)?;
+    caller::add(&mut linker)?;
     store::add(&mut linker)?;
     snapshot_stream::add(&mut linker)?;
     Ok(linker)

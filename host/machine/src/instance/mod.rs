@@ -20,7 +20,7 @@ use quorate_replica::{
         Outcome, StoreView, Trap, TrapKind,
     },
 };
-use quorate_types::{ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     mem,
@@ -298,6 +298,10 @@ fn check_limits(plugin: &Inner, limits: &GroupLimits) -> Result<(), HostFault> {
 }
 
 impl Instance for WasmInstance {
+    fn set_caller(&mut self, caller: Option<&Caller>) {
+        self.store.data_mut().next_caller = caller.filter(|_| self.plugin.checked.imports_caller).cloned();
+    }
+
     fn apply(
         &mut self,
         position: Position,

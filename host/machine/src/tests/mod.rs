@@ -1,6 +1,7 @@
 //! Plugins written by hand in the text format of WebAssembly, each a few instructions that do what a test is
 //! about.
 
+mod caller;
 mod code_cache;
 mod engine;
 mod execution;

@@ -31,6 +31,10 @@ impl Plugin for PreviousVersion {
         self.0.has_timers()
     }
 
+    fn imports_caller(&self) -> bool {
+        self.0.imports_caller()
+    }
+
     fn state_version(&self) -> u32 {
         self.0.state_version().checked_sub(1).unwrap_or(1)
     }

@@ -5,7 +5,7 @@ use crate::{
     ports::{Call, CallFailure, GroupLimits, HostFault, Instance, LogSink},
 };
 use bytes::Bytes;
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -18,6 +18,7 @@ pub(crate) trait LogCalls {
         &mut self,
         position: Position,
         command: &Bytes,
+        caller: Option<&Caller>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault>;
 
@@ -31,8 +32,10 @@ impl LogCalls for Box<dyn Instance> {
         &mut self,
         position: Position,
         command: &Bytes,
+        caller: Option<&Caller>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
+        self.set_caller(caller);
         (**self).apply(position, command, store)
     }
 
@@ -148,10 +151,11 @@ impl LogCalls for ApplyInstance {
         &mut self,
         position: Position,
         command: &Bytes,
+        caller: Option<&Caller>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.advance(position)?;
-        self.instance.apply(position, command, store)
+        self.instance.apply(position, command, caller, store)
     }
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {

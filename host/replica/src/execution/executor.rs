@@ -91,7 +91,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         match task {
             // Timers stay pending, and the leader asks for another entry.
             Task::Timer(_) => Admission::End,
-            Task::Command(_) | Task::Once(..) | Task::Keyed(_) | Task::Host(_) => {
+            Task::Command(..) | Task::Once(..) | Task::Keyed(_) | Task::Host(_) => {
                 self.calls.push(refusal);
                 Admission::Refused
             }
@@ -121,7 +121,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         timers.change(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
         self.poison.note(position.index, &call.outcome);
-        self.of_entry.record(self.tables, &self.start.limits, task, position, &call);
+        self.of_entry.record(self.tables, self.start, task, position, &call);
         self.calls.push(call);
         Ok(())
     }

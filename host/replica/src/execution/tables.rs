@@ -1,9 +1,10 @@
 //! The changes that one entry makes to sessions, retained events and idempotency keys.
 
 use super::Task;
+use crate::ReplicaStart;
 use crate::ports::{
     AppliedPoint, Call, EntryId, EventStream, GroupLimits, Kept, OpenPage, Outcome, RetentionAnswer,
-    RetentionRefusal, SessionAnswer, TableRows, Tables, Turn,
+    RetentionRefusal, SessionAnswer, SessionRefusal, TableRows, Tables, Turn,
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand};
@@ -53,17 +54,17 @@ impl EntryTables {
     /// The result of a task that does not reach the plugin; none if the plugin is to run it.
     pub(super) fn answer(&mut self, tables: &mut Tables, limits: &GroupLimits, task: &Task) -> Option<Call> {
         let repeat = |kept: Kept| Call { repeats: Some(kept.position), ..Call::of(kept.outcome()) };
+        let refuse = |refusal| Call::of(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
         match task {
-            Task::Command(_) | Task::Timer(_) => None,
+            Task::Command(..) | Task::Timer(_) => None,
             Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
-            Task::Once(ticket, command) => {
+            Task::Once(ticket, command, caller) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
                     Turn::Apply => None,
-                    Turn::Repeat(kept) => Some(repeat(kept)),
-                    Turn::Refused(refusal) => {
-                        Some(Call::of(Outcome::Session(SessionAnswer::Refused(refusal))))
-                    }
+                    Turn::Repeat(kept) if kept.is_visible_to(*caller) => Some(repeat(kept)),
+                    Turn::Repeat(_) => Some(refuse(SessionRefusal::OtherCommand)),
+                    Turn::Refused(refusal) => Some(refuse(refusal)),
                 }
             }
             Task::Keyed(command) => match tables.keys.begin(command, time_ms, limits, &mut self.rows) {
@@ -112,21 +113,24 @@ impl EntryTables {
     pub(super) fn record(
         &mut self,
         tables: &mut Tables,
-        limits: &GroupLimits,
+        start: &ReplicaStart,
         task: &Task,
         position: Position,
         call: &Call,
     ) {
+        let limits = &start.limits;
+        // Other plugins answer all callers alike, so any token may retry their commands.
+        let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
-            Task::Once(ticket, command) => {
+            Task::Once(ticket, command, _) => {
                 if let Some(kept) = Kept::of(position, fingerprint(command), &call.outcome) {
-                    tables.sessions.answered(ticket, kept, &mut self.rows);
+                    tables.sessions.answered(ticket, kept.owned_by(owner), &mut self.rows);
                 }
             }
             Task::Keyed(command) => {
-                tables.keys.record(command, position, &call.outcome, limits, &mut self.rows);
+                tables.keys.record(command, owner, position, &call.outcome, limits, &mut self.rows);
             }
-            Task::Command(_) | Task::Host(_) | Task::Timer(_) => {}
+            Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }
         let Some(events) = &mut tables.events else { return };
         for event in &call.events {

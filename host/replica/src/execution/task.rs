@@ -7,15 +7,15 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Ticket};
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 
 /// Something an entry asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Task<'a> {
     /// A client's command.
-    Command(&'a Bytes),
+    Command(&'a Bytes, Option<&'a Caller>),
     /// A client's command that is of a session.
-    Once(&'a Ticket, &'a Bytes),
+    Once(&'a Ticket, &'a Bytes, Option<&'a Caller>),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
     /// An operation on a session or a consumer, which never reaches the plugin.
@@ -64,19 +64,29 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
 }
 
 impl<'a> Task<'a> {
-    fn of(command: &'a Command) -> Self {
+    pub(crate) fn of(command: &'a Command) -> Self {
         match command {
-            Command::Apply { bytes, ticket: None } => Self::Command(bytes),
-            Command::Apply { bytes, ticket: Some(ticket) } => Self::Once(ticket, bytes),
+            Command::Apply { bytes, ticket: None, caller } => Self::Command(bytes, caller.as_ref()),
+            Command::Apply { bytes, ticket: Some(ticket), caller } => {
+                Self::Once(ticket, bytes, caller.as_ref())
+            }
             Command::ApplyKeyed(keyed) => Self::Keyed(keyed),
             other => Self::Host(other),
+        }
+    }
+
+    pub(super) fn caller(&self) -> Option<&'a Caller> {
+        match *self {
+            Self::Command(_, caller) | Self::Once(_, _, caller) => caller,
+            Self::Keyed(keyed) => keyed.caller.as_ref(),
+            Self::Host(_) | Self::Timer(_) => None,
         }
     }
 
     /// Whether the call is to be made. A timer that fires is no longer pending.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
-            Self::Command(_) | Self::Once(..) | Self::Keyed(_) | Self::Host(_) => true,
+            Self::Command(..) | Self::Once(..) | Self::Keyed(_) | Self::Host(_) => true,
             Self::Timer(id) => timers.fire(*id, time_ms),
         }
     }
@@ -100,8 +110,8 @@ impl<'a> Task<'a> {
     /// What is answered to a command that is too large to be handed over.
     pub(super) fn oversized(&self, start: &ReplicaStart) -> Option<Call> {
         match *self {
-            Self::Command(command)
-            | Self::Once(_, command)
+            Self::Command(command, _)
+            | Self::Once(_, command, _)
             | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
                 bounds::oversized(command, &start.limits, start.limits.fuel_per_command)
             }
@@ -119,9 +129,11 @@ impl<'a> Task<'a> {
         timers: &PendingTimers,
     ) -> Result<(Call, Overlay), HostFault> {
         let (mut call, store) = match *self {
-            Self::Command(command)
-            | Self::Once(_, command)
-            | Self::Keyed(KeyedCommand { bytes: command, .. }) => instance.apply(position, command, store)?,
+            Self::Command(command, _)
+            | Self::Once(_, command, _)
+            | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
+                instance.apply(position, command, self.caller(), store)?
+            }
             Self::Host(_) => {
                 return Err(HostFault::because(
                     "a session or consumer operation cannot be passed to a plugin",

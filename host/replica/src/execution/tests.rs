@@ -8,7 +8,7 @@ use crate::{
     testing::NativePlugin,
 };
 use bytes::Bytes;
-use quorate_types::{MachineKind, PluginDigest, Position};
+use quorate_types::{Caller, MachineKind, PluginDigest, Position};
 use std::sync::Arc;
 
 fn start() -> ReplicaStart {
@@ -24,7 +24,7 @@ fn at(index: u64, ordinal: u32) -> Position {
 fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
     let mut instance = ApplyInstance::start(&start()).expect("it starts");
     let mut apply = |position| {
-        let called = instance.apply(position, &Bytes::from_static(b"add a 1"), Overlay::empty());
+        let called = instance.apply(position, &Bytes::from_static(b"add a 1"), None, Overlay::empty());
         called.map(|(call, _)| call.outcome).map_err(|fault| fault.to_string())
     };
     for (place, sum) in [(at(2, 0), "1"), (at(2, 1), "2"), (at(4, 0), "3")] {
@@ -41,19 +41,25 @@ fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
 struct Endless;
 
 impl LogCalls for Endless {
-    fn apply(&mut self, _: Position, _: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
+    fn apply(
+        &mut self,
+        _: Position,
+        _: &Bytes,
+        _: Option<&Caller>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
         let trap = Trap { kind: TrapKind::Watchdog, message: "ten seconds".into() };
         Ok((Call::of(Outcome::Trapped(trap)), store))
     }
 
     fn fired(&mut self, at: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        self.apply(at, &Bytes::new(), store)
+        self.apply(at, &Bytes::new(), None, store)
     }
 }
 
 #[test]
 fn what_the_watchdog_ended_is_a_fault_of_the_host_and_no_outcome() {
-    for task in [Task::Command(&Bytes::new()), Task::Timer(1)] {
+    for task in [Task::Command(&Bytes::new(), None), Task::Timer(1)] {
         let timers = PendingTimers::default();
         let performed = task.perform(&start(), &mut Endless, at(2, 0), Overlay::empty(), &timers);
         let fault = performed.expect_err("another node may be faster");

@@ -18,7 +18,7 @@ use crate::{
     ports::{Call, Callback, GroupInfo, GroupLimits, LifecycleEvent, Plugin, SnapshotInfo, Snapshots},
 };
 use bytes::Bytes;
-use quorate_types::{GroupId, GroupName, PluginDigest};
+use quorate_types::{Caller, GroupId, GroupName, PluginDigest};
 use std::sync::Arc;
 
 const GROUP: u64 = 7;
@@ -129,8 +129,16 @@ impl InMemoryReplica {
     /// # Errors
     /// When the host fails.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
+        self.query_as(request, None)
+    }
+
+    /// Like [`query`](Self::query), for a caller.
+    ///
+    /// # Errors
+    /// When the host fails.
+    pub fn query_as(&mut self, request: &Bytes, caller: Option<&Caller>) -> Result<Call, ReplicaFault> {
         let point = self.replica.read_point()?;
-        self.observer.query(&point, request)
+        self.observer.query_as(&point, request, caller)
     }
 
     /// Tells the plugin of its replica's life.

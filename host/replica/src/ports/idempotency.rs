@@ -7,7 +7,7 @@ use super::{
 use bytes::{BufMut, Bytes};
 use prost::Message;
 use quorate_proto::entry::KeyedCommand;
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 use ring::digest::{SHA256, digest};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
@@ -75,6 +75,12 @@ impl IdempotencyKeys {
         self.bytes
     }
 
+    /// Whether any outcome is restricted to its caller, which nodes before level 13 would ignore.
+    #[must_use]
+    pub fn has_owners(&self) -> bool {
+        self.records.values().any(|record| record.kept.owner.is_some())
+    }
+
     /// Returns the first outcome of a repeated command, or none if the plugin is to run it.
     pub(crate) fn begin(
         &mut self,
@@ -85,7 +91,8 @@ impl IdempotencyKeys {
     ) -> Result<Option<Kept>, RetentionRefusal> {
         let key = row_key(command);
         if let Some(record) = self.records.get(&key).filter(|record| time_ms <= record.expires_ms) {
-            let is_same = record.command_sha256 == digest(&SHA256, &command.bytes).as_ref();
+            let is_same = record.command_sha256 == digest(&SHA256, &command.bytes).as_ref()
+                && record.kept.is_visible_to(command.caller.as_ref());
             return if is_same { Ok(Some(record.kept.clone())) } else { Err(RetentionRefusal::KeyReused) };
         }
         self.remove(key, rows);
@@ -101,6 +108,7 @@ impl IdempotencyKeys {
     pub(crate) fn record(
         &mut self,
         command: &KeyedCommand,
+        owner: Option<&Caller>,
         position: Position,
         outcome: &Outcome,
         limits: &GroupLimits,
@@ -110,7 +118,8 @@ impl IdempotencyKeys {
         let Some(kept) = Kept::of(position, 0, outcome) else { return };
         let command_sha256 = digest(&SHA256, &command.bytes).as_ref().to_vec();
         let expires_ms = position.time_ms.saturating_add(limits.idempotency_retention_ms);
-        let (key, record) = (row_key(command), Record { expires_ms, command_sha256, kept });
+        let (key, record) =
+            (row_key(command), Record { expires_ms, command_sha256, kept: kept.owned_by(owner) });
         rows.set((key.clone(), record.encode()));
         self.insert(key, record);
     }

@@ -3,7 +3,7 @@ use super::{
 };
 use crate::Overlay;
 use bytes::Bytes;
-use quorate_types::{ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -24,6 +24,11 @@ pub trait Plugin: Send + Sync {
 
     /// Whether it is to be called when its timers fire. One that is not cannot set any.
     fn has_timers(&self) -> bool {
+        false
+    }
+
+    /// Whether the plugin can see its caller. Its cached outcomes are then returned only to the same caller.
+    fn imports_caller(&self) -> bool {
         false
     }
 
@@ -73,6 +78,9 @@ pub trait Instance: Send {
 
     /// Replaces the limits for all later calls. Used only to save the state when a group is reconfigured.
     fn set_limits(&mut self, _limits: &GroupLimits) {}
+
+    /// Sets the caller of the next call, which must be a command or a query. Later calls have none.
+    fn set_caller(&mut self, _caller: Option<&Caller>) {}
 
     /// Applies one committed command. `store` holds what the commands before it in the entry changed and
     /// takes what this one changes; it comes back whatever the outcome, and the replica keeps or drops the

@@ -35,7 +35,7 @@ pub enum RetentionRefusal {
     )]
     StreamFull { bytes_max: u64 },
     /// `IDEMPOTENCY_KEY_REUSED`.
-    #[error("this idempotency key was already used for a different command")]
+    #[error("this idempotency key was already used for a different command or by another caller")]
     KeyReused,
     /// `IDEMPOTENCY_KEYS_FULL`.
     #[error("the group cannot retain more than its {keys} idempotency keys, which use {bytes} bytes")]

@@ -97,7 +97,7 @@ impl<'a> PartialEntry<'a> {
     /// Repeats a call if it reached the plugin and was not rolled back.
     fn execute(&mut self, recorded: &ReplayedCall) -> Result<(), ReplicaFault> {
         let task = match &recorded.input {
-            CallInput::Command(command) => command.bytes().map(Task::Command),
+            CallInput::Command(command) => command.bytes().map(|_| Task::of(command)),
             CallInput::Timer(id) => Some(Task::Timer(*id)),
         };
         let Some(task) = task.filter(|_| recorded.call.repeats.is_none()) else { return Ok(()) };

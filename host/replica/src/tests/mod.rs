@@ -1,5 +1,6 @@
 mod activation;
 mod background;
+mod callers;
 mod consumers;
 mod divergence;
 mod events;

@@ -147,6 +147,8 @@ impl ApplyWorker {
         let is_timers = matches!(applied.entry.body, EntryBody::Timers { .. });
         if is_timers {
             notices::log_timers(&self.shared, &applied.result);
+        } else {
+            notices::log_command_traps(&self.shared, &applied.result);
         }
         // Of a group one replica counts, so that the sum over all nodes is right.
         let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();

@@ -42,6 +42,15 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
     }
 }
 
+/// Logs the traps of commands for `quorate dev`. The level is low because the client receives the trap as well.
+pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
+    for call in &result.commands {
+        if let Outcome::Trapped(trap) = &call.outcome {
+            tracing::debug!(group = %shared.info.name, index = result.index, %trap, "command trapped");
+        }
+    }
+}
+
 /// Nobody waits for what comes of a timer, so what went wrong is told to the operator.
 pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
     let (group, index) = (&shared.info.name, result.index);

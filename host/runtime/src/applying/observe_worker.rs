@@ -73,7 +73,7 @@ impl ObserveWorker {
         let (begun, mut calls, mut unanswered) =
             (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);
         for request in &ticket.requests {
-            match driver.query(point, request) {
+            match driver.query(point, request, ticket.caller.as_ref()) {
                 QueryOutcome::Answered(call) => calls.push(call),
                 outcome => unanswered = Some(outcome),
             }

@@ -119,6 +119,11 @@ impl Imports {
         let retained_bytes = header.point.tables.retained_bytes();
         quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
         let deadline = Deadline::after(STEP_TIMEOUT);
+        if header.point.tables.keys.has_owners() {
+            self.catalog
+                .require_finalized(Level::CALLERS, "restoring idempotency keys that have a caller", deadline)
+                .await?;
+        }
         let (replica, folder) = (self.created_replica(group.id, deadline).await?, self.folder.clone());
         let (pieces, mut queue) = mpsc::channel(QUEUED_PIECES_MAX);
         let writer = self.background.handle().spawn_blocking(move || {

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_catalog::{CatalogReply, Change, PluginToPublish, PublishedPlugin};
 use quorate_machine::CONTRACT_VERSION;
-use quorate_types::{NodeId, PluginDigest, PluginReference};
+use quorate_types::{Level, NodeId, PluginDigest, PluginReference};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
@@ -70,6 +70,11 @@ impl PublishedPlugins {
         }
         if self.cluster.catalog_state().plugin(&reference).is_some() {
             return Err(RequestError::VersionTaken { reference });
+        }
+        if checked.imports_caller {
+            self.catalog
+                .require_finalized(Level::CALLERS, "uploading a plugin that imports `caller`", deadline)
+                .await?;
         }
         let mut plugin = PluginToPublish {
             reference,

@@ -12,19 +12,23 @@ use std::{
 /// A plugin is removed only after nobody has brought or asked for it for so long. An upload has nodes hold the bytes
 /// before the catalog knows of them, and no request takes longer than an hour (`request_max_ms`).
 const UNUSED_MIN: Duration = Duration::from_secs(2 * 60 * 60);
+/// The same for a development node, whose uploads wait for no other node.
+const DEVELOPMENT_UNUSED_MIN: Duration = Duration::from_secs(60);
 
 /// The bytes of plugins on the disk. To be called where blocking holds up nobody.
 pub(crate) struct StoredPlugins {
     store: Arc<RaftStore>,
+    unused_min: Duration,
     /// What was asked for before nobody knows.
     started: Instant,
-    /// When each was last brought or asked for, of the last [`UNUSED_MIN`].
+    /// When each was last brought or asked for, of the last `unused_min`.
     asked: Mutex<BTreeMap<PluginDigest, Instant>>,
 }
 
 impl StoredPlugins {
-    pub(crate) fn new(store: Arc<RaftStore>) -> Self {
-        Self { store, started: Instant::now(), asked: Mutex::default() }
+    pub(crate) fn new(store: Arc<RaftStore>, develops_plugin: bool) -> Self {
+        let unused_min = if develops_plugin { DEVELOPMENT_UNUSED_MIN } else { UNUSED_MIN };
+        Self { store, unused_min, started: Instant::now(), asked: Mutex::default() }
     }
 
     fn asked(&self) -> MutexGuard<'_, BTreeMap<PluginDigest, Instant>> {
@@ -33,7 +37,7 @@ impl StoredPlugins {
 
     fn note(&self, digest: PluginDigest) {
         let (mut asked, now) = (self.asked(), Instant::now());
-        asked.retain(|_, at| now.saturating_duration_since(*at) < UNUSED_MIN);
+        asked.retain(|_, at| now.saturating_duration_since(*at) < self.unused_min);
         asked.insert(digest, now);
     }
 
@@ -56,7 +60,7 @@ impl StoredPlugins {
         // Locked until it is gone: who brings it meanwhile stores it anew.
         let mut asked = self.asked();
         let last = asked.get(&digest).copied().unwrap_or(self.started);
-        if at.saturating_duration_since(last) < UNUSED_MIN {
+        if at.saturating_duration_since(last) < self.unused_min {
             return Ok(false);
         }
         self.store.remove_plugin(digest)?;
@@ -86,7 +90,7 @@ mod tests {
         let digest = PluginDigest::of(&bytes);
         store.put_plugin(digest, &bytes).expect("there is room");
 
-        let plugins = StoredPlugins::new(store.clone());
+        let plugins = StoredPlugins::new(store.clone(), false);
         let is_removed = |at: Instant| plugins.remove_unused(digest, at).expect("the disk works");
 
         let unused_since_start = plugins.started + UNUSED_MIN;

@@ -11,7 +11,7 @@ use crate::{
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_node::requests::Unanswered;
 use quorate_proto::entry::ConsumerChange;
-use quorate_types::{GroupId, TraceContext};
+use quorate_types::{GroupId, Level, TraceContext};
 use std::{
     collections::BTreeMap,
     pin::Pin,
@@ -167,9 +167,13 @@ impl Batches {
         };
         let is_timed = metrics.of_requests && !group.is_catalog();
         let begun = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
-        let (taken, mut pending, mut refused) = admit_each(&replica, commands, call);
+        let (mut taken, mut pending, mut refused) = admit_each(&replica, commands, call);
         if taken.is_empty() {
             return refused;
+        }
+        if router.cluster.catalog_state().level() < Level::CALLERS {
+            // Nodes of an earlier release would drop the callers. No plugin can read them yet.
+            taken.iter_mut().for_each(|command| command.set_caller(None));
         }
         let waiting = waiters.wait_for_all(taken.len(), self.reply.clone());
         let first = waiting.request();

@@ -10,7 +10,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
 use quorate_node::requests::{ReadCame, ReadStep, Unread};
-use quorate_types::GroupId;
+use quorate_types::{Caller, GroupId};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -34,10 +34,11 @@ impl Requests {
         &self,
         group: GroupId,
         request: Bytes,
+        caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Queried, RequestError> {
-        let answered = self.queries(group, &[request], consistency, deadline).await?.pop();
+        let answered = self.queries(group, &[request], caller, consistency, deadline).await?.pop();
         answered
             .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })
     }
@@ -51,6 +52,7 @@ impl Requests {
         &self,
         group: GroupId,
         requests: &[Bytes],
+        caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Vec<Queried>, RequestError> {
@@ -69,7 +71,7 @@ impl Requests {
             Some(too_large) => &requests[..too_large],
             None => requests,
         };
-        let answered = self.read(group, fitting, consistency, deadline).await?;
+        let answered = self.read(group, fitting, caller, consistency, deadline).await?;
         if self.metrics.of_requests {
             let took = deadline.waited();
             answered.iter().for_each(|_| self.metrics.queries_took.note(took));
@@ -79,13 +81,14 @@ impl Requests {
 
     /// Returns once this node has applied everything that was answered anywhere before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        self.read(group, &[], Consistency::Linearizable, deadline).await.map(|_| ())
+        self.read(group, &[], None, Consistency::Linearizable, deadline).await.map(|_| ())
     }
 
     async fn read(
         &self,
         group: GroupId,
         requests: &[Bytes],
+        caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Vec<Queried>, RequestError> {
@@ -93,7 +96,7 @@ impl Requests {
             self.router.entered(deadline).await?;
         }
         loop {
-            let mut attempt = self.attempt(group, requests.to_vec(), consistency)?;
+            let mut attempt = self.attempt(group, requests.to_vec(), caller, consistency)?;
             let mut patience = self.attempts.patience(deadline.remaining());
             let pause = loop {
                 let came = match timeout(patience, &mut attempt.answer).await {
@@ -121,6 +124,7 @@ impl Requests {
         &self,
         group: GroupId,
         requests: Vec<Bytes>,
+        caller: Option<&Caller>,
         consistency: Consistency,
     ) -> Result<Attempt, RequestError> {
         let replica = self.router.replica(group)?;
@@ -129,7 +133,14 @@ impl Requests {
         let asked = (mode == Some(ReadMode::Linearizable)).then(clock::monotonic);
         let is_confirmed = Arc::new(AtomicBool::new(mode.is_none()));
         let (is_confirmed_too, trace) = (is_confirmed.clone(), current_trace());
-        let ticket = ReadTicket { requests, asked, trace, reply, is_confirmed: is_confirmed_too };
+        let ticket = ReadTicket {
+            requests,
+            caller: caller.cloned(),
+            asked,
+            trace,
+            reply,
+            is_confirmed: is_confirmed_too,
+        };
         let Some(mode) = mode else {
             replica.read(0, ticket);
             return Ok(Attempt { answer, is_confirmed, _waiting: None });

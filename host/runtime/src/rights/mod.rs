@@ -230,6 +230,14 @@ impl Rights {
         Ok(state.grant(caller, &self.at(caller.who))?.and_then(|grant| grant.tenant().cloned()))
     }
 
+    /// The caller as plugins see it; `None` without a token.
+    ///
+    /// # Errors
+    /// If the token has been revoked.
+    pub fn identity(&self, caller: &Caller) -> Result<Option<quorate_types::Caller>, RequestError> {
+        Ok(self.state().identity(caller)?)
+    }
+
     /// The token of a caller, if it showed one.
     pub fn token_of(&self, caller: &Caller) -> Option<Token> {
         let Who::Token(id) = caller.who else { return None };

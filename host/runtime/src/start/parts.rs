@@ -66,7 +66,7 @@ impl Shared {
         let plugins = Arc::new(PluginCache::new(loader, store.clone()));
         let bytes = Arc::new(PluginBytes {
             cluster: cluster.clone(),
-            stored: Arc::new(StoredPlugins::new(store.clone())),
+            stored: Arc::new(StoredPlugins::new(store.clone(), config.develops_plugin)),
             stopping: stopping.clone(),
         });
         let opener = Arc::new(ReplicaOpener {

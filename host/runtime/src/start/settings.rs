@@ -90,11 +90,15 @@ pub(super) fn start_engine(config: &NodeConfig, folder: &DataFolder) -> Result<E
     Engine::new(&engine_config(config, CodeCacheConfig { folder: folder.compiled_code(), owner, bytes_max }))
 }
 
+/// The memory in which a development node caches compiled functions.
+const FUNCTION_CACHE_BYTES_MAX: usize = 256 << 20;
+
 fn engine_config(config: &NodeConfig, code_cache: CodeCacheConfig) -> EngineConfig {
     let mut engine = EngineConfig {
         instances_max: config.plugin_instances_max,
         instances_memory_bytes_max: config.plugin_memory_bytes_max.unwrap_or(u64::MAX),
         code_cache: Some(code_cache),
+        function_cache_bytes_max: config.develops_plugin.then_some(FUNCTION_CACHE_BYTES_MAX),
         ..EngineConfig::default()
     };
     engine.plugin.bytes_max = config.plugin_bytes_max;

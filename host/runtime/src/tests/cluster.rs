@@ -256,7 +256,8 @@ impl Cluster {
             panic!("no session but {opened:?}")
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 1 });
-        let submitted = self.bring(group, &Command::Apply { bytes: command(text), ticket }).await;
+        let submitted =
+            self.bring(group, &Command::Apply { bytes: command(text), ticket, caller: None }).await;
         self.bring(group, &Command::CloseSession { session }).await;
         submitted
     }
@@ -395,7 +396,7 @@ pub(super) fn count(outcome: Outcome) -> u64 {
 /// still gets its plugin.
 pub(super) async fn counted(node: &NodeHandle, group: GroupId, consistency: Consistency) -> (u64, u64) {
     let queried = until("the replica is ready", || async {
-        match node.requests.query(group, Bytes::new(), consistency, soon()).await {
+        match node.requests.query(group, Bytes::new(), None, consistency, soon()).await {
             Err(RequestError::GroupNotReady { .. }) => None,
             answered => Some(answered.expect("an answer")),
         }

@@ -23,7 +23,7 @@ async fn refusal_after(
     consistency: Consistency,
 ) -> Option<&'static str> {
     let short = Deadline::after(time);
-    node.requests.query(group, Bytes::new(), consistency, short).await.err().map(|error| error.reason())
+    node.requests.query(group, Bytes::new(), None, consistency, short).await.err().map(|error| error.reason())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,7 +54,7 @@ async fn a_store_machine_keeps_its_state_over_a_restart_and_drops_what_was_rejec
     cluster.run(1).await;
     let node = cluster.node(1);
     assert_eq!(reply(cluster.submit(group.id, "a3").await.outcome), command("a2"));
-    let at = |key| node.requests.query(group.id, command(key), Consistency::Linearizable, soon());
+    let at = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, soon());
     assert_eq!(reply(at("a").await.expect("an answer").outcome), command("a3"));
     assert_eq!(
         reply(at("x").await.expect("an answer").outcome),
@@ -206,7 +206,8 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
     let reason = |error: RequestError| error.reason();
     let submit = node.requests.submit(none, command("a"), soon()).await.map_err(reason);
     assert_eq!(submit, Err("GROUP_NOT_FOUND"));
-    let query = node.requests.query(none, command("a"), Consistency::Local, soon()).await.map_err(reason);
+    let query =
+        node.requests.query(none, command("a"), None, Consistency::Local, soon()).await.map_err(reason);
     assert_eq!(query, Err("GROUP_NOT_FOUND"));
     assert_eq!(
         node.groups.resolve(&allowed("acme/none"), soon()).await.map_err(reason),
@@ -369,7 +370,8 @@ async fn a_group_that_sleeps_holds_no_instance_and_wakes_to_the_same_state() {
     let node = cluster.node(1);
     // What it had applied last it applies again once it leads: until then a local answer may be older.
     until("it answers what it did before", || async {
-        let answered = node.requests.query(group, Bytes::new(), Consistency::Local, soon()).await.ok()?;
+        let answered =
+            node.requests.query(group, Bytes::new(), None, Consistency::Local, soon()).await.ok()?;
         (count(answered.outcome) == 15).then_some(())
     })
     .await;

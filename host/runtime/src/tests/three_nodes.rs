@@ -149,10 +149,11 @@ async fn a_group_without_a_majority_says_so() {
     cluster.stop(2).await;
     let node = cluster.node(3);
     let short = || Deadline::after(Duration::from_secs(2));
-    let linearizable = node.requests.query(group, command("a"), Consistency::Linearizable, short()).await;
+    let linearizable =
+        node.requests.query(group, command("a"), None, Consistency::Linearizable, short()).await;
     assert_eq!(linearizable.map_err(|error| error.reason()), Err("NO_QUORUM"));
     let local =
-        node.requests.query(group, command("a"), Consistency::Local, soon()).await.expect("an answer");
+        node.requests.query(group, command("a"), None, Consistency::Local, soon()).await.expect("an answer");
     assert_eq!(reply(local.outcome), command("a1"));
     let submitted = node.requests.submit(group, command("a2"), short()).await.map_err(|error| error.reason());
     assert!(matches!(submitted, Err("NOT_LEADER" | "OUTCOME_UNKNOWN")), "{submitted:?}");
@@ -349,7 +350,7 @@ async fn a_node_that_lost_its_disk_takes_no_part_under_its_old_number() {
     cluster.run(3).await;
     let wiped = cluster.node(3);
     until("it is told", || async {
-        let refused = wiped.requests.query(group, command("a"), Consistency::Local, soon()).await;
+        let refused = wiped.requests.query(group, command("a"), None, Consistency::Local, soon()).await;
         refused.err().filter(|error| error.reason() == "FOLDER_LOST")
     })
     .await;
@@ -470,8 +471,11 @@ async fn a_node_that_missed_an_upload_fetches_the_plugin() {
     drop(node);
     cluster.submit(group.id, "a1").await;
     let answer = until("node 3 answers", || async {
-        let answer =
-            cluster.node(3).requests.query(group.id, command("a"), Consistency::Linearizable, soon()).await;
+        let answer = cluster
+            .node(3)
+            .requests
+            .query(group.id, command("a"), None, Consistency::Linearizable, soon())
+            .await;
         answer.ok()
     })
     .await;

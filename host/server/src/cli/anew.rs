@@ -1,19 +1,30 @@
-use std::{env, ffi::OsStr, fs, io, os::unix::process::CommandExt, process::Command};
+use std::{env, ffi::OsStr, fs, io, os::unix::process::CommandExt, path::PathBuf, process::Command};
 
 /// The running executable, even after its file was replaced or deleted.
 const RUNNING_EXECUTABLE: &str = "/proc/self/exe";
 const PROCESS_NAME: &str = "/proc/self/comm";
+/// Set in the environment of a process that has restarted itself.
+const RESTARTED_VARIABLE: &str = "QUORATE_RESTARTED";
 
 /// Restarts this process with the same ID, arguments and executable. Returns only if that fails.
 ///
 /// A binary that was installed meanwhile is not used, because the operator decides when a node is upgraded.
 pub(super) fn begin_anew() -> io::Error {
-    // Linux appends " (deleted)" to the path of a replaced file.
-    let program = env::current_exe().ok().filter(|path| path.exists());
     let mut arguments = env::args_os();
     let name = arguments.next();
     let name = name.as_deref().unwrap_or(OsStr::new("quorate"));
-    Command::new(program.unwrap_or_else(|| RUNNING_EXECUTABLE.into())).arg0(name).args(arguments).exec()
+    Command::new(executable()).arg0(name).args(arguments).env(RESTARTED_VARIABLE, "1").exec()
+}
+
+/// Whether [`begin_anew`] started this process, which must then not repeat destructive options.
+pub(super) fn has_restarted() -> bool {
+    env::var_os(RESTARTED_VARIABLE).is_some()
+}
+
+/// A path that starts the running executable.
+pub(super) fn executable() -> PathBuf {
+    // Linux appends " (deleted)" to the path of a replaced file.
+    env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| RUNNING_EXECUTABLE.into())
 }
 
 /// A restart through [`RUNNING_EXECUTABLE`] names the process `exe`, which would hide it from `pgrep quorate`.

@@ -7,6 +7,7 @@ use super::{
     completions::CompletionsArguments,
     consumers::ConsumerCommand,
     demo::DemoArguments,
+    dev::DevArguments,
     group::GroupCommand,
     man_pages::ManPagesArguments,
     nodes::NodeCommand,
@@ -14,10 +15,11 @@ use super::{
     query::QueryArguments,
     replay::ReplayArguments,
     security::ClusterCommand,
-    start::{DevArguments, ServeArguments},
+    start::ServeArguments,
     submit::SubmitArguments,
     tenants::TenantCommand,
     tokens::TokenCommand,
+    typed::{call::CallArguments, generate::ClientCommand},
     watch::WatchArguments,
 };
 use clap::{
@@ -102,7 +104,7 @@ pub(crate) enum LogFormat {
 pub(crate) enum Command {
     /// Run a cluster node.
     Serve(ServeArguments),
-    /// Run a single-node cluster for development.
+    /// Run a single-node cluster for development, and optionally redeploy a plugin on every save.
     Dev(DevArguments),
     /// Demonstrate failover: start three local nodes and kill a leader.
     Demo(DemoArguments),
@@ -119,6 +121,11 @@ pub(crate) enum Command {
     /// Send a query (a read) to a group.
     #[command(override_usage = "quorate query [OPTIONS] <GROUP> <REQUEST|--file <FILE>>")]
     Query(QueryArguments),
+    /// Call a method of a typed plugin, or list its methods.
+    Call(CallArguments),
+    /// Generate clients for typed plugins.
+    #[command(subcommand)]
+    Client(ClientCommand),
     /// Stream a group's events.
     Watch(WatchArguments),
     /// Manage consumers: named positions in a group's retained events.

@@ -108,7 +108,7 @@ fn invalid(why: &str) -> io::Error {
 }
 
 /// Whether a file starts like UTF-16 text. Commands may be binary, so NUL bytes alone prove nothing.
-fn is_utf_16(start: &[u8]) -> bool {
+pub(super) fn is_utf_16(start: &[u8]) -> bool {
     let sample = &start[..start.len().min(SAMPLE_BYTES)];
     if is_marked_as_utf_16(sample) {
         return sample.contains(&0);

@@ -47,6 +47,9 @@ pub(crate) struct PluginCheckArguments {
     pub(crate) commands: Option<PathBuf>,
 }
 
+/// The log target of a build's slow steps, which `quorate dev` shows.
+pub(super) const BUILD_LOG_TARGET: &str = "build";
+
 /// Larger files are not even looked at.
 pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -82,7 +85,12 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
     let spinner = spinner();
     let (folder, progress) = (arguments.folder.clone(), spinner.clone());
     let mut building = spawn_blocking(move || {
-        build_plugin(&folder, &out, &mut |step: Progress<'_>| progress.set_message(step.to_string()))
+        build_plugin(&folder, &out, &mut |step: Progress<'_>| {
+            if matches!(step, Progress::Waiting | Progress::BuildingSysroot | Progress::Installing(_)) {
+                tracing::info!(target: BUILD_LOG_TARGET, "{step}");
+            }
+            progress.set_message(step.to_string());
+        })
     });
     let ended = match interrupted.run_until_cancelled(&mut building).await {
         None => timeout(INTERRUPT_GRACE, building).await.ok(),

@@ -1,5 +1,6 @@
 use super::{
     arguments::LogFormat,
+    dev::CompactFormat,
     exit::Exit,
     failure::Failure,
     log_queue::{LogLine, LogQueue},
@@ -27,6 +28,8 @@ const READER_PATIENCE: Duration = Duration::from_secs(2);
 pub(crate) enum LogOf {
     /// A node, which goes on whatever becomes of its log.
     Node,
+    /// The node of `quorate dev PLUGIN_DIR`, which uses a compact format.
+    PluginDevelopment,
     /// A command, which is as fast as whoever reads it.
     Command,
 }
@@ -48,7 +51,7 @@ pub(crate) fn start(
             .exit(Exit::Usage)
     })?;
     let writer = match of {
-        LogOf::Node => {
+        LogOf::Node | LogOf::PluginDevelopment => {
             write_queue().map_err(|error| {
                 Failure::new(reason::INTERNAL, format!("failed to start a thread: {error}"))
             })?;
@@ -65,6 +68,7 @@ pub(crate) fn start(
         .with_ansi(io::stderr().is_terminal());
     // A second start, which only a test can cause, changes nothing.
     let _ = match format {
+        LogFormat::Human if of == LogOf::PluginDevelopment => builder.event_format(CompactFormat).try_init(),
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().try_init(),
     };

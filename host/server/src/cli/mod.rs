@@ -9,6 +9,7 @@ mod cluster_upgrade;
 mod completions;
 mod consumers;
 mod demo;
+mod dev;
 mod drain;
 mod example_plugin;
 mod exit;
@@ -47,6 +48,7 @@ mod submit_lines;
 mod systemd;
 mod tenants;
 mod tokens;
+mod typed;
 mod watch;
 
 #[cfg(any(test, fuzzing))]
@@ -69,6 +71,8 @@ const LOG_OF_DEV: &str = "warn,plugin=trace";
 const LOG_OF_COMMANDS: &str = "warn";
 /// How long the tasks of a node that has stopped may take to let go of what they hold.
 const NODE_END_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same during plugin development, where Ctrl-C often meets a compilation that cannot be canceled.
+const DEVELOPMENT_END_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The commands with their arguments, as they are parsed.
 #[must_use]
@@ -100,7 +104,11 @@ pub fn main() -> ExitCode {
     }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
         anew::restore_process_name();
-        let ended = run(arguments, output, LogOf::Node);
+        let log_of = match &arguments.command {
+            Command::Dev(dev) if dev.plugin.directory.is_some() => LogOf::PluginDevelopment,
+            _ => LogOf::Node,
+        };
+        let ended = run(arguments, output, log_of);
         logging::end(ended.as_ref().err().map(|failure| output.failure(failure)).as_deref());
         return ended.map_or_else(|failure| failure.exit.into(), ExitCode::from);
     }
@@ -117,6 +125,7 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
     let log = match arguments.command {
         Command::Serve(_) => LOG_OF_NODES,
         Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => LOG_OF_NODES,
+        Command::Dev(_) if log_of == LogOf::PluginDevelopment => dev::LOG_FILTER,
         Command::Dev(_) => LOG_OF_DEV,
         _ => LOG_OF_COMMANDS,
     };
@@ -126,7 +135,7 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
         Command::Serve(_) | Command::Dev(_) => {
             quorate_runtime::drive_in_short_turns(&mut builder);
             // What still holds a database when the process ends would find it half written.
-            NODE_END_TIMEOUT
+            if log_of == LogOf::PluginDevelopment { DEVELOPMENT_END_TIMEOUT } else { NODE_END_TIMEOUT }
         }
         // A thread that waits for standard input would hold the process up for ever.
         _ => Duration::ZERO,
@@ -143,13 +152,15 @@ fn run(arguments: Arguments, output: Output, log_of: LogOf) -> Result<Exit, Fail
 async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
     match command {
         Command::Serve(arguments) => start::serve(&arguments).await?,
-        Command::Dev(arguments) => start::dev(arguments, output).await?,
+        Command::Dev(arguments) => dev::run(arguments, output).await?,
         Command::Demo(arguments) => return demo::run(&arguments, output).await,
         Command::Plugin(command) => plugins::run(command, output).await?,
         Command::Group(command) => group::run(command, output).await?,
         Command::Node(command) => return nodes::run(command, output).await,
         Command::Submit(arguments) => return submit::run(arguments, output).await,
         Command::Query(arguments) => return query::run(arguments, output).await,
+        Command::Call(arguments) => return typed::call::run(&arguments, output).await,
+        Command::Client(command) => typed::generate::run(&command, output).await?,
         Command::Watch(arguments) => watch::run(arguments, output).await?,
         Command::Consumer(command) => consumers::run(command, output).await?,
         Command::Backup(command) => return backup::run(*command, output).await,

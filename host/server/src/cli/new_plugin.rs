@@ -21,6 +21,10 @@ pub(crate) struct PluginNewArguments {
     /// The programming language.
     #[arg(long, value_enum, default_value_t, value_name = "LANGUAGE")]
     pub(crate) lang: PluginLanguageArgument,
+    /// Create a typed plugin, which has methods and tables instead of bytes. Available in Rust, Python and Go,
+    /// and implied by `--lang ts`.
+    #[arg(long)]
+    pub(crate) typed: bool,
     /// Where the plugin keeps its state.
     #[arg(long, value_enum, default_value_t, value_name = "KIND")]
     pub(crate) kind: PluginKindArgument,
@@ -28,6 +32,12 @@ pub(crate) struct PluginNewArguments {
     /// current directory and its parents]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) sdk: Option<PathBuf>,
+}
+
+impl PluginNewArguments {
+    fn is_typed(&self) -> bool {
+        self.typed || self.lang == PluginLanguageArgument::Ts
+    }
 }
 
 /// What a plugin is written in.
@@ -41,6 +51,9 @@ pub(crate) enum PluginLanguageArgument {
     /// JavaScript.
     #[value(alias = "javascript")]
     Js,
+    /// TypeScript, always as a typed plugin.
+    #[value(alias = "typescript")]
+    Ts,
     /// Python.
     Python,
     /// Go.
@@ -57,26 +70,10 @@ pub(crate) enum PluginKindArgument {
     Memory,
 }
 
-const MANIFEST: &str = include_str!("../../../../guest-sdk/rust/template/manifest.toml");
-const README: &str = include_str!("../../../../guest-sdk/rust/template/README.md");
-const IGNORED: &str = include_str!("../../../../guest-sdk/rust/template/gitignore");
-const CARGO_CONFIG: &str = include_str!("../../../../guest-sdk/rust/template/cargo-config.toml");
-const STORE_SOURCE: &str = include_str!("../../../../guest-sdk/rust/template/store/lib.rs");
-const MEMORY_SOURCE: &str = include_str!("../../../../guest-sdk/rust/template/memory/lib.rs");
-/// What every plugin of the SDK depends on, as the greeter was last built with it: so a new one is built with
-/// the same.
-const LOCK: &str = include_str!("../../../../examples/plugins/greeter/Cargo.lock");
-/// The greeter itself in that file.
-const LOCK_NAME: &str = "name = \"greeter\"";
-
-/// What the templates say for the plugin's name, a command and query that it takes, and the SDK as text in
-/// TOML.
-const NAME: &str = "NAME";
-const EXAMPLE: &str = "EXAMPLE";
-const SDK: &str = "\"SDK\"";
-
 /// Where the SDK is in a clone.
 const SDK_IN_CLONE: &str = "guest-sdk/rust";
+/// The typed SDK, which is next to it.
+const TYPED_SDK: &str = "rust-typed";
 /// Where it is in the folder of a plugin in another language.
 const SDK_COPY: &str = "quorate";
 /// The line that tells the SDK's Cargo.toml from others.
@@ -153,6 +150,12 @@ enum NewPluginError {
     NotSdk(PathBuf),
     #[error("--sdk applies only to Rust plugins; other languages get a copy of their SDK")]
     SdkOfOther,
+    #[error("the typed SDK was not found in {}", .0.display())]
+    NoTypedSdk(PathBuf),
+    #[error("there is no typed template for {0}")]
+    TypedLanguage(&'static str),
+    #[error("a typed plugin keeps its state in the store, so it cannot have --kind memory")]
+    TypedMemory,
     #[error("the SDK path {} is not UTF-8, which Cargo.toml requires", .0.display())]
     SdkPath(PathBuf),
     #[error("failed to create {}: {source}", path.display())]
@@ -180,6 +183,16 @@ impl From<NewPluginError> for Failure {
                 (reason::FILE_FAILED, format!("specify the directory {SDK_IN_CLONE} in a clone of Quorate"))
             }
             NewPluginError::SdkOfOther => (reason::INVALID_ARGUMENT, "omit --sdk".into()),
+            NewPluginError::NoTypedSdk(_) => {
+                (reason::FILE_FAILED, "update the clone of Quorate to this release".into())
+            }
+            NewPluginError::TypedLanguage(_) => {
+                (reason::INVALID_ARGUMENT, "use --lang ts, rust, python or go, or omit --typed".into())
+            }
+            NewPluginError::TypedMemory => (
+                reason::INVALID_ARGUMENT,
+                "omit --kind, or create a memory machine without --typed and --lang ts".into(),
+            ),
             NewPluginError::SdkPath(_) => {
                 (reason::FILE_FAILED, "move the clone to a path that is valid UTF-8".into())
             }
@@ -201,30 +214,11 @@ pub(super) fn run(arguments: &PluginNewArguments, output: Output) -> Result<(), 
 /// Makes the plugin in the folder `here`.
 fn begin(arguments: &PluginNewArguments, here: &Path) -> Result<NewPluginReport, NewPluginError> {
     let name = &arguments.name;
-    let language = match arguments.lang {
-        PluginLanguageArgument::Rust => None,
-        PluginLanguageArgument::C => Some(&template::C),
-        PluginLanguageArgument::Go => Some(&template::GO),
-        PluginLanguageArgument::Python => Some(&template::PYTHON),
-        PluginLanguageArgument::Js => Some(&template::JAVASCRIPT),
-    };
-    check_name(name, language.is_none())?;
-    let (source, sdk, files) = match language {
-        None => {
-            let sdk = match &arguments.sdk {
-                // Joined: a path that is not relative stands as it is.
-                Some(sdk) => given_sdk(&here.join(sdk))?,
-                None => sdk_above(here)?,
-            };
-            let files = rust_files(arguments, &sdk)?;
-            ("src/lib.rs", sdk, files)
-        }
-        Some(_) if arguments.sdk.is_some() => return Err(NewPluginError::SdkOfOther),
-        Some(language) => {
-            let files = language.files(name, arguments.kind);
-            (language.source(), Path::new(name).join(SDK_COPY), files)
-        }
-    };
+    let is_rust = arguments.lang == PluginLanguageArgument::Rust;
+    check_name(name, is_rust)?;
+    check_options(arguments)?;
+    let sdk = if is_rust { rust_sdk(arguments, here)? } else { Path::new(name).join(SDK_COPY) };
+    let files = template::files(arguments, sdk.to_str().ok_or_else(|| NewPluginError::SdkPath(sdk.clone()))?);
     let folder = here.join(name);
     match fs::create_dir(&folder) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -233,14 +227,46 @@ fn begin(arguments: &PluginNewArguments, here: &Path) -> Result<NewPluginReport,
         made => made.map_err(failed(&folder))?,
     }
     fill(&folder, files)?;
-    let source = Path::new(name).join(source);
+    let source = Path::new(name).join(arguments.lang.source());
     Ok(NewPluginReport {
         name: name.clone(),
         folder: name.into(),
         source,
         sdk,
-        tested_by_script: language.is_some(),
+        tested_by_script: !is_rust,
+        typed: arguments.is_typed(),
     })
+}
+
+fn check_options(arguments: &PluginNewArguments) -> Result<(), NewPluginError> {
+    match arguments.lang {
+        PluginLanguageArgument::Rust if arguments.typed && template::is_typed_dependency(&arguments.name) => {
+            Err(NewPluginError::Name(arguments.name.clone()))
+        }
+        PluginLanguageArgument::C if arguments.typed => Err(NewPluginError::TypedLanguage("C")),
+        PluginLanguageArgument::Js if arguments.typed => Err(NewPluginError::TypedLanguage("JavaScript")),
+        _ if arguments.is_typed() && arguments.kind == PluginKindArgument::Memory => {
+            Err(NewPluginError::TypedMemory)
+        }
+        language if language != PluginLanguageArgument::Rust && arguments.sdk.is_some() => {
+            Err(NewPluginError::SdkOfOther)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The directory of the crate that a Rust plugin depends on.
+fn rust_sdk(arguments: &PluginNewArguments, here: &Path) -> Result<PathBuf, NewPluginError> {
+    let raw = match &arguments.sdk {
+        // Joining leaves an absolute path as it is.
+        Some(sdk) => given_sdk(&here.join(sdk))?,
+        None => sdk_above(here)?,
+    };
+    if !arguments.typed {
+        return Ok(raw);
+    }
+    let typed = raw.with_file_name(TYPED_SDK);
+    if typed.join("Cargo.toml").is_file() { Ok(typed) } else { Err(NewPluginError::NoTypedSdk(typed)) }
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
@@ -250,7 +276,7 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
 
 /// Writes the files of a plugin into its new folder. If one cannot be written, as on a full disk, the folder is
 /// removed: the next try would refuse it.
-fn fill(folder: &Path, files: Vec<(&str, String)>) -> Result<(), NewPluginError> {
+fn fill(folder: &Path, files: template::Files) -> Result<(), NewPluginError> {
     let written = files.into_iter().try_for_each(|(file, text)| {
         let path = folder.join(file);
         if let Some(parent) = path.parent() {
@@ -262,31 +288,6 @@ fn fill(folder: &Path, files: Vec<(&str, String)>) -> Result<(), NewPluginError>
         // The first error says more than one of this.
         let _ = fs::remove_dir_all(folder);
     })
-}
-
-/// The files of a plugin in Rust.
-fn rust_files(
-    arguments: &PluginNewArguments,
-    sdk: &Path,
-) -> Result<Vec<(&'static str, String)>, NewPluginError> {
-    let name = &arguments.name;
-    let sdk_text = sdk.to_str().ok_or_else(|| NewPluginError::SdkPath(sdk.to_owned()))?;
-    let (source, example) = match arguments.kind {
-        PluginKindArgument::Store => (STORE_SOURCE, "tea"),
-        PluginKindArgument::Memory => (MEMORY_SOURCE, "5"),
-    };
-    let mut files = vec![
-        // The path comes last: it may have the word NAME in it.
-        ("Cargo.toml", MANIFEST.replace(NAME, name).replace(SDK, &toml::Value::from(sdk_text).to_string())),
-        ("Cargo.lock", LOCK.replace(LOCK_NAME, &format!("name = \"{name}\""))),
-        ("src/lib.rs", source.to_owned()),
-        ("README.md", README.replace(EXAMPLE, example).replace(NAME, name)),
-        (".gitignore", IGNORED.to_owned()),
-    ];
-    if matches!(arguments.kind, PluginKindArgument::Store) {
-        files.push((".cargo/config.toml", CARGO_CONFIG.to_owned()));
-    }
-    Ok(files)
 }
 
 /// A name that a cluster takes for a plugin and, where it matters, cargo for a package.

@@ -78,7 +78,7 @@ pub(super) async fn run(arguments: QueryArguments, output: Output) -> Result<Exi
     Ok(answer.exit())
 }
 
-fn consistency(
+pub(super) fn consistency(
     consistency: ConsistencyArgument,
     max_staleness: Option<Duration>,
 ) -> Result<Consistency, Failure> {

@@ -1,25 +1,21 @@
-//! `serve` and `dev`: a node from its configuration to its end.
+//! `quorate serve`, and the lifecycle of a node, which `quorate dev` shares.
 
 use super::{
     anew::begin_anew,
     exit::Exit,
     failure::Failure,
-    local_plugin::compiled_folder,
-    logging, nacos,
-    output::{Output, Report},
+    logging,
     stop::{stop_on_signals, stop_with},
     systemd,
 };
-use crate::config::{Config, ConfigError, ConfigSource, parse_origin};
+use crate::config::{Config, ConfigError, ConfigSource};
 use clap::Args;
 use futures::StreamExt;
 use quorate_api::{ApiServer, ServeError, bind};
 use quorate_machine::EngineError;
 use quorate_proto::{errors, reason};
-use quorate_runtime::{NodeConfig, NodeHandle, RunningNode, StartError};
+use quorate_runtime::{NodeHandle, RunningNode, StartError};
 use quorate_storage::StorageError;
-use quorate_types::NodeId;
-use serde::Serialize;
 use std::{env, future, io, net::IpAddr, path::PathBuf, time::Duration};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -56,29 +52,6 @@ fn serve_help() -> String {
     )
 }
 
-/// `quorate dev`
-#[derive(Args, Debug)]
-pub(crate) struct DevArguments {
-    /// The data directory. It is created if it is missing.
-    #[arg(long, value_name = "FOLDER", default_value = "quorate-dev")]
-    pub(crate) folder: PathBuf,
-    /// The address to listen on. Port 0 selects a free port. The address is printed once the node is ready.
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7300")]
-    pub(crate) listen: String,
-    /// Give web pages from this origin full access, such as `http://localhost:5173`; may be repeated.
-    #[arg(long = "allow-origin", value_name = "ORIGIN", value_parser = parse_origin)]
-    pub(crate) origins: Vec<String>,
-    /// Also serve Nacos clients at 127.0.0.1:8848. Requires quorate-nacos in the same directory as quorate.
-    #[arg(long)]
-    pub(crate) nacos: bool,
-    /// Stop when standard input is closed, for example when the parent process exits.
-    #[arg(long)]
-    pub(crate) stop_with_input: bool,
-}
-
-/// How long requests in flight may take to end when a `dev` node is told to stop.
-const DEV_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The pause before a node that found no room on its disk is started again.
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
@@ -96,55 +69,12 @@ pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
     run(config, listener, Some(source), stop, |_| {}).await
 }
 
-fn stop_token(stops_with_input: bool) -> Result<CancellationToken, Failure> {
+pub(super) fn stop_token(stops_with_input: bool) -> Result<CancellationToken, Failure> {
     let stop = stop_on_signals()?;
     if stops_with_input {
         stop_with(io::stdin(), stop.clone())?;
     }
     Ok(stop)
-}
-
-/// `quorate dev`
-pub(super) async fn dev(arguments: DevArguments, output: Output) -> Result<(), Failure> {
-    let gateway = arguments.nacos.then(nacos::find).transpose()?;
-    let mut serving = None;
-    let node = NodeId(1);
-    let stop = stop_token(arguments.stop_with_input)?;
-    let listener = bind(&arguments.listen).await?;
-    let listen = match (arguments.listen.rsplit_once(':'), listener.local_addr()) {
-        (Some((host, _)), Ok(bound)) => format!("{host}:{}", bound.port()),
-        _ => arguments.listen,
-    };
-    let founders = vec![(node, reached_at(&listen))];
-    let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), founders);
-    config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
-    config.finalizes_upgrades = true;
-    config.http_origins = arguments.origins;
-    // What `plugin test` has compiled need not be compiled again.
-    config.compiled_folder = compiled_folder();
-    let config = Config { node: config, listen };
-    run(config, listener, None, stop, |config| {
-        let address = config.node.address.clone();
-        serving = gateway.map(|program| nacos::start(&program, &address));
-        if let Some(Err(error)) = &serving {
-            tracing::warn!("failed to start the Nacos gateway: {error}");
-        }
-        let nacos = matches!(serving, Some(Ok(_))).then_some(nacos::ADDRESS);
-        let report = DevReport { address, folder: arguments.folder, nacos };
-        // The node runs, whether somebody is told or not.
-        if let Err(failure) = output.print(&report) {
-            tracing::warn!("{}", failure.message);
-        }
-    })
-    .await
-}
-
-/// Where clients on this machine reach a node that listens at this address, which may stand for all of the
-/// machine's.
-fn reached_at(listen: &str) -> String {
-    let own = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
-    let found = own.iter().find_map(|(all, own)| Some(format!("{own}{}", listen.strip_prefix(all)?)));
-    found.unwrap_or_else(|| listen.to_owned())
 }
 
 /// The host of `host:port`.
@@ -187,7 +117,7 @@ fn obstacles(config: &Config, bound: IpAddr) -> Vec<String> {
 }
 
 /// Runs a node until it is told to stop. A reload reads `source`. `ready` is called once it can serve requests.
-async fn run(
+pub(super) async fn run(
     mut config: Config,
     listener: TcpListener,
     source: Option<ConfigSource>,
@@ -280,42 +210,6 @@ async fn end_if_renumbered(renumbered: impl Future<Output = ()>, ending: Cancell
     }
 }
 
-/// What a person who started `dev` can do next.
-#[derive(Debug, Serialize)]
-struct DevReport {
-    address: String,
-    folder: PathBuf,
-    /// Where clients of Nacos are served.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    nacos: Option<&'static str>,
-}
-
-impl Report for DevReport {
-    fn human(&self) -> String {
-        let server = match self.address.as_str() {
-            "127.0.0.1:7300" => String::new(),
-            other => format!("export QUORATE_SERVER={other}\n  "),
-        };
-        let nacos = self
-            .nacos
-            .map(|address| format!("Nacos clients can connect to {address}.\n"))
-            .unwrap_or_default();
-        format!(
-            "A single-node cluster is running at {}. Its data is in {}. Press Ctrl-C to stop it.\n\
-             Anyone who can reach that address has full access.\n{nacos}\
-             \n\
-             In another terminal:\n  \
-             {server}quorate plugin example counter\n  \
-             quorate plugin upload demo/counter@1 counter.wasm\n  \
-             quorate group create demo/first --plugin demo/counter@1\n  \
-             quorate submit demo/first 'add 1'\n  \
-             quorate query demo/first get",
-            self.address,
-            self.folder.display()
-        )
-    }
-}
-
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
         Self::new(reason::CONFIG_INVALID, error.to_string())
@@ -378,39 +272,8 @@ fn folder_reason(error: &StorageError) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_types::NodeId;
     use std::path::Path;
-
-    #[test]
-    fn dev_says_what_to_do_next() {
-        let mut report =
-            DevReport { address: "127.0.0.1:7300".to_owned(), folder: "data".into(), nacos: None };
-        let text = report.human();
-        for part in [
-            "127.0.0.1:7300",
-            "data",
-            "quorate plugin example",
-            "quorate group create",
-            "quorate submit",
-            "Anyone who can reach that address has full access",
-        ] {
-            assert!(text.contains(part), "{part}: {text}");
-        }
-        assert!(!text.contains("QUORATE_SERVER"));
-        assert!(!text.contains("Nacos"));
-        report.nacos = Some(nacos::ADDRESS);
-        assert!(
-            report.human().contains("Nacos clients can connect to 127.0.0.1:8848.\n\nIn another terminal")
-        );
-        report.address = "127.0.0.1:9000".to_owned();
-        assert!(report.human().contains("export QUORATE_SERVER=127.0.0.1:9000\n"));
-    }
-
-    #[test]
-    fn no_client_is_sent_to_an_address_that_stands_for_all() {
-        assert_eq!(reached_at("0.0.0.0:7300"), "127.0.0.1:7300");
-        assert_eq!(reached_at("[::]:7300"), "[::1]:7300");
-        assert_eq!(reached_at("10.0.0.7:7300"), "10.0.0.7:7300");
-    }
 
     #[test]
     fn a_name_that_hides_a_node_is_told_from_an_address_that_is_meant() {

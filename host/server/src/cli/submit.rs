@@ -91,7 +91,11 @@ pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
 }
 
 /// Submits a command in a session that is there for it alone.
-async fn submit_once(client: &Client, group: &str, command: Bytes) -> Result<Submitted, ClientError> {
+pub(super) async fn submit_once(
+    client: &Client,
+    group: &str,
+    command: Bytes,
+) -> Result<Submitted, ClientError> {
     let [shortest, longest] = SESSION_TIMEOUTS;
     let timeout = client.config().deadline.saturating_mul(2).clamp(shortest, longest);
     let session = client.open_session(group, timeout).await?;

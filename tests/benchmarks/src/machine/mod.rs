@@ -9,6 +9,7 @@ mod instances;
 mod languages;
 mod native;
 mod snapshots;
+mod typed;
 
 use crate::{
     figures::{line, say},
@@ -47,6 +48,7 @@ enum Part {
     Instances,
     Snapshots,
     Languages,
+    Typed,
     Depth,
     EndToEnd,
 }
@@ -121,6 +123,10 @@ pub(crate) async fn run(arguments: &Arguments) {
         if wanted(Part::Languages) {
             say("languages");
             print(languages::measure(arguments.rounds));
+        }
+        if wanted(Part::Typed) {
+            say("typed methods");
+            print(typed::measure());
         }
         if wanted(Part::Depth) {
             say("counted call depth");

@@ -1,6 +1,7 @@
 //! The conformance tests. `README.md` describes how to run them.
 
 mod failover;
+mod generated;
 mod languages;
 mod quickstarts;
 mod runner;

@@ -6,7 +6,7 @@
 
 use crate::released_nodes::released;
 use quorate_client::{Client, ClientConfig, FollowItem, Outcome};
-use quorate_end_to_end::{Cluster, Settings, binary, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, component, wait};
 use serde_json::{Value, json};
 use std::{
     path::Path,
@@ -289,4 +289,29 @@ async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
     }
     upgrade.clients_continue().await;
     upgrade.cluster.replicas_are_equal("orders").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plugins_can_import_the_caller_once_the_cluster_is_finalized() {
+    let Some(previous) = released(VARIABLE) else { return };
+    let mut upgrade = Upgrade::start(&previous).await;
+    let token = upgrade.cluster.folder().join("ada.token").display().to_string();
+    upgrade.run(&format!("token create ada --role admin --out {token}"));
+    let as_ada = format!("--token-file {token} --timeout 2min");
+    for node in NODES {
+        upgrade.restart_with(node, &binary()).await;
+    }
+    let upload = format!("plugin upload test/config@1 {} {as_ada}", component("config").display());
+    upgrade.refused(&upload, "NOT_FINALIZED");
+
+    upgrade.run("cluster finalize --timeout 2min");
+    upgrade.run(&upload);
+    upgrade.cluster.create("config", "config").await;
+    let publish = json!({ "publish": { "config": { "data_id": "app" } } });
+    upgrade.run(&format!("submit test/config {publish}\ncontent {as_ada}"));
+    let history =
+        upgrade.cluster.answer("config", r#"{"past":{"config":{"data_id":"app"},"limit":1}}"#).await;
+    assert!(history.contains(r#""author":{"name":"ada","role":"admin"}"#), "{history}");
+    upgrade.clients_continue().await;
+    upgrade.cluster.replicas_are_equal("config").await;
 }

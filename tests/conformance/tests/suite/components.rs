@@ -28,12 +28,17 @@ fn folder() -> PathBuf {
 
 /// The plugin in this language; none when the language is skipped, which is said where everybody sees it.
 pub(crate) fn subject(language: &str, name: &str) -> Option<Subject> {
+    unless_skipped(language, &format!("{language}-{name}"))
+}
+
+/// The component `NAME.wasm`, unless its language is skipped.
+pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
     if let Ok(why) = fs::read_to_string(folder().join(format!("{language}.skipped"))) {
         // Not by a macro: the output of those is kept back when a test passes.
-        let _ = writeln!(io::stderr(), "skipped: {language}-{name}: {}", why.trim().replace('\n', " "));
+        let _ = writeln!(io::stderr(), "skipped: {name}: {}", why.trim().replace('\n', " "));
         return None;
     }
-    Some(component(&format!("{language}-{name}.wasm")))
+    Some(component(&format!("{name}.wasm")))
 }
 
 /// The plugin in this file of the folder with the components.

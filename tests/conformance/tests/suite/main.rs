@@ -14,6 +14,7 @@ mod histories;
 mod naming_expiry;
 mod random;
 mod scripts;
+mod typed;
 
 /// One module of tests for each language.
 macro_rules! languages {

@@ -42,7 +42,9 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages of which nothing is run here, and why.
-const ELSEWHERE: [(&str, &str); 11] = [
+const ELSEWHERE: [(&str, &str); 13] = [
+    ("docs/plugins/calling.md", "`typed_commands` follows it"),
+    ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),
     ("docs/operate/backup.md", "`backups::manual` follows it"),
     ("docs/operate/disaster-recovery.md", "`backups::manual` causes each disaster, and follows it"),
     ("docs/operate/replay.md", "`backups::replay` follows it"),

@@ -1,6 +1,7 @@
 //! What `quorate plugin new` makes in other languages than Rust is built and does what its script says.
 
 use quorate_end_to_end::{quorate_in, skipped};
+use std::{fs, path::Path};
 
 fn each_kind_does_what_its_script_says(language: &str) {
     if skipped(language) {
@@ -24,13 +25,41 @@ fn each_kind_does_what_its_script_says(language: &str) {
     }
     // A script can fail.
     let script = folder.path().join("wrong.toml");
-    std::fs::write(&script, "[[case]]\nname = \"wrong\"\nsteps = [{ apply = \"tea\", reply = \"7\" }]\n")
+    fs::write(&script, "[[case]]\nname = \"wrong\"\nsteps = [{ apply = \"tea\", reply = \"7\" }]\n")
         .expect("room");
     let failed =
         quorate_in(folder.path(), "127.0.0.1:1", &["plugin", "test", "words.wasm", "wrong.toml"], "");
     assert_eq!(failed.code, 1, "{failed:?}");
     assert!(failed.stderr.contains("PLUGIN_TEST_FAILED"), "{failed:?}");
     assert!(failed.stderr.contains("expected the reply \"7\", found the reply \"1\""), "{failed:?}");
+}
+
+#[test]
+fn typed_templates_pass_their_script_and_yield_a_client() {
+    let rust = concat!("--sdk=", env!("CARGO_MANIFEST_DIR"), "/../../guest-sdk/rust");
+    for (toolchain, option) in
+        [("rust", rust), ("js", "--lang=ts"), ("python", "--lang=python"), ("go", "--lang=go")]
+    {
+        if skipped(toolchain) {
+            continue;
+        }
+        // A fixed path, because Rust dependencies are cached by the plugin's directory.
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("typed-template");
+        fs::remove_dir_all(&folder).ok();
+        fs::create_dir_all(&folder).expect("the directory is created");
+        let run = |arguments: &[&str]| {
+            let output = quorate_in(&folder, "127.0.0.1:1", arguments, "");
+            assert_eq!(output.code, 0, "{option}, {arguments:?}: {output:?}");
+            output.stdout
+        };
+        run(&["plugin", "new", "counters", "--typed", option]);
+        run(&["plugin", "build", "counters"]);
+        run(&["plugin", "test", "counters.wasm", "counters/tests.toml"]);
+        let client = run(&["client", "generate", "--lang", "ts", "counters.wasm"]);
+        for part in ["amount: number;", "Promise<number>", "value: number;", "next?: string", "NEGATIVE"] {
+            assert!(client.contains(part), "{option}: {part} is not in {client}");
+        }
+    }
 }
 
 #[test]
@@ -65,13 +94,13 @@ fn a_module_that_a_plugin_in_python_imports_too_late_is_named_with_the_cure() {
     };
     run(&["plugin", "new", "late", "--lang", "python"]);
     let machine = folder.path().join("late/machine.py");
-    let source = std::fs::read_to_string(&machine).expect("it was made");
+    let source = fs::read_to_string(&machine).expect("it was made");
     let first = "        asked = word(command)\n";
     assert!(source.contains(first), "{source}");
     let late = format!("        if command == b\"tea\":\n            import colorsys\n{first}");
-    std::fs::write(&machine, source.replacen(first, &late, 1)).expect("room");
+    fs::write(&machine, source.replacen(first, &late, 1)).expect("room");
     run(&["plugin", "build", "late"]);
     let script = "[[case]]\nname = \"late\"\nsteps = [{ apply = \"tea\", trapped = \"import it at the top of machine.py\" }]\n";
-    std::fs::write(folder.path().join("late.toml"), script).expect("room");
+    fs::write(folder.path().join("late.toml"), script).expect("room");
     run(&["plugin", "test", "late.wasm", "late.toml"]);
 }

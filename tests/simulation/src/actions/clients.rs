@@ -3,11 +3,13 @@
 use crate::{cluster::Simulation, faults::FaultKind};
 use bytes::Bytes;
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
-use quorate_types::{GroupId, NodeId};
+use quorate_types::{Caller, GroupId, Level, NodeId};
 
 /// So many operations go to the same few keys, then others are used: so that a key's history stays short.
 pub(super) const OPERATIONS_PER_KEYS: u64 = 60;
 const KEYS: u64 = 3;
+/// The number of callers, one of which is anonymous.
+const CALLERS: u64 = 3;
 /// Timers are due after at most so many milliseconds.
 const TIMER_MS_MAX: u64 = 3_000;
 
@@ -42,7 +44,14 @@ impl Simulation {
         }
         // Nobody else has asked meanwhile, so that the numbers follow each other.
         let Some(&(first, _)) = batch.first() else { return };
-        let commands = batch.into_iter().map(|(_, command)| command).collect();
+        // The plugin's fuel depends on the caller, so a replica that loses one diverges.
+        let has_callers = self.catalog().level() >= Level::CALLERS;
+        let caller = |request: RequestId| {
+            let number = request.0 % CALLERS;
+            (has_callers && number > 0).then(|| Caller::new(Some("test"), &number.to_string(), "write"))
+        };
+        let commands =
+            batch.into_iter().map(|(request, command)| command.with_caller(caller(request))).collect();
         self.tell(node, [Input::group(group, GroupInput::Commands { first, commands })]);
     }
 

@@ -46,7 +46,8 @@ impl Simulation {
             return;
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 0 });
-        let request = self.tell_about(leader, group, Command::Apply { bytes: "time".into(), ticket });
+        let request =
+            self.tell_about(leader, group, Command::Apply { bytes: "time".into(), ticket, caller: None });
         self.recreation.old_tickets.insert(request, session);
     }
 

@@ -17,7 +17,7 @@ use quorate_replica::{
     },
 };
 use quorate_replica_testing::NativePlugin;
-use quorate_types::{ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
     sync::{
@@ -96,6 +96,10 @@ impl Plugin for HeldPlugin {
         true
     }
 
+    fn imports_caller(&self) -> bool {
+        true
+    }
+
     fn state_version(&self) -> u32 {
         state_version(self.version)
     }
@@ -157,6 +161,10 @@ impl Instance for HeldInstance {
 
     fn set_limits(&mut self, limits: &GroupLimits) {
         lock(&self.shared).set_limits(limits);
+    }
+
+    fn set_caller(&mut self, caller: Option<&Caller>) {
+        lock(&self.shared).set_caller(caller);
     }
 
     fn apply(

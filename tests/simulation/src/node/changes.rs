@@ -20,6 +20,11 @@ impl Simulation {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::NAMED,
             EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
             EntryBody::Commands { commands, .. }
+                if commands.iter().any(|command| command.caller().is_some()) =>
+            {
+                Level::CALLERS
+            }
+            EntryBody::Commands { commands, .. }
                 if commands.iter().any(|command| command.level() == Level::RETENTION) =>
             {
                 Level::RETENTION

@@ -62,7 +62,9 @@ pub enum SessionRefusal {
         answered_below: u64,
     },
     /// The sequence number was used for another command.
-    #[error("this sequence number was already used for a different command in the session")]
+    #[error(
+        "this sequence number was already used for a different command in the session, or by another caller"
+    )]
     OtherCommand,
 }
 

@@ -36,6 +36,9 @@ struct ReplyRow {
     fingerprint: u32,
     #[prost(oneof = "OutcomeRow", tags = "5, 6, 7")]
     outcome: Option<OutcomeRow>,
+    /// Since level 13.
+    #[prost(string, optional, tag = "8")]
+    owner: Option<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -74,12 +77,19 @@ impl Kept {
             KeptOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
             KeptOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
         };
-        let row = ReplyRow { index, ordinal, time_ms, fingerprint: self.fingerprint, outcome: Some(outcome) };
+        let row = ReplyRow {
+            index,
+            ordinal,
+            time_ms,
+            fingerprint: self.fingerprint,
+            outcome: Some(outcome),
+            owner: self.owner.clone(),
+        };
         row.encode_to_vec().into()
     }
 
     pub(crate) fn decode(value: &[u8]) -> Result<Self, HostFault> {
-        let ReplyRow { index, ordinal, time_ms, fingerprint, outcome } =
+        let ReplyRow { index, ordinal, time_ms, fingerprint, outcome, owner } =
             ReplyRow::decode(value).map_err(undecoded)?;
         let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
             OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
@@ -89,7 +99,7 @@ impl Kept {
                 KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
             }
         };
-        Ok(Self { position: Position { index, ordinal, time_ms }, fingerprint, outcome })
+        Ok(Self { position: Position { index, ordinal, time_ms }, fingerprint, outcome, owner })
     }
 }
 

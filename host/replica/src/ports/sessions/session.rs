@@ -1,6 +1,6 @@
 use crate::ports::{Outcome, Trap, TrapKind};
 use bytes::Bytes;
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 use std::collections::BTreeMap;
 
 /// What an answer that is kept costs beside its bytes.
@@ -26,6 +26,8 @@ pub(crate) struct Kept {
     /// A number for the command's bytes.
     pub(crate) fingerprint: u32,
     pub(crate) outcome: KeptOutcome,
+    /// The tenant and name of the only caller that may receive the outcome again.
+    pub(crate) owner: Option<String>,
 }
 
 /// What the machine made of a command. The words of a trap are not kept: they need not be the same on every
@@ -82,7 +84,16 @@ impl Kept {
             | Outcome::Retention(_) => return None,
             Outcome::Trapped(trap) => KeptOutcome::Trapped(trap.kind),
         };
-        Some(Self { position, fingerprint, outcome })
+        Some(Self { position, fingerprint, outcome, owner: None })
+    }
+
+    /// Restricts the outcome to a caller. The role is left out, so that a retry survives a change of role.
+    pub(crate) fn owned_by(self, owner: Option<&Caller>) -> Self {
+        Self { owner: owner.map(Caller::to_string), ..self }
+    }
+
+    pub(crate) fn is_visible_to(&self, caller: Option<&Caller>) -> bool {
+        self.owner.is_none() || self.owner == caller.map(Caller::to_string)
     }
 
     pub(crate) fn outcome(self) -> Outcome {
@@ -102,6 +113,7 @@ impl Kept {
             KeptOutcome::Reply(bytes) | KeptOutcome::Rejection(bytes) => bytes.len(),
             KeptOutcome::Trapped(_) => 0,
         };
+        let bytes = bytes + self.owner.as_ref().map_or(0, String::len);
         u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(KEPT_FRAME_BYTES)
     }
 }

@@ -24,7 +24,7 @@ fn plain(command: &str) -> Command {
 
 fn once(session: SessionId, sequence: u64, command: &str) -> Command {
     let ticket = Some(Ticket { session, sequence, answered_below: 0 });
-    Command::Apply { bytes: Bytes::copy_from_slice(command.as_bytes()), ticket }
+    Command::Apply { bytes: Bytes::copy_from_slice(command.as_bytes()), ticket, caller: None }
 }
 
 fn commands(time_ms: u64, commands: &[&str]) -> EntryBody {
@@ -227,6 +227,7 @@ fn session_command(random: &mut Random) -> Command {
             Command::Apply {
                 bytes: command.into(),
                 ticket: Some(Ticket { session, sequence, answered_below }),
+                caller: None,
             }
         }
     }

@@ -7,6 +7,7 @@ use crate::cli::{
     output::{Output, count, note},
     report::{HistoryReport, UpgradeReport, VerificationReport},
     server,
+    typed::compatibility::{self, Compatibility},
 };
 use clap::{Args, Subcommand};
 use quorate_client::{Client, ClientConfig, Group, Upgrade};
@@ -60,13 +61,13 @@ pub(crate) struct UpgradeArguments {
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArguments {
     /// Verify first: in a copy of the group, replay the commands since the latest snapshot with both
-    /// versions. If any outcome differs, the group is not upgraded.
+    /// versions. If any outcome differs, or a typed plugin has breaking changes, the group is not upgraded.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify: bool,
     /// Verify the version in a copy of the group, without upgrading.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify_only: bool,
-    /// Report differing outcomes, but do not treat them as a failure.
+    /// Report differing outcomes and breaking changes, but do not treat them as a failure.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) accept_differences: bool,
 }
@@ -95,7 +96,7 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     };
     let tries = &arguments.verify;
     if tries.verify || tries.verify_only {
-        verify(&client, &name, &plugin.to_string(), tries.accept_differences, output).await?;
+        verify(&client, &arguments.name, plugin, tries.accept_differences, output).await?;
     }
     if tries.verify_only {
         return Ok(());
@@ -108,13 +109,14 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
 /// Reports what a version does in a copy of the group, and fails if that is not what the version before did.
 async fn verify(
     client: &Client,
-    name: &str,
-    plugin: &str,
+    name: &GroupName,
+    plugin: &PluginReference,
     accepts_differences: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    let tried = client.verify_upgrade(name, plugin).await?;
-    let report = VerificationReport::new(name.to_owned(), plugin.to_owned(), tried);
+    let tried = client.verify_upgrade(&name.to_string(), &plugin.to_string()).await?;
+    let compatibility = compatibility::compare(client, name, plugin).await;
+    let report = VerificationReport::new(name.to_string(), plugin.to_string(), tried).with(&compatibility);
     output.print(&report)?;
     if let Some(why) = report.activation_failure() {
         let message = format!("{plugin} failed to migrate the state of {name}: {why}");
@@ -122,11 +124,26 @@ async fn verify(
             .cause("verification ran in a copy of the group, and nothing was changed")
             .cure("upload a version that can migrate the state, and upgrade to it"));
     }
-    if report.differing() == 0 || accepts_differences {
+    if accepts_differences {
         return Ok(());
     }
     let answers = count(report.differing(), "outcome", "outcomes");
-    let message = format!("{answers} of {name} would differ with {plugin}");
+    let message = match compatibility {
+        Compatibility::Compared(changes) if !changes.is_empty() => {
+            let changes = count(changes.len() as u64, "breaking change", "breaking changes");
+            format!("{plugin} has {changes} for {name}")
+        }
+        _ if report.differing() > 0 => format!("{answers} of {name} would differ with {plugin}"),
+        Compatibility::Failed(failure) => {
+            return Err(Failure::new(
+                reason::UPGRADE_UNVERIFIED,
+                format!("failed to check {plugin} for breaking changes"),
+            )
+            .cause(failure.message)
+            .cure("fix the cause and retry, or use --accept-differences to proceed without this check"));
+        }
+        _ => return Ok(()),
+    };
     Err(Failure::new(reason::UPGRADE_DIFFERS, message)
         .cause("verification ran in a copy of the group, and nothing was changed")
         .cure(

@@ -1,158 +1,126 @@
-//! What a new plugin is made of, in the languages whose SDK is copied into its folder.
+//! The files of a new plugin.
 
-use super::{EXAMPLE, NAME, PluginKindArgument};
+use super::{PluginKindArgument as Kind, PluginLanguageArgument as Language, PluginNewArguments};
 
-const README: &str = include_str!("../../../../../guest-sdk/template/README.md");
-const IGNORED: &str = "*.wasm\n";
-const STORE_TESTS: &str = include_str!("../../../../../guest-sdk/template/store/tests.toml");
-const MEMORY_TESTS: &str = include_str!("../../../../../guest-sdk/template/memory/tests.toml");
+/// The templates and SDKs by their paths in `guest-sdk`, as the build script found them.
+const EMBEDDED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/templates.rs"));
+/// The dependencies of a raw plugin in Rust, at the versions that the greeter is tested with.
+const LOCK: &str = include_str!("../../../../../examples/plugins/greeter/Cargo.lock");
 
-/// A language.
-pub(super) struct Language {
-    /// As a quorate.toml says it.
-    name: &'static str,
-    /// The file with the machine.
-    source: &'static str,
-    store_source: &'static str,
-    memory_source: &'static str,
-    /// Whether the quorate.toml must say the kind.
-    says_kind: bool,
-    /// What the language itself wants to be told of a package.
-    manifest: Option<(&'static str, &'static str)>,
-    /// The SDK, by its paths in the plugin's folder.
-    sdk: &'static [(&'static str, &'static str)],
-}
+/// The placeholder for the plugin's name.
+pub(super) const NAME: &str = "NAME";
+/// The placeholder for a command that a raw plugin accepts.
+pub(super) const EXAMPLE: &str = "EXAMPLE";
+/// The placeholder for the path of the Rust SDK, as a TOML string.
+const SDK: &str = "\"SDK\"";
 
-pub(super) static C: Language = Language {
-    name: "c",
-    source: "machine.c",
-    store_source: include_str!("../../../../../guest-sdk/c/template/store/machine.c"),
-    memory_source: include_str!("../../../../../guest-sdk/c/template/memory/machine.c"),
-    says_kind: false,
-    manifest: None,
-    sdk: &[
-        ("quorate/quorate.h", include_str!("../../../../../guest-sdk/c/quorate/quorate.h")),
-        ("quorate/quorate.c", include_str!("../../../../../guest-sdk/c/quorate/quorate.c")),
-    ],
-};
-
-pub(super) static JAVASCRIPT: Language = Language {
-    name: "javascript",
-    source: "machine.js",
-    store_source: include_str!("../../../../../guest-sdk/js/template/store/machine.js"),
-    memory_source: include_str!("../../../../../guest-sdk/js/template/memory/machine.js"),
-    says_kind: true,
-    manifest: Some(("package.json", include_str!("../../../../../guest-sdk/js/template/package.json"))),
-    sdk: &[
-        ("quorate/core.js", include_str!("../../../../../guest-sdk/js/quorate/core.js")),
-        ("quorate/memory.js", include_str!("../../../../../guest-sdk/js/quorate/memory.js")),
-        ("quorate/store.js", include_str!("../../../../../guest-sdk/js/quorate/store.js")),
-    ],
-};
-
-pub(super) static PYTHON: Language = Language {
-    name: "python",
-    source: "machine.py",
-    store_source: include_str!("../../../../../guest-sdk/python/template/store/machine.py"),
-    memory_source: include_str!("../../../../../guest-sdk/python/template/memory/machine.py"),
-    says_kind: true,
-    manifest: None,
-    sdk: &[
-        ("quorate/__init__.py", include_str!("../../../../../guest-sdk/python/quorate/__init__.py")),
-        ("quorate/_host.py", include_str!("../../../../../guest-sdk/python/quorate/_host.py")),
-        ("quorate/component.py", include_str!("../../../../../guest-sdk/python/quorate/component.py")),
-        ("quorate/memory.py", include_str!("../../../../../guest-sdk/python/quorate/memory.py")),
-        ("quorate/store.py", include_str!("../../../../../guest-sdk/python/quorate/store.py")),
-    ],
-};
-
-pub(super) static GO: Language = Language {
-    name: "go",
-    source: "machine.go",
-    store_source: include_str!("../../../../../guest-sdk/go/template/store/machine.go"),
-    memory_source: include_str!("../../../../../guest-sdk/go/template/memory/machine.go"),
-    says_kind: false,
-    manifest: Some(("go.mod", include_str!("../../../../../guest-sdk/go/template/go.mod"))),
-    sdk: &[
-        ("quorate/go.mod", include_str!("../../../../../guest-sdk/go/quorate/go.mod")),
-        ("quorate/quorate.go", include_str!("../../../../../guest-sdk/go/quorate/quorate.go")),
-        ("quorate/host_wasm.go", include_str!("../../../../../guest-sdk/go/quorate/host_wasm.go")),
-        ("quorate/host_other.go", include_str!("../../../../../guest-sdk/go/quorate/host_other.go")),
-        (
-            "quorate/internal/abi/abi.go",
-            include_str!("../../../../../guest-sdk/go/quorate/internal/abi/abi.go"),
-        ),
-        (
-            "quorate/lifecycle/host_wasm.go",
-            include_str!("../../../../../guest-sdk/go/quorate/lifecycle/host_wasm.go"),
-        ),
-        (
-            "quorate/lifecycle/lifecycle.go",
-            include_str!("../../../../../guest-sdk/go/quorate/lifecycle/lifecycle.go"),
-        ),
-        (
-            "quorate/memory/host_other.go",
-            include_str!("../../../../../guest-sdk/go/quorate/memory/host_other.go"),
-        ),
-        (
-            "quorate/memory/host_wasm.go",
-            include_str!("../../../../../guest-sdk/go/quorate/memory/host_wasm.go"),
-        ),
-        ("quorate/memory/memory.go", include_str!("../../../../../guest-sdk/go/quorate/memory/memory.go")),
-        (
-            "quorate/store/host_other.go",
-            include_str!("../../../../../guest-sdk/go/quorate/store/host_other.go"),
-        ),
-        (
-            "quorate/store/host_wasm.go",
-            include_str!("../../../../../guest-sdk/go/quorate/store/host_wasm.go"),
-        ),
-        ("quorate/store/store.go", include_str!("../../../../../guest-sdk/go/quorate/store/store.go")),
-        (
-            "quorate/timers/host_wasm.go",
-            include_str!("../../../../../guest-sdk/go/quorate/timers/host_wasm.go"),
-        ),
-        ("quorate/timers/timers.go", include_str!("../../../../../guest-sdk/go/quorate/timers/timers.go")),
-        (
-            "quorate/upgrade/host_wasm.go",
-            include_str!("../../../../../guest-sdk/go/quorate/upgrade/host_wasm.go"),
-        ),
-        (
-            "quorate/upgrade/upgrade.go",
-            include_str!("../../../../../guest-sdk/go/quorate/upgrade/upgrade.go"),
-        ),
-    ],
-};
+/// Paths in the plugin's directory, and their texts.
+pub(super) type Files = Vec<(String, String)>;
 
 impl Language {
-    pub(super) fn source(&self) -> &'static str {
-        self.source
+    /// The file with the machine.
+    pub(super) fn source(self) -> &'static str {
+        match self {
+            Self::Rust => "src/lib.rs",
+            Self::C => "machine.c",
+            Self::Js => "machine.js",
+            Self::Ts => "machine.ts",
+            Self::Python => "machine.py",
+            Self::Go => "machine.go",
+        }
     }
 
-    /// The files of a plugin of this name, by their paths in its folder.
-    pub(super) fn files(&self, name: &str, kind: PluginKindArgument) -> Vec<(&'static str, String)> {
-        let (source, tests, example, kind) = match kind {
-            PluginKindArgument::Store => (self.store_source, STORE_TESTS, "tea", "store"),
-            PluginKindArgument::Memory => (self.memory_source, MEMORY_TESTS, "5", "memory"),
-        };
-        let mut description = format!("[plugin]\nname = \"{name}\"\nlanguage = \"{}\"\n", self.name);
-        if self.says_kind {
-            description.push_str(&format!("kind = \"{kind}\"\n"));
+    /// Its directory in `guest-sdk`.
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Rust => "rust",
+            Self::C => "c",
+            Self::Js | Self::Ts => "js",
+            Self::Python => "python",
+            Self::Go => "go",
         }
-        description.push_str("# Retry a timer that traps, instead of dropping it.\nretry_timers = true\n");
-        let mut files = vec![
-            ("quorate.toml", description),
-            (self.source, source.to_owned()),
-            ("tests.toml", tests.replace(NAME, name)),
-            (
-                "README.md",
-                README.replace("SOURCE", self.source).replace(EXAMPLE, example).replace(NAME, name),
-            ),
-            (".gitignore", IGNORED.to_owned()),
-        ];
-        files.extend(self.manifest.iter().map(|(path, text)| (*path, text.replace(NAME, name))));
-        // As it is: the SDK, too, has the word NAME in its comments.
-        files.extend(self.sdk.iter().map(|(path, text)| (*path, (*text).to_owned())));
-        files
+    }
+}
+
+/// Returns all files of the plugin. Only Rust templates refer to `sdk_path`; the others get a copy of their SDK.
+pub(super) fn files(arguments: &PluginNewArguments, sdk_path: &str) -> Files {
+    let PluginNewArguments { name, lang, kind, .. } = arguments;
+    let template = if arguments.is_typed() { typed(*lang) } else { raw(*lang, *kind) };
+    let sdk_path = toml::Value::from(sdk_path).to_string();
+    // The SDK's path and sources may contain the word NAME, so both are added after it is replaced.
+    let filled = template.into_iter().map(|(path, text)| {
+        (destination(&path).to_owned(), text.replace(NAME, name).replace(SDK, &sdk_path))
+    });
+    let sdk = below(lang.directory()).into_iter().filter(|(path, _)| path.starts_with("quorate/"));
+    filled.chain(sdk).collect()
+}
+
+/// Whether a typed plugin in Rust is built with a crate of this name.
+pub(super) fn is_typed_dependency(name: &str) -> bool {
+    let line = format!("name = \"{name}\"");
+    typed(Language::Rust).iter().any(|(path, text)| path == "lock.toml" && text.contains(&line))
+}
+
+fn typed(language: Language) -> Files {
+    let own = match language {
+        Language::Rust => below("rust-typed/template"),
+        _ => below(&format!("{}/template/typed", language.directory())),
+    };
+    [own, below("template/typed")].concat()
+}
+
+fn raw(language: Language, kind: Kind) -> Files {
+    let (kind_name, example) = match kind {
+        Kind::Store => ("store", "tea"),
+        Kind::Memory => ("memory", "5"),
+    };
+    // The files at the top of a directory are common to both kinds.
+    let of_kind = |directory: &str| {
+        let common = below(directory).into_iter().filter(|(path, _)| !path.contains('/'));
+        common.chain(below(&format!("{directory}/{kind_name}"))).collect::<Files>()
+    };
+    let mut files = of_kind(&format!("{}/template", language.directory()));
+    if language == Language::Rust {
+        files.retain(|(path, _)| kind == Kind::Store || path != "cargo-config.toml");
+        files.push(("Cargo.lock".into(), LOCK.replace("name = \"greeter\"", "name = \"NAME\"")));
+    } else {
+        files.extend(of_kind("template"));
+        files.push(("quorate.toml".into(), description(language, kind_name)));
+        files.push((".gitignore".into(), "*.wasm\n".into()));
+    }
+    if let Some((_, readme)) = files.iter_mut().find(|(path, _)| path == "README.md") {
+        *readme = readme.replace("SOURCE", language.source()).replace(EXAMPLE, example);
+    }
+    files
+}
+
+/// The quorate.toml of a raw plugin.
+fn description(language: Language, kind: &str) -> String {
+    let name = if language == Language::Js { "javascript" } else { language.directory() };
+    let mut text = format!("[plugin]\nname = \"{NAME}\"\nlanguage = \"{name}\"\n");
+    if matches!(language, Language::Js | Language::Python) {
+        text.push_str(&format!("kind = \"{kind}\"\n"));
+    }
+    text + "# Retry a timer that traps, instead of dropping it.\nretry_timers = true\n"
+}
+
+/// The embedded files in a directory and its subdirectories, with paths relative to it.
+fn below(directory: &str) -> Files {
+    let prefix = format!("{directory}/");
+    EMBEDDED
+        .iter()
+        .filter_map(|&(path, text)| Some((path.strip_prefix(&prefix)?.into(), text.into())))
+        .collect()
+}
+
+/// Templates avoid the paths that git and Cargo would act on in this repository.
+fn destination(path: &str) -> &str {
+    match path {
+        "gitignore" => ".gitignore",
+        "manifest.toml" => "Cargo.toml",
+        "lock.toml" => "Cargo.lock",
+        "cargo-config.toml" => ".cargo/config.toml",
+        "lib.rs" => "src/lib.rs",
+        _ => path,
     }
 }

@@ -1,3 +1,4 @@
+use super::template::{EXAMPLE, NAME};
 use super::*;
 use tempfile::TempDir;
 
@@ -15,6 +16,7 @@ fn arguments(name: &str) -> PluginNewArguments {
         name: name.to_owned(),
         lang: PluginLanguageArgument::default(),
         kind: PluginKindArgument::default(),
+        typed: false,
         sdk: None,
     }
 }
@@ -53,7 +55,7 @@ fn nothing_is_left_of_a_plugin_that_cannot_be_written() {
     let here = TempDir::new().expect("a temporary folder");
     let folder = here.path().join("ballot-box");
     fs::create_dir(&folder).expect("room");
-    let files = ["src", "src/lib.rs"].map(|file| (file, String::new()));
+    let files = ["src", "src/lib.rs"].map(|file| (file.to_owned(), String::new()));
     let error = fill(&folder, files.into()).expect_err("a file is no folder");
     assert!(matches!(error, NewPluginError::Io { .. }), "{error}");
     assert!(!folder.exists(), "the next try makes it again");
@@ -152,4 +154,54 @@ fn a_plugin_in_go_may_have_the_name_of_a_package_of_go() {
         let module = read(&here.path().join(name), "go.mod");
         assert!(module.lines().any(|line| line == format!("module example/{name}")), "{module}");
     }
+}
+
+#[test]
+fn typed_templates_are_complete_and_include_only_their_own_tests() {
+    use PluginLanguageArgument::{Go, Python, Rust, Ts};
+    let rust = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(SDK_IN_CLONE);
+    for (lang, manifest, marker) in [
+        (Rust, "Cargo.toml", "guest-sdk/rust-typed\""),
+        (Ts, "quorate.toml", "language = \"typescript\""),
+        (Python, "quorate.toml", "kind = \"typed\""),
+        (Go, "go.mod", "example/seats"),
+    ] {
+        let here = tempfile::tempdir().expect("a temporary folder");
+        let sdk = (lang == Rust).then(|| rust.clone());
+        let asked = PluginNewArguments { lang, typed: lang != Ts, sdk, ..arguments("seats") };
+        let report = begin(&asked, here.path()).expect("it is made");
+        assert!(report.typed && here.path().join(&report.source).is_file(), "{report:?}");
+        let folder = here.path().join("seats");
+        assert!(read(&folder, manifest).contains(marker), "{lang:?}");
+        assert!(read(&folder, ".gitignore").contains("*.wasm"), "{lang:?}");
+        assert!(read(&folder, "README.md").contains("quorate dev"), "{lang:?}");
+        quorate_script::Script::parse(&read(&folder, "tests.toml")).expect("a script");
+        assert_eq!(folder.join("quorate/typed").is_dir(), lang != Rust);
+        for (path, text) in template::files(&asked, "") {
+            let is_stray =
+                if path.starts_with("quorate/") { path.contains("_test.") } else { text.contains(NAME) };
+            assert!(!is_stray, "{path}");
+        }
+    }
+}
+
+#[test]
+fn options_without_a_typed_template_are_refused() {
+    use PluginKindArgument::{Memory, Store};
+    use PluginLanguageArgument::{C, Go, Js, Rust, Ts};
+    let clone = clone();
+    for (lang, typed, kind, words) in [
+        (C, true, Store, "no typed template for C"),
+        (Js, true, Store, "use --lang ts"),
+        (Go, true, Memory, "omit --kind"),
+        (Ts, false, Memory, "omit --kind"),
+        (Rust, true, Store, "update the clone"),
+    ] {
+        let asked = PluginNewArguments { lang, typed, kind, ..arguments("seats") };
+        let failure = Failure::from(begin(&asked, clone.path()).expect_err(words)).to_string();
+        assert!(failure.contains(words), "{failure}");
+        assert!(!clone.path().join("seats").exists());
+    }
+    let dependency = PluginNewArguments { typed: true, ..arguments("serde") };
+    assert!(matches!(begin(&dependency, clone.path()), Err(NewPluginError::Name(_))));
 }

@@ -7,7 +7,9 @@ use quorate_replica::{
     ports::{Call, LogLine, Outcome, RetentionAnswer, SessionAnswer, TrapKind},
     replayer::{CallInput, ReplayedEntry},
 };
-use serde::Serialize;
+use quorate_types::Caller;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 use std::fmt::{self, Display, Formatter};
 
 /// Escapes text that a client or a plugin chose, so that it cannot pose as another line of output.
@@ -26,6 +28,14 @@ pub(super) struct Heading {
     subject: Subject,
     #[serde(skip_serializing_if = "Option::is_none")]
     idempotency_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "serialize_caller")]
+    caller: Option<Caller>,
+}
+
+fn serialize_caller<S: Serializer>(caller: &Option<Caller>, serializer: S) -> Result<S::Ok, S::Error> {
+    let fields =
+        |caller: &Caller| json!({ "tenant": caller.tenant(), "name": caller.name(), "role": caller.role() });
+    caller.as_ref().map(fields).serialize(serializer)
 }
 
 #[derive(Serialize)]
@@ -74,6 +84,10 @@ impl Heading {
             time_ms: entry.time_ms,
             subject,
             idempotency_key,
+            caller: match input {
+                CallInput::Command(command) => command.caller().cloned(),
+                CallInput::Timer(_) => None,
+            },
         }
     }
 
@@ -84,6 +98,7 @@ impl Heading {
             time_ms: entry.time_ms,
             subject: Subject::Description(description),
             idempotency_key: None,
+            caller: None,
         }
     }
 }
@@ -95,7 +110,11 @@ impl Display for Heading {
         match &self.subject {
             Subject::Command(command) => {
                 let key = self.idempotency_key.as_ref().map(|key| format!(" (idempotency key {key:?})"));
-                write!(out, "command{}: {}", key.unwrap_or_default(), one_line(command))
+                out.write_str("command")?;
+                if let Some(caller) = &self.caller {
+                    write!(out, " from {:?} ({})", caller.to_string(), one_line(caller.role()))?;
+                }
+                write!(out, "{}: {}", key.unwrap_or_default(), one_line(command))
             }
             Subject::Consumer { name, action, cursor } => {
                 write!(out, "consumer {name}: {}", action.replace('_', " "))?;

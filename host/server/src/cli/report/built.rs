@@ -1,6 +1,6 @@
 use crate::{cli::output::Report, cli::output::size, cli::plugin_lines::PluginLines};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// `plugin new`
 #[derive(Debug, Serialize)]
@@ -16,11 +16,20 @@ pub(crate) struct NewPluginReport {
     /// Whether its tests are a script, and not those of its language.
     #[serde(skip)]
     pub(crate) tested_by_script: bool,
+    /// Whether it is a typed plugin.
+    pub(crate) typed: bool,
 }
 
 impl Report for NewPluginReport {
     fn human(&self) -> String {
         let (name, folder, source) = (&self.name, self.folder.display(), self.source.display());
+        let created = format!("created {folder}, using the SDK in {}", self.sdk.display());
+        if self.typed {
+            return format!(
+                "{created}\nrun it, and reload it whenever you save {source}:\n  quorate dev ./{folder}\n\
+                 then call it from another terminal:\n  quorate call dev/{name} add name=tea amount=2"
+            );
+        }
         let next = if self.tested_by_script {
             format!(
                 "build it with `quorate plugin build {folder}`, and test it with `quorate plugin test {name}.wasm {folder}/tests.toml`"
@@ -29,8 +38,8 @@ impl Report for NewPluginReport {
             format!("test it with `cargo test` there, and build it with `quorate plugin build {folder}`")
         };
         format!(
-            "created {folder}, using the SDK in {}\nstart by editing {source}; {next}",
-            self.sdk.display()
+            "{created}\nstart by editing {source}; {next}\nthis plugin handles raw bytes; for typed methods and \
+             tables, create one with --typed (Rust, Python, Go) or --lang ts"
         )
     }
 }
@@ -82,6 +91,13 @@ pub(crate) struct BuiltReport {
     pub(crate) compiler: String,
 }
 
+/// Quotes a path for a suggested command, if a shell would interpret it.
+fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 impl Report for BuiltReport {
     fn human(&self) -> String {
         format!(
@@ -90,7 +106,7 @@ impl Report for BuiltReport {
             size(self.size_bytes),
             self.digest,
             self.package,
-            self.file.display()
+            shell_word(&self.file)
         )
     }
 }
@@ -108,7 +124,7 @@ pub(crate) struct ExampleReport {
 
 impl Report for ExampleReport {
     fn human(&self) -> String {
-        let (name, file) = (self.name, self.file.display());
+        let (name, file) = (self.name, shell_word(&self.file));
         format!(
             "wrote {file} ({})\nupload it with `quorate plugin upload TENANT/{name}@VERSION {file}`",
             size(self.size_bytes)
@@ -187,5 +203,16 @@ impl Report for CheckReport {
             self.digest,
             self.trial.human()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suggested_path_is_one_shell_word() {
+        assert_eq!(shell_word(Path::new("out/seats-2.wasm")), "out/seats-2.wasm");
+        assert_eq!(shell_word(Path::new("Ada's $HOME")), r"'Ada'\''s $HOME'");
     }
 }

@@ -1,10 +1,11 @@
 use super::answer::trap_name;
 use crate::{
     cli::output::Report, cli::output::count, cli::output::table, cli::output::table_text,
-    cli::payload::Payload,
+    cli::payload::Payload, cli::typed::compatibility::Compatibility,
 };
 use quorate_client::{UpgradeDifference, VerifyUpgradeResponse};
 use quorate_proto::v1;
+use quorate_schema::BreakingChange;
 use serde::Serialize;
 use std::fmt;
 
@@ -29,6 +30,29 @@ pub(crate) struct VerificationReport {
     activation_failure: Option<String>,
     /// Why not all entries were replayed.
     stopped: Option<String>,
+    /// Absent if the descriptions were not compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    breaking_changes: Option<Vec<ChangeRow>>,
+    /// Why the descriptions could not be compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comparison_failure: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct ChangeRow {
+    subject: String,
+    path: String,
+    message: String,
+    affects_state: bool,
+    #[serde(skip)]
+    line: String,
+}
+
+impl From<&BreakingChange> for ChangeRow {
+    fn from(change: &BreakingChange) -> Self {
+        let BreakingChange { subject, path, message, affects_state } = change.clone();
+        Self { subject, path, message, affects_state, line: change.to_string() }
+    }
 }
 
 /// A command or timer that ended otherwise.
@@ -105,7 +129,24 @@ impl VerificationReport {
             differences: tried.differences.into_iter().map(DifferenceRow::from).collect(),
             activation_failure: tried.activation_failure,
             stopped: tried.stopped,
+            breaking_changes: None,
+            comparison_failure: None,
         }
+    }
+
+    /// Adds the comparison of the two versions' descriptions.
+    pub(crate) fn with(mut self, compatibility: &Compatibility) -> Self {
+        match compatibility {
+            Compatibility::Untyped => {}
+            Compatibility::Compared(changes) => {
+                self.breaking_changes = Some(changes.iter().map(ChangeRow::from).collect());
+            }
+            Compatibility::Skipped(failure) | Compatibility::Failed(failure) => {
+                let cause = failure.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+                self.comparison_failure = Some(format!("{}{cause}", failure.message));
+            }
+        }
+        self
     }
 
     pub(crate) fn differing(&self) -> u64 {
@@ -115,10 +156,8 @@ impl VerificationReport {
     pub(crate) fn activation_failure(&self) -> Option<&str> {
         self.activation_failure.as_deref()
     }
-}
 
-impl Report for VerificationReport {
-    fn human(&self) -> String {
+    fn replay_text(&self) -> String {
         if let Some(why) = &self.activation_failure {
             return format!(
                 "{} failed to migrate the state as of entry {}: {why}",
@@ -158,5 +197,19 @@ impl Report for VerificationReport {
             ]);
         }
         format!("{text}\n{}", table_text(&rows))
+    }
+}
+
+impl Report for VerificationReport {
+    fn human(&self) -> String {
+        let mut lines = vec![self.replay_text()];
+        if let Some(changes) = &self.breaking_changes {
+            lines.push(count(changes.len() as u64, "breaking change", "breaking changes"));
+            lines.extend(changes.iter().map(|change| format!("  {}", change.line)));
+        }
+        if let Some(why) = &self.comparison_failure {
+            lines.push(format!("warning: not checked for breaking changes: {why}"));
+        }
+        lines.join("\n")
     }
 }

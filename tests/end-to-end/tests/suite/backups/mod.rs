@@ -1,6 +1,7 @@
 //! Backup, restore, fork and replay, through the command line.
 
 mod archive;
+mod callers;
 mod create;
 mod demo;
 mod faults;

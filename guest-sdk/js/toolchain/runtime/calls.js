@@ -1,5 +1,10 @@
+// Wraps every call from the host.
+//
 // Traps a call that rejects a promise or leaves a job pending. The engine never runs its job queue after the build, so no
 // rejection can be handled and no continuation runs. The call would otherwise succeed with half of its work done.
+
+import { log } from "./host.js";
+import { resetCallStates } from "./state.js";
 
 const PENDING = "a promise callback or microtask would never run; make the code synchronous";
 const UNFINISHED =
@@ -14,13 +19,17 @@ function reject(reason) {
   problem ??= ["unhandled promise rejection:", reason];
 }
 
-// Called by the code that instrument.cjs inserts.
+// Called by the code that instrument.js inserts.
 Object.defineProperty(globalThis, "$quorateAsync", {
   value: { enter: () => unfinished++, leave: () => unfinished--, reject },
 });
 
 // `catch`, `finally`, `Promise.all` and the other combinators call `then`.
-for (const [owner, name] of [[Promise.prototype, "then"], [globalThis, "queueMicrotask"], [Array, "fromAsync"]]) {
+for (const [owner, name] of [
+  [Promise.prototype, "then"],
+  [globalThis, "queueMicrotask"],
+  [Array, "fromAsync"],
+]) {
   const original = owner[name];
   if (!original) continue;
   owner[name] = function (...values) {
@@ -47,9 +56,13 @@ globalThis.Promise = Promise.prototype.constructor = new Proxy(Promise, {
   },
 });
 
+function logLines(text) {
+  for (const line of text.toWellFormed().split("\n")) if (line.trim()) log("error", line);
+}
+
 function trap([message, ...reasons]) {
   globalThis.console?.error(message, ...reasons);
-  for (const line of String(reasons[0]?.stack ?? "").split("\n")) if (line.trim()) globalThis.console?.error(line);
+  logLines(String(reasons[0]?.stack ?? ""));
   // The engine converts text, bytes and errors to the error of a result. A number traps.
   throw 0;
 }
@@ -58,11 +71,17 @@ function trap([message, ...reasons]) {
 export function guard(exported) {
   for (const [name, call] of Object.entries(exported)) {
     if (typeof call !== "function") continue;
-    Reflect.set(exported, name, function (...values) {
+    const bound = call.bind(exported);
+    Reflect.set(exported, name, (...values) => {
       problem = undefined;
       unfinished = 0;
+      resetCallStates();
       try {
-        return call.apply(this, values);
+        return bound(...values);
+      } catch (thrown) {
+        // The SDK logs the errors that it catches, but the engine would trap on any other without a message.
+        if (thrown instanceof Error && !("payload" in thrown)) logLines(`${thrown}\n${thrown.stack}`);
+        throw thrown;
       } finally {
         if (problem || unfinished) trap(problem ?? [UNFINISHED]);
       }

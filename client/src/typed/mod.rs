@@ -1,0 +1,30 @@
+//! The runtime of the clients that `quorate client generate --lang rust` writes for typed plugins.
+//!
+//! A generated method returns a [`Command`] or a [`Query`]. Set its options, and await it.
+
+mod calls;
+mod error;
+mod streams;
+
+pub use calls::{Command, Query};
+pub use error::{Error, Rejection};
+pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
+pub use serde_json::Value;
+pub use streams::{Event, Follow, FollowItem, Watch, WatchItem};
+/// Lets generated code compile without further dependencies.
+#[doc(hidden)]
+pub use {serde, serde_json};
+
+/// The types of one plugin. Implemented by a generated client.
+pub trait Plugin: 'static {
+    /// The plugin's events.
+    type Event: Variants;
+    /// The plugin's own rejections.
+    type Rejection: Variants;
+}
+
+/// A generated enum of events or rejections.
+pub trait Variants: Sized + Send {
+    /// Decodes the variant with this event name or rejection code. Returns `None` if there is no such variant.
+    fn decode(name: &str, json: &[u8]) -> Option<serde_json::Result<Self>>;
+}

@@ -1,0 +1,131 @@
+import { RejectionError } from "../errors.js";
+import type { Group } from "../group.js";
+import type { FollowOptions, QueryOptions, SubmitOptions, WatchOptions } from "../options.js";
+import type { Content, GroupEvent } from "../results.js";
+import { decode, encodeRequest, isObject, own } from "./codec.js";
+import { DecodeError, TypedRejectionError } from "./errors.js";
+import type { Api, Code, Rejection, Schema, Shape, Topic, TypedEvent, TypedSnapshot, TypedWatch } from "./types.js";
+
+const BUILT_IN_REJECTIONS: Record<string, Shape> = {
+  INVALID_ARGUMENTS: { fields: [["field", "text"]] },
+  UNKNOWN_METHOD: "json",
+};
+
+type WithTopics<Options, T> = Omit<Options, "topics"> & { topics?: readonly T[] | undefined };
+
+/**
+ * The base class of generated clients. Calls have the guarantees and errors of `Group.submit` and `Group.query`, and
+ * can also throw a `DecodeError`. Events that were added after the client was generated are skipped.
+ */
+export abstract class TypedGroup<A extends Api> {
+  readonly #schema: Schema;
+
+  constructor(
+    /** The untyped handle, which also manages consumers. */
+    readonly group: Group,
+    schema: Schema,
+  ) {
+    this.#schema = { ...schema, rejections: { ...schema.rejections, ...BUILT_IN_REJECTIONS } };
+  }
+
+  /** Whether `error` is a rejection with `code`, or with any code that this client knows. */
+  isRejection<C extends Code<A> = Code<A>>(error: unknown, code?: C): error is Rejection<A, C> {
+    if (!(error instanceof TypedRejectionError)) return false;
+    return code === undefined ? Object.hasOwn(this.#schema.rejections, String(error.code)) : error.code === code;
+  }
+
+  /** Like `Group.watch`, with each event's payload decoded as `value`. */
+  async watch<T extends Topic<A> = Topic<A>>(
+    options?: WithTopics<WatchOptions, T>,
+  ): Promise<TypedWatch<TypedEvent<A, T>>> {
+    const watch = await this.group.watch(options);
+    const typed: TypedWatch<TypedEvent<A, T>> = {
+      get cursor() {
+        return watch.cursor;
+      },
+      get retained() {
+        return watch.retained;
+      },
+      close: () => watch.close(),
+      next: async () => {
+        try {
+          for (let item; (item = (await watch.next()).value);) {
+            const value = item.type === "event" ? this.#event<T>(item) : item;
+            if (value) return { done: false, value };
+          }
+          return { done: true, value: undefined };
+        } catch (error) {
+          watch.close();
+          throw error;
+        }
+      },
+      return: async () => {
+        await watch.return();
+        return { done: true, value: undefined };
+      },
+      [Symbol.asyncIterator]: () => typed,
+    };
+    return typed;
+  }
+
+  /** Like `Group.follow`: yields the query's result, then every later event, and a new result if events were lost. */
+  async *follow<Q extends keyof A["queries"] & string, T extends Topic<A> = Topic<A>>(
+    query: Q,
+    args: A["queries"][Q]["args"],
+    options?: WithTopics<FollowOptions, T>,
+  ): AsyncGenerator<TypedSnapshot<A["queries"][Q]["result"]> | TypedEvent<A, T>, undefined> {
+    try {
+      for await (const item of this.group.follow(encodeRequest(query, args), options)) {
+        const step = item.type === "event" ? this.#event<T>(item) : { ...item, value: this.#result(query, item) };
+        if (step) yield step;
+      }
+    } catch (error) {
+      this.#rethrow(error);
+    }
+  }
+
+  // A plugin's method names cannot start with `$`.
+  protected async $submit<R>(method: string, args: unknown, options?: SubmitOptions): Promise<R> {
+    const reply = this.group.submit(encodeRequest(method, args), options);
+    return this.#result(method, await reply.catch((error: unknown) => this.#rethrow(error))) as R;
+  }
+
+  protected async $query<R>(method: string, args: unknown, options?: QueryOptions): Promise<R> {
+    const answer = this.group.query(encodeRequest(method, args), options);
+    return this.#result(method, await answer.catch((error: unknown) => this.#rethrow(error))) as R;
+  }
+
+  #result(method: string, content: Content): unknown {
+    return this.#decode(own(this.#schema.results, method) ?? "json", content, `${method}()`);
+  }
+
+  #event<T extends Topic<A>>(event: GroupEvent): TypedEvent<A, T> | undefined {
+    const shape = own(this.#schema.events, event.topic);
+    if (shape === undefined) return undefined;
+    return { ...event, topic: event.topic as T, value: this.#decode(shape, event, event.topic) as A["events"][T] };
+  }
+
+  #decode(shape: Shape, content: Content, path: string): unknown {
+    try {
+      return decode(this.#schema.types, shape, JSON.parse(content.text), path);
+    } catch (cause) {
+      throw new DecodeError(content.payload, cause);
+    }
+  }
+
+  #rethrow(error: unknown): never {
+    throw error instanceof RejectionError ? this.#rejection(error) : error;
+  }
+
+  /** A rejection that cannot be decoded stays untyped, because a `DecodeError` implies an applied command. */
+  #rejection(raw: RejectionError): RejectionError {
+    try {
+      const json: unknown = JSON.parse(raw.message);
+      if (!isObject(json) || typeof json.code !== "string") return raw;
+      const data = decode(this.#schema.types, own(this.#schema.rejections, json.code) ?? "json", json.data, "data");
+      return new TypedRejectionError(raw, json.code, typeof json.message === "string" ? json.message : "", data);
+    } catch {
+      return raw;
+    }
+  }
+}

@@ -1,0 +1,130 @@
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import { test } from "node:test";
+import { type Group, RejectionError, TrapError } from "quorate-client";
+import { startDevNode } from "quorate-client/testing";
+import { type Api, type Shape, TypedGroup } from "quorate-client/typed";
+import { Awkward } from "./generated/awkward.js";
+import { type Color, Probe, type Values } from "./generated/probe.js";
+import { COUNTER, PROBE } from "./support.js";
+
+assert(process.env.QUORATE_VECTORS, "set QUORATE_VECTORS to tests/typed/vectors.json");
+const vectors = JSON.parse(await readFile(process.env.QUORATE_VECTORS, "utf8")) as {
+  valid: { field: keyof Values; native: string }[];
+};
+
+const split = (text: string) => (text ? text.split(",") : []);
+const pairs = (text: string) => split(text).map((pair) => pair.split("=") as [string, string]);
+const FROM_NATIVE: { [F in keyof Values]-?: (native: string) => Values[F] } = {
+  text: (hex) => Buffer.from(hex, "hex").toString(),
+  bytes: (hex) => new Uint8Array(Buffer.from(hex, "hex")),
+  flag: (text) => text === "true",
+  integer: Number,
+  int64: BigInt,
+  uint64: BigInt,
+  decimal: String,
+  float: (hex) => Buffer.from(hex, "hex").readDoubleBE(),
+  time: (ms) => new Date(Number(ms)),
+  color: (text) => text as Color,
+  list: (text) => split(text).map(BigInt),
+  map: (text) => Object.fromEntries(pairs(text).map(([key, value]) => [key, BigInt(value)])),
+  items: (text) => pairs(text).map(([name, count]) => ({ name, count: BigInt(count) })),
+};
+
+/** A client for another version of the probe, in which `echo` and its event have this shape. */
+class Outdated extends TypedGroup<Api> {
+  constructor(group: Group, shape: Shape) {
+    super(group, { results: { echo: shape }, events: { echoed: shape }, rejections: {}, types: {} });
+  }
+
+  echo(values: Values): Promise<unknown> {
+    return this.$submit("echo", values);
+  }
+}
+
+await test("a generated client", { timeout: 120_000 }, async (t) => {
+  const node = await startDevNode(t);
+  const probe = new Probe(await node.deploy("test/probe", PROBE));
+
+  await t.test("passes the vectors", async () => {
+    const watch = await probe.watch({ topics: ["echoed"] });
+    for (const { field, native } of vectors.valid) {
+      const values: Values = { [field]: FROM_NATIVE[field](native) };
+      assert.equal(await probe.native(values), native);
+      assert.deepEqual(await probe.echo(values), values);
+      const { value: event } = await watch.next();
+      assert(event?.type === "event");
+      assert.deepEqual([event.value satisfies Values, event.cursor], [values, watch.cursor]);
+    }
+    watch.close();
+    assert.equal(await probe.native({ bytes: Buffer.from([255]) }), "ff");
+  });
+
+  await t.test("throws typed rejections", async () => {
+    const error = await probe.add({ name: "a", amount: -2 }).catch((error: unknown) => error);
+    assert(probe.isRejection(error, "NEGATIVE"));
+    assert.equal(error.data.total satisfies number, -2);
+    assert(error instanceof RejectionError);
+    assert.equal(probe.isRejection(error, "REFUSED"), false);
+    // @ts-expect-error A color is one of two strings.
+    const invalid = await probe.native({ color: "blue" }).catch((error: unknown) => error);
+    assert(probe.isRejection(invalid) && invalid.code === "INVALID_ARGUMENTS");
+    assert.equal(invalid.data.field, "color");
+    await assert.rejects(probe.follow("native", { integer: 0.5 }).next(), { code: "INVALID_ARGUMENTS" });
+    await assert.rejects(new Awkward(probe.group).watch_(), { code: "UNKNOWN_METHOD" });
+    await assert.rejects(probe.crash(), TrapError);
+    const untyped = new Probe(await node.deploy("test/untyped", COUNTER));
+    await assert.rejects(untyped.sign(), (error) => error instanceof RejectionError && !untyped.isRejection(error));
+  });
+
+  await t.test("refuses values that JSON would lose", async () => {
+    for (const values of [{ float: NaN }, { time: new Date(NaN) }, { map: new Map() as never }]) {
+      await assert.rejects(probe.echo(values), { name: "QuorateError", reason: "INVALID_ARGUMENT" });
+    }
+  });
+
+  await t.test("repeats a keyed command in any order of fields", async () => {
+    assert.equal(await probe.add({ name: "keyed", amount: 1 }, { idempotencyKey: "k" }), 1);
+    assert.equal(await probe.add({ amount: 1, name: "keyed" }, { idempotencyKey: "k" }), 1);
+  });
+
+  await t.test("follows a query", async () => {
+    await probe.fill({ route: "r", name: "n", start: 7, count: 1, value: "v" });
+    const seen = [];
+    for await (const step of probe.follow("list", { route: "r" })) {
+      if (step.type === "snapshot") {
+        seen.push(...step.value.rows);
+        await probe.add({ name: "followed", amount: 3 });
+      } else if (step.topic === "added") {
+        seen.push(step.value.total);
+        break;
+      }
+    }
+    assert.deepEqual(seen, [{ key: ["n", 7], value: { value: "v" } }, 3]);
+  });
+
+  await t.test("ignores additions, and reports mismatches", async () => {
+    const old = new Outdated(probe.group, { fields: [["text", "int64"]] });
+    const watch = await old.watch();
+    await probe.add({ name: "unknown event", amount: 1 });
+    assert.deepEqual(await old.echo({ text: "1", flag: true }), { text: 1n });
+    const { value: event } = await watch.next();
+    assert.equal(event?.type === "event" && event.topic, "echoed");
+    await assert.rejects(old.echo({ text: "x" }), { name: "DecodeError", message: /^echo\(\)\.text: expected int64/ });
+    await assert.rejects(watch.next(), { name: "DecodeError" });
+    assert((await watch.next()).done);
+  });
+
+  await t.test("picks the alternative of a union", async () => {
+    const tagged = (color: Color, text: Shape): Shape => ({
+      fields: [
+        ["text", text],
+        ["color", { enum: [color] }],
+      ],
+    });
+    const union = [{ fields: [] }, tagged("red", "int64"), tagged("dark-green", "text")];
+    const client = new Outdated(probe.group, { union });
+    assert.deepEqual(await client.echo({ color: "red", text: "1" }), { color: "red", text: 1n });
+    assert.deepEqual(await client.echo({ color: "dark-green", text: "1" }), { color: "dark-green", text: "1" });
+  });
+});

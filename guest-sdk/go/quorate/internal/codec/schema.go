@@ -1,0 +1,83 @@
+package codec
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Schemas derives JSON Schemas that share definitions. The zero value is ready for use.
+type Schemas struct {
+	// Definitions is the content of "$defs".
+	Definitions Object
+	sources     []reflect.Type // parallel to Definitions
+}
+
+// Of returns a type's schema, which is a reference for enums and named composite types.
+func (s *Schemas) Of(t *Type) Object {
+	if t.source.Name() == "" || t.kind == tupleKind || t.kind == scalarKind && t.scalar.schema.Get("enum") == nil {
+		return s.Inline(t)
+	}
+	i := slices.Index(s.sources, t.source)
+	if i < 0 {
+		base := definitionName(t.source.Name())
+		name := base
+		for suffix := 2; s.Definitions.Get(name) != nil; suffix++ {
+			name = base + strconv.Itoa(suffix)
+		}
+		// The name is reserved first, because the type may refer to itself.
+		i, s.sources, s.Definitions = len(s.sources), append(s.sources, t.source), s.Definitions.With(name, true)
+		schema := s.Inline(t)
+		s.Definitions[i].value = schema
+	}
+	return Object{{"$ref", "#/$defs/" + s.Definitions[i].name}}
+}
+
+// definitionName turns "seat" into "Seat", and "Page[string,main.seat]" into "SeatPage".
+func definitionName(goName string) string {
+	words := strings.FieldsFunc(goName, func(r rune) bool {
+		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '_')
+	})
+	title := func(word string) string { return strings.ToUpper(word[:1]) + word[1:] }
+	switch {
+	case len(words) == 0:
+		return "Type"
+	case strings.Contains(goName, "["):
+		return title(words[len(words)-1]) + title(words[0])
+	}
+	return title(strings.Join(words, ""))
+}
+
+// Inline is like [Schemas.Of], but never returns a reference.
+func (s *Schemas) Inline(t *Type) Object {
+	switch t.kind {
+	case scalarKind:
+		return slices.Clone(t.scalar.schema)
+	case pointerKind:
+		return Object{{"anyOf", []any{s.Of(t.item), ofType("null")}}}
+	case listKind:
+		return ofType("array").With("items", s.Of(t.item))
+	case mapKind:
+		return ofType("object").With("additionalProperties", s.Of(t.item))
+	case tupleKind:
+		var items []any
+		for _, f := range t.fields {
+			items = append(items, s.Of(f.Type))
+		}
+		count := Raw(strconv.Itoa(len(items)))
+		return ofType("array").With("prefixItems", items).With("minItems", count).With("maxItems", count)
+	}
+	var properties Object
+	var required []any
+	for _, f := range t.fields {
+		if f.kind == pointerKind {
+			f.Type = f.item
+		}
+		properties = properties.With(f.name, s.Of(f.Type).WithText("description", f.tag.Get("description")))
+		if !f.optional {
+			required = append(required, f.name)
+		}
+	}
+	return ofType("object").With("properties", properties).With("required", required)
+}

@@ -1,0 +1,60 @@
+// Checks that a raw plugin defines exactly the interfaces that quorate.toml lists.
+
+/** What a definition has for each interface that a plugin may leave out. */
+const PARTS = {
+  lifecycle: [
+    "leaderStart",
+    "leaderStop",
+    "startFollowing",
+    "stopFollowing",
+    "configurationCommitted",
+    "error",
+    "shutdown",
+  ],
+  timers: ["fired"],
+  upgrade: ["migrate", "stateVersion"],
+};
+/** Names that a definition may have for purposes of its own. */
+const COMMON = ["error", "shutdown"];
+
+/** The toolchain looks for the first word. */
+function refuse(why) {
+  throw new Error(`quorate: ${why}`);
+}
+
+/** Throws unless the module `plugin`, from the file `source`, matches the interfaces in `listed`. */
+export function checkExports(plugin, listed, source) {
+  function written(interfaces) {
+    const kind = listed.includes("snapshot") ? "memoryMachine" : "storeMachine";
+    return `\`export const { ${interfaces.join(", ")} } = ${kind}({ ... });\``;
+  }
+
+  const exported = (name) => plugin[name] !== undefined && plugin[name] !== null;
+  for (const name of listed) {
+    if (!PARTS[name] && !exported(name)) refuse(`${source} exports no ${name}; write ${written(listed)}`);
+  }
+
+  // Older copies of the SDK do not tell it.
+  const definition = plugin.machine[Symbol.for("quorate.definition")];
+  for (const [name, functions] of Object.entries(PARTS)) {
+    const has = definition && functions.filter((called) => definition[called] !== undefined);
+    if (listed.includes(name)) {
+      if (!exported(name))
+        refuse(`quorate.toml lists "${name}", but ${source} does not export it; write ${written(listed)}`);
+      if (has && !has.length) {
+        refuse(
+          `quorate.toml lists "${name}", but ${source} defines no \`${functions[0]}\`; define it, or remove "${name}"`,
+        );
+      }
+      continue;
+    }
+    const unlisted = has ? has.find((called) => !COMMON.includes(called)) : exported(name) && name;
+    if (unlisted) {
+      const parts = [...listed.filter((other) => PARTS[other]), name].map((part) => `"${part}"`).join(", ");
+      refuse(
+        `${source} has \`${unlisted}\`, which is never called because quorate.toml does not list "${name}"; ` +
+          `write exports = [${parts}] there, and ${written([...listed, name])} in ${source}`,
+      );
+    }
+  }
+}

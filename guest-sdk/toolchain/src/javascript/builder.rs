@@ -1,0 +1,71 @@
+//! The Node.js process that runs `build.js`.
+
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+/// What the process needs from the cache. It waits for the answer.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Request {
+    /// The texts of `package.json` and its lock file, by name. The answer is the directory of their packages.
+    Install(BTreeMap<String, String>),
+    /// The digest of the bundle. After any answer, the process writes the component.
+    Bundled(String),
+}
+
+/// A running build. Dropping it ends the process at its next request.
+pub(super) struct Builder {
+    child: Child,
+    requests: BufReader<ChildStdout>,
+    /// A file, because a full pipe would block the process.
+    errors: File,
+}
+
+impl Builder {
+    pub(super) fn start(command: &mut Command) -> io::Result<Self> {
+        let errors = tempfile::tempfile()?;
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
+        let requests = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
+        Ok(Self { child, requests, errors })
+    }
+
+    /// Waits for the next request. Returns the process's error message if it ends instead.
+    pub(super) fn request(&mut self) -> Result<Request, String> {
+        // A module that NODE_OPTIONS preloads may print other lines.
+        let mut lines = (&mut self.requests).lines().map_while(Result::ok);
+        match lines.find_map(|line| serde_json::from_str(&line).ok()) {
+            Some(request) => Ok(request),
+            None => self.finish().and(Err("Node.js exited before it bundled the plugin".into())),
+        }
+    }
+
+    pub(super) fn answer(&mut self, answer: &str) {
+        if let Some(input) = &mut self.child.stdin {
+            // If the process has ended, the next call reports why.
+            writeln!(input, "{}", serde_json::Value::from(answer)).ok();
+        }
+    }
+
+    /// Waits for the process to end, and returns its error message if it failed.
+    pub(super) fn finish(&mut self) -> Result<(), String> {
+        let status = self.child.wait().map_err(|error| format!("failed to wait for Node.js: {error}"))?;
+        if status.success() {
+            return Ok(());
+        }
+        match self.errors.rewind().and_then(|()| io::read_to_string(&self.errors)) {
+            Ok(message) if !message.is_empty() => Err(message.trim_end().to_owned()),
+            _ => Err(format!("Node.js failed with {status}")),
+        }
+    }
+}
+
+impl Drop for Builder {
+    fn drop(&mut self) {
+        // Waiting closes the process's standard input first.
+        self.child.wait().ok();
+    }
+}

@@ -1,0 +1,163 @@
+//! Node.js, and the packages that npm installs in the cache.
+
+use super::DEBIAN_PACKAGES;
+use crate::cache::{Cache, create_folder, write_whole};
+use crate::command::clean;
+use crate::error::{BuildError, ToolchainError};
+use crate::installed::installed;
+use crate::programs::{answer, find, said};
+use crate::progress::Progress;
+use std::collections::BTreeMap;
+use std::env::consts::ARCH;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The oldest version of Node.js that the toolchain runs on.
+const NODE_MAJOR_MIN: u32 = 18;
+/// A project's npm settings, such as a private registry.
+const NPM_SETTINGS: &str = ".npmrc";
+
+macro_rules! embedded {
+    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../js/toolchain/", $name)))),*] };
+}
+
+/// The names and texts of the toolchain's own files.
+pub(super) const TOOLCHAIN: &[(&str, &str)] = embedded![
+    "build.js",
+    "bundle.js",
+    "globals/clone.js",
+    "globals/encoding.js",
+    "globals/url.js",
+    "instrument.js",
+    "lines.js",
+    "package-lock.json",
+    "package.json",
+    "packages.js",
+    "prepare.js",
+    "runtime/calls.js",
+    "runtime/entry.js",
+    "runtime/exports.js",
+    "runtime/host.js",
+    "runtime/no-caller.js",
+    "runtime/random.js",
+    "runtime/stack.js",
+    "runtime/state.js",
+];
+
+pub(super) struct Node {
+    node: PathBuf,
+    npm: PathBuf,
+    pub(super) version: String,
+}
+
+impl Node {
+    pub(super) fn find() -> Result<Self, ToolchainError> {
+        Self::look().map_err(|why_not| ToolchainError::Missing {
+            what: "Node.js installation that can build JavaScript plugins",
+            found: vec![why_not],
+            install: format!("apt-get install --no-install-recommends {}", DEBIAN_PACKAGES.join(" ")),
+        })
+    }
+
+    fn look() -> Result<Self, String> {
+        let node = find("node").ok_or("node was not found on the PATH.")?;
+        let npm = find("npm").ok_or("npm was not found on the PATH.")?;
+        let version = answer(clean(&node).arg("--version"))?;
+        match major(&version) {
+            Some(major) if major >= NODE_MAJOR_MIN => Ok(Self { node, npm, version }),
+            _ => Err(format!(
+                "{} is version {version}, but {NODE_MAJOR_MIN} or newer is required.",
+                node.display()
+            )),
+        }
+    }
+
+    pub(super) fn command(&self) -> Command {
+        clean(&self.node)
+    }
+
+    /// Returns the directory with [`TOOLCHAIN`] and its packages, which the first call installs.
+    pub(super) fn toolchain(
+        &self,
+        cache: &Cache,
+        progress: &mut dyn FnMut(Progress<'_>),
+    ) -> Result<PathBuf, BuildError> {
+        let what = "componentize-qjs";
+        let texts: String = TOOLCHAIN.iter().map(|(_, text)| *text).collect();
+        installed(cache, what, &texts, ARCH, progress, |folder| {
+            TOOLCHAIN.iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
+            self.install(folder)
+                .and_then(|()| said(self.command().current_dir(folder).arg("prepare.js"), ""))
+                .map_err(|output| BuildError::Install { what, from: "npm", output })
+        })
+    }
+
+    /// Returns the directory with the packages that `files` list, which the first call installs.
+    pub(super) fn dependencies(
+        &self,
+        project: &Path,
+        files: &BTreeMap<String, String>,
+        cache: &Cache,
+        progress: &mut dyn FnMut(Progress<'_>),
+    ) -> Result<PathBuf, BuildError> {
+        let texts: String = files.values().map(String::as_str).collect();
+        let settings = project.join(NPM_SETTINGS);
+        let registries = fs::read_to_string(&settings).unwrap_or_default();
+        installed(cache, "dependencies", &texts, &registries, progress, |folder| {
+            files.iter().try_for_each(|(name, text)| write(&folder.join(name), text))?;
+            // Linked, because a copy would leave the project's registry tokens in the cache.
+            let path = folder.join(NPM_SETTINGS);
+            symlink(&settings, &path).map_err(|source| BuildError::Io { what: "create", path, source })?;
+            let what = "the dependencies in package.json";
+            self.install(folder).map_err(|output| BuildError::Install { what, from: "npm", output })
+        })
+    }
+
+    fn install(&self, folder: &Path) -> Result<(), String> {
+        // Not `npm ci`: it wants a version of every optional package, and some platforms' were never published.
+        let arguments = ["install", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+        said(clean(&self.npm).current_dir(folder).args(arguments), "")
+    }
+}
+
+/// Writes a file, and creates its directory if necessary.
+fn write(path: &Path, text: &str) -> Result<(), BuildError> {
+    path.parent().map_or(Ok(()), create_folder)?;
+    write_whole(path, text.as_bytes())
+}
+
+/// `v20.1.2` is of version 20.
+fn major(version: &str) -> Option<u32> {
+    version.strip_prefix('v')?.split('.').next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PACKAGE: &str = include_str!("../../../js/toolchain/package.json");
+    const LOCK: &str = include_str!("../../../js/toolchain/package-lock.json");
+
+    #[test]
+    fn old_versions_of_node_are_told_apart() {
+        assert_eq!((major("v20.20.2"), major("v8.0.0")), (Some(20), Some(8)));
+        assert_eq!(major("20.1"), None);
+    }
+
+    #[test]
+    fn the_packages_are_of_exact_versions() {
+        let package: serde_json::Value = serde_json::from_str(PACKAGE).unwrap();
+        let versions = package["dependencies"].as_object().unwrap();
+        assert!(
+            versions
+                .values()
+                .all(|version| version.as_str().unwrap().starts_with(|first: char| first.is_ascii_digit()))
+        );
+        let lock: serde_json::Value = serde_json::from_str(LOCK).unwrap();
+        for (name, package) in lock["packages"].as_object().unwrap() {
+            assert!(name.is_empty() || package["integrity"].is_string(), "{name} has no checksum");
+        }
+    }
+}

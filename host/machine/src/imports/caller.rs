@@ -1,0 +1,31 @@
+//! `quorate:machine/caller`.
+
+use crate::{check::CALLER, fuel, state::State};
+use quorate_types::Caller;
+use wasmtime::{
+    Result, StoreContextMut,
+    component::{ComponentType, Linker, Lower},
+};
+
+#[derive(ComponentType, Lower)]
+#[component(record)]
+struct Identity {
+    tenant: Option<String>,
+    name: String,
+    role: String,
+}
+
+pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+    linker.instance(&CALLER.full_name())?.func_wrap("get", |context, (): ()| get(context))
+}
+
+fn get(mut context: StoreContextMut<'_, State>) -> Result<(Option<Identity>,)> {
+    let bytes = context.data().caller.as_ref().map_or(0, Caller::size);
+    fuel::charge(&mut context, fuel::CALL + fuel::bytes(bytes))?;
+    let identity = context.data().caller.as_ref().map(|caller| Identity {
+        tenant: caller.tenant().map(Into::into),
+        name: caller.name().into(),
+        role: caller.role().into(),
+    });
+    Ok((identity,))
+}

@@ -1,0 +1,111 @@
+//! What the development loop prints. In JSON, each event is one line.
+
+use crate::cli::{
+    failure::Failure,
+    output::{Output, Report, note},
+};
+use quorate_types::mask_tokens;
+use serde::Serialize;
+use std::{
+    io::{self, IsTerminal, Write},
+    path::PathBuf,
+};
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(super) enum Event {
+    Building,
+    /// A slow step of a build, such as an installation.
+    Progress {
+        message: String,
+    },
+    Deployed(Deployed),
+    /// `running` is the version that the group still runs, if it is known.
+    Failed {
+        error: Failure,
+        running: Option<String>,
+    },
+}
+
+/// The group runs the saved code.
+#[derive(Serialize)]
+pub(super) struct Deployed {
+    pub(super) action: Action,
+    pub(super) group: String,
+    pub(super) plugin: String,
+    /// The clients whose contents changed.
+    pub(super) clients: Vec<PathBuf>,
+    pub(super) warnings: Vec<String>,
+    pub(super) elapsed_ms: Elapsed,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Action {
+    Created,
+    Reset,
+    Upgraded,
+    Unchanged,
+}
+
+/// Durations in milliseconds. `total` starts when the change is detected, and `upload` includes native compilation.
+#[derive(Default, Serialize)]
+pub(super) struct Elapsed {
+    pub(super) build: u128,
+    pub(super) upload: u128,
+    pub(super) activate: u128,
+    pub(super) total: u128,
+}
+
+impl Event {
+    /// Prints the event. The node keeps running if that fails.
+    pub(super) fn print(mut self, output: Output) {
+        if let Self::Failed { error, .. } = &mut self {
+            // Compilers quote source lines.
+            for text in error.cause.iter_mut().chain([&mut error.message]) {
+                *text = mask_tokens(text).into_owned();
+            }
+        }
+        match self {
+            Self::Building if !output.is_json() => {
+                if io::stderr().is_terminal() {
+                    // The next line overwrites it.
+                    let _ = write!(io::stderr(), "{}\r", self.human());
+                }
+            }
+            Self::Progress { .. } | Self::Failed { .. } if !output.is_json() => note(&self.human()),
+            _ => output.print(&self).unwrap_or_else(|failure| tracing::warn!("{}", failure.message)),
+        }
+    }
+}
+
+impl Report for Event {
+    fn human(&self) -> String {
+        match self {
+            Self::Building => "building...".to_owned(),
+            Self::Progress { message } => message.clone(),
+            Self::Deployed(deployed) => deployed.human(),
+            Self::Failed { error, running: None } => format!("{error}\nwaiting for changes"),
+            Self::Failed { error, running: Some(plugin) } => {
+                format!("{error}\nstill running {plugin}; waiting for changes")
+            }
+        }
+    }
+}
+
+impl Report for Deployed {
+    fn human(&self) -> String {
+        let Self { group, plugin, elapsed_ms: Elapsed { total, .. }, .. } = self;
+        let version = plugin.rsplit('@').next().unwrap_or(plugin);
+        let action = match self.action {
+            Action::Created => "created with",
+            Action::Reset => "reset and recreated with",
+            Action::Upgraded => "upgraded to",
+            Action::Unchanged => "already runs",
+        };
+        let mut text = format!("{group} {action} {version} ({}.{} s)", total / 1000, total % 1000 / 100);
+        text.extend(self.clients.iter().map(|file| format!(", wrote {}", file.display())));
+        text.extend(self.warnings.iter().map(|warning| format!("\nwarning: {warning}")));
+        text
+    }
+}

@@ -1,0 +1,214 @@
+//! `quorate dev`: a single-node cluster, which can rebuild and upgrade a plugin on every save.
+
+mod build;
+mod event;
+mod log_format;
+mod session;
+mod target;
+mod watcher;
+
+pub(super) use log_format::{CompactFormat, LOG_FILTER};
+
+use super::{
+    failure::Failure,
+    local_plugin::compiled_folder,
+    nacos,
+    output::{Output, Report},
+    start::{self, stop_token},
+};
+use crate::config::{Config, parse_origin};
+use clap::Args;
+use quorate_api::bind;
+use quorate_runtime::NodeConfig;
+use quorate_types::{GroupName, NodeId};
+use serde::Serialize;
+use session::Session;
+use std::{path::PathBuf, time::Duration};
+use tokio::task::JoinSet;
+
+const EXAMPLES: &str = "Examples:
+  quorate dev
+  quorate dev ./seats --client web/seats.ts
+  quorate dev ./seats --reset";
+
+/// `quorate dev`
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct DevArguments {
+    #[command(flatten)]
+    pub(crate) plugin: PluginArguments,
+    /// The data directory. It is created if it is missing.
+    #[arg(long, value_name = "FOLDER", default_value = "quorate-dev")]
+    pub(crate) folder: PathBuf,
+    /// The address to listen on. Port 0 selects a free port. The address is printed once the node is ready.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7300")]
+    pub(crate) listen: String,
+    /// Give web pages from this origin full access, such as `http://localhost:5173`; may be repeated.
+    #[arg(long = "allow-origin", value_name = "ORIGIN", value_parser = parse_origin)]
+    pub(crate) origins: Vec<String>,
+    /// Also serve Nacos clients at 127.0.0.1:8848. Requires quorate-nacos in the same directory as quorate.
+    #[arg(long)]
+    pub(crate) nacos: bool,
+    /// Stop when standard input is closed, for example when the parent process exits.
+    #[arg(long)]
+    pub(crate) stop_with_input: bool,
+}
+
+/// The plugin under development.
+#[derive(Args, Debug)]
+pub(crate) struct PluginArguments {
+    /// A plugin's source directory. On every save, the plugin is rebuilt and its group is upgraded.
+    #[arg(value_name = "PLUGIN_DIR")]
+    pub(crate) directory: Option<PathBuf>,
+    /// The group that runs the plugin: tenant/name. [default: dev/PLUGIN_NAME]
+    #[arg(long, value_name = "GROUP", requires = "directory")]
+    group: Option<GroupName>,
+    /// Keep a generated client of a typed plugin up to date; may be repeated. The extension selects the
+    /// language: .ts, .py, .rs, .go or .java.
+    #[arg(long = "client", value_name = "FILE", requires = "directory")]
+    clients: Vec<PathBuf>,
+    /// Delete the group with its state and recreate it, after the first successful build. Other groups are kept.
+    #[arg(long, requires = "directory")]
+    reset: bool,
+}
+
+/// How long requests in flight may take to end when a `dev` node is told to stop.
+const DEV_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// `quorate dev`
+pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), Failure> {
+    let gateway = arguments.nacos.then(nacos::find).transpose()?;
+    let mut serving = None;
+    let node = NodeId(1);
+    let stop = stop_token(arguments.stop_with_input)?;
+    let listener = bind(&arguments.listen).await?;
+    let listen = match (arguments.listen.rsplit_once(':'), listener.local_addr()) {
+        (Some((host, _)), Ok(bound)) => format!("{host}:{}", bound.port()),
+        _ => arguments.listen,
+    };
+    let founders = vec![(node, reached_at(&listen))];
+    let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), founders);
+    config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
+    config.finalizes_upgrades = true;
+    config.http_origins = arguments.origins;
+    // What `plugin test` has compiled need not be compiled again.
+    config.compiled_folder = compiled_folder();
+    let watching = arguments.plugin.directory.as_ref().map(|directory| directory.display().to_string());
+    let session = Session::new(arguments.plugin, &config.address, output)?;
+    config.develops_plugin = session.is_some();
+    let mut tasks = JoinSet::new();
+    let config = Config { node: config, listen };
+    let ended = start::run(config, listener, None, stop.clone(), |config| {
+        let address = config.node.address.clone();
+        serving = gateway.map(|program| nacos::start(&program, &address));
+        if let Some(Err(error)) = &serving {
+            tracing::warn!("failed to start the Nacos gateway: {error}");
+        }
+        let nacos = matches!(serving, Some(Ok(_))).then_some(nacos::ADDRESS);
+        let report = DevReport { address, folder: arguments.folder, nacos, watching };
+        // The node runs, whether somebody is told or not.
+        if let Err(failure) = output.print(&report) {
+            tracing::warn!("{}", failure.message);
+        }
+        if let Some(session) = session {
+            tasks.spawn(stop.run_until_cancelled_owned(session.run()));
+        }
+    })
+    .await;
+    tasks.shutdown().await;
+    ended
+}
+
+/// Where clients on this machine reach a node that listens at this address, which may stand for all of the
+/// machine's.
+fn reached_at(listen: &str) -> String {
+    let own = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
+    let found = own.iter().find_map(|(all, own)| Some(format!("{own}{}", listen.strip_prefix(all)?)));
+    found.unwrap_or_else(|| listen.to_owned())
+}
+
+/// What a person who started `dev` can do next.
+#[derive(Debug, Serialize)]
+struct DevReport {
+    address: String,
+    folder: PathBuf,
+    /// Where clients of Nacos are served.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nacos: Option<&'static str>,
+    /// The plugin's source directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    watching: Option<String>,
+}
+
+impl Report for DevReport {
+    fn human(&self) -> String {
+        let server = match self.address.as_str() {
+            "127.0.0.1:7300" => String::new(),
+            other => format!("export QUORATE_SERVER={other}\n  "),
+        };
+        let nacos = self
+            .nacos
+            .map(|address| format!("Nacos clients can connect to {address}.\n"))
+            .unwrap_or_default();
+        let running = format!(
+            "A single-node cluster is running at {}. Its data is in {}. Press Ctrl-C to stop it.\n\
+             Anyone who can reach that address has full access.\n{nacos}",
+            self.address,
+            self.folder.display()
+        );
+        if let Some(directory) = &self.watching {
+            let hint = if server.is_empty() { "" } else { "\nIn another terminal: " };
+            return format!("{running}Watching {directory} for changes.{hint}{}\n", server.trim_end());
+        }
+        format!(
+            "{running}\n\
+             In another terminal:\n  \
+             {server}quorate plugin example counter\n  \
+             quorate plugin upload demo/counter@1 counter.wasm\n  \
+             quorate group create demo/first --plugin demo/counter@1\n  \
+             quorate submit demo/first 'add 1'\n  \
+             quorate query demo/first get"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dev_says_what_to_do_next() {
+        let mut report = DevReport {
+            address: "127.0.0.1:7300".to_owned(),
+            folder: "data".into(),
+            nacos: None,
+            watching: None,
+        };
+        let text = report.human();
+        for part in [
+            "127.0.0.1:7300",
+            "data",
+            "quorate plugin example",
+            "quorate group create",
+            "quorate submit",
+            "Anyone who can reach that address has full access",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        assert!(!text.contains("QUORATE_SERVER"));
+        assert!(!text.contains("Nacos"));
+        report.nacos = Some(nacos::ADDRESS);
+        assert!(
+            report.human().contains("Nacos clients can connect to 127.0.0.1:8848.\n\nIn another terminal")
+        );
+        report.address = "127.0.0.1:9000".to_owned();
+        assert!(report.human().contains("export QUORATE_SERVER=127.0.0.1:9000\n"));
+    }
+
+    #[test]
+    fn no_client_is_sent_to_an_address_that_stands_for_all() {
+        assert_eq!(reached_at("0.0.0.0:7300"), "127.0.0.1:7300");
+        assert_eq!(reached_at("[::]:7300"), "[::1]:7300");
+        assert_eq!(reached_at("10.0.0.7:7300"), "10.0.0.7:7300");
+    }
+}

@@ -1,0 +1,84 @@
+//! Compares a group's description with that of a candidate version, for `group upgrade --verify`.
+//!
+//! Nodes know nothing about descriptions, so the candidate is downloaded and runs locally. Downloading needs the same
+//! role as upgrading.
+
+use super::describe;
+use crate::cli::failure::Failure;
+use bytes::Bytes;
+use quorate_client::{Client, Consistency, MachineKind, Outcome};
+use quorate_proto::reason;
+use quorate_schema::{BreakingChange, DESCRIBE_QUERY, Description, breaking_changes};
+use quorate_types::{GroupName, PluginReference};
+
+/// The result of comparing two versions' descriptions.
+#[derive(Debug)]
+pub(crate) enum Compatibility {
+    /// The running version is untyped, so there is nothing to compare.
+    Untyped,
+    Compared(Vec<BreakingChange>),
+    /// It is unknown whether the running version is typed.
+    Skipped(Failure),
+    /// The running version is typed, but one of the descriptions is unavailable.
+    Failed(Failure),
+}
+
+pub(crate) async fn compare(client: &Client, group: &GroupName, plugin: &PluginReference) -> Compatibility {
+    match running(client, group).await {
+        Ok(None) => Compatibility::Untyped,
+        Ok(Some(old)) => match candidate(client, group, plugin).await {
+            Ok(new) => Compatibility::Compared(breaking_changes(&old, new.as_ref())),
+            Err(failure) => Compatibility::Failed(failure),
+        },
+        Err(failure) if failure.reason == reason::DESCRIPTION_INVALID => Compatibility::Failed(failure),
+        Err(failure) => Compatibility::Skipped(failure),
+    }
+}
+
+async fn running(client: &Client, name: &GroupName) -> Result<Option<Description>, Failure> {
+    let group = client.describe_group(&name.to_string()).await?.group.unwrap_or_default();
+    if group.kind() != MachineKind::Store {
+        return Ok(None);
+    }
+    let answer =
+        client.query(&group.name, Bytes::from_static(DESCRIBE_QUERY), Consistency::Linearizable).await;
+    match answer.map(|answer| answer.outcome) {
+        Ok(Outcome::Reply(json)) => if_typed(describe::parse(&group.name, &json)),
+        Ok(Outcome::Rejection(_)) => Ok(None),
+        // The group may be paused, or its limits may be too low for the query.
+        Ok(Outcome::Trapped { .. }) | Err(_) => {
+            download(client, name, &group.plugin, &group.plugin_digest).await
+        }
+    }
+}
+
+/// Converts the failure for an untyped plugin to `None`.
+fn if_typed(described: Result<Description, Failure>) -> Result<Option<Description>, Failure> {
+    match described {
+        Err(failure) if failure.reason == reason::PLUGIN_NOT_TYPED => Ok(None),
+        described => described.map(Some),
+    }
+}
+
+async fn candidate(
+    client: &Client,
+    group: &GroupName,
+    plugin: &PluginReference,
+) -> Result<Option<Description>, Failure> {
+    let reference = plugin.to_string();
+    let plugins = client.list_plugins(reference.split('/').next()).await?;
+    let published = plugins.iter().find(|published| published.reference == reference).ok_or_else(|| {
+        Failure::new(reason::PLUGIN_NOT_FOUND, format!("{reference} is not in the node's list of plugins"))
+    })?;
+    download(client, group, &reference, &published.digest).await
+}
+
+async fn download(
+    client: &Client,
+    group: &GroupName,
+    reference: &str,
+    digest: &[u8],
+) -> Result<Option<Description>, Failure> {
+    let component = client.download_plugin(group.tenant(), digest).await?;
+    if_typed(describe::component(reference, &component))
+}

@@ -1,0 +1,55 @@
+//! The identity of a client, as plugins see it.
+
+use std::{fmt, sync::Arc};
+
+/// The token that authenticated a command or a query. Clones share their memory.
+///
+/// Displays as `tenant/name`, or as `/name` for a token of the whole cluster. Tenant names contain no slash, so this text
+/// is unambiguous. Replicas store it with cached outcomes, so it must not change.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Caller(Arc<Identity>);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Identity {
+    tenant: Option<Box<str>>,
+    name: Box<str>,
+    role: Box<str>,
+}
+
+impl Caller {
+    /// A caller with a token's tenant, name and role.
+    #[must_use]
+    pub fn new(tenant: Option<&str>, name: &str, role: &str) -> Self {
+        Self(Arc::new(Identity { tenant: tenant.map(Into::into), name: name.into(), role: role.into() }))
+    }
+
+    /// The token's tenant, or `None` for a token of the whole cluster.
+    #[must_use]
+    pub fn tenant(&self) -> Option<&str> {
+        self.0.tenant.as_deref()
+    }
+
+    /// The token's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// The token's role when the request was accepted.
+    #[must_use]
+    pub fn role(&self) -> &str {
+        &self.0.role
+    }
+
+    /// The combined length of the tenant, name and role, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.tenant().map_or(0, str::len) + self.name().len() + self.role().len()
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}/{}", self.tenant().unwrap_or_default(), self.name())
+    }
+}

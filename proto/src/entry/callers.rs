@@ -1,0 +1,103 @@
+//! The callers of an entry's commands. An entry stores each distinct caller once.
+
+use super::{Command, EntryError, command::damaged};
+use crate::log::v1 as wire;
+use quorate_types::Caller;
+use std::collections::BTreeMap;
+
+/// The most that protobuf adds to a caller's text: six tags with their lengths, and the command's number.
+pub(super) const CALLER_FRAME_BYTES_MAX: usize = 32;
+
+/// Returns `None` if no command has a caller, so that the entry is encoded as in earlier releases.
+pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
+    commands.iter().find_map(Command::caller)?;
+    let (mut distinct, mut numbers) = (Vec::new(), Vec::with_capacity(commands.len()));
+    let mut known = BTreeMap::new();
+    // The commands of a batch share one pointer, which is cheap to compare.
+    for run in commands.chunk_by(|one, next| one.caller() == next.caller()) {
+        let number = run.first().and_then(Command::caller).map_or(0, |caller| {
+            *known.entry(caller).or_insert_with(|| {
+                let tenant = caller.tenant().map(Into::into);
+                distinct.push(wire::Caller {
+                    tenant,
+                    name: caller.name().into(),
+                    role: caller.role().into(),
+                });
+                distinct.len() as u64
+            })
+        });
+        numbers.resize(numbers.len() + run.len(), number);
+    }
+    Some(wire::Callers { distinct, numbers })
+}
+
+/// Gives decoded commands their callers.
+pub(super) fn decode(
+    mut commands: Vec<Command>,
+    callers: Option<wire::Callers>,
+) -> Result<Vec<Command>, EntryError> {
+    let Some(wire::Callers { distinct, numbers }) = callers else { return Ok(commands) };
+    if numbers.len() != commands.len() {
+        return Err(damaged("the numbers of callers and commands differ"));
+    }
+    let distinct: Vec<_> = distinct
+        .iter()
+        .map(|caller| Caller::new(caller.tenant.as_deref(), &caller.name, &caller.role))
+        .collect();
+    for (command, number) in commands.iter_mut().zip(numbers).filter(|(_, number)| *number > 0) {
+        let caller = usize::try_from(number - 1).ok().and_then(|index| distinct.get(index));
+        command.set_caller(Some(caller.ok_or_else(|| damaged("a command has an unknown caller"))?.clone()));
+    }
+    Ok(commands)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::EntryBody;
+
+    fn from(tenant: Option<&str>, role: &str) -> Command {
+        Command::new("x").with_caller(Some(Caller::new(tenant, "ada", role)))
+    }
+
+    #[test]
+    fn callers_survive_both_encodings_and_are_stored_once() {
+        let writer = || from(Some("shop"), "write");
+        let plain = vec![writer(), writer(), Command::new("y"), from(None, "admin"), writer()];
+        let keyed = Command::keyed("z", "key".parse().unwrap()).with_caller(writer().caller().cloned());
+        let mixed = [vec![Command::OpenSession { timeout_ms: 1, scope: 0 }, keyed], plain.clone()].concat();
+        for commands in [plain, mixed] {
+            let body = EntryBody::commands(5, commands);
+            let bytes = body.encode();
+            assert_eq!(bytes.windows(3).filter(|window| window == b"ada").count(), 2);
+            assert_eq!(EntryBody::decode(&bytes), Ok(body));
+        }
+    }
+
+    #[test]
+    fn an_entry_without_callers_keeps_its_bytes() {
+        assert_eq!(EntryBody::commands(5, [Command::new("x")]).encode(), &b"\x01\x01\x08\x05\x12\x01x"[..]);
+    }
+
+    #[test]
+    fn callers_count_towards_the_size_bound() {
+        for count in [1, 300] {
+            let commands: Vec<_> =
+                (0..count).map(|number| from(Some("shop"), &format!("{number:200}"))).collect();
+            let bytes_max =
+                EntryBody::commands_bytes_max(count, commands.iter().map(Command::stored_size).sum());
+            assert!(EntryBody::commands(u64::MAX, commands).encode().len() <= bytes_max);
+        }
+    }
+
+    #[test]
+    fn inconsistent_numbers_are_damage() {
+        for numbers in [vec![], vec![1, 1], vec![2], vec![u64::MAX]] {
+            let callers = wire::Callers { distinct: vec![wire::Caller::default()], numbers };
+            assert!(matches!(
+                decode(vec![Command::new("x")], Some(callers)),
+                Err(EntryError::Damaged { .. })
+            ));
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The generated Rust client. The other languages test theirs in their own suites.
+
+#[path = "../../rust/generated/awkward.rs"]
+mod awkward;
+#[path = "../../rust/generated/probe.rs"]
+mod probe;
+
+use probe::{AddArgs, Color, Item, ListArgs, Probe, ProbeEvent, ProbeRejection, Values};
+use quorate_client::{
+    Consistency, CreateGroupRequest, WatchOptions, reason,
+    typed::{Bytes, Command, Error, FollowItem, Int64, Time, Uint64, WatchItem},
+};
+use quorate_end_to_end::{Cluster, Settings, component, wait::PATIENCE};
+use serde_json::{Value, json};
+use std::fs;
+use tokio::time::timeout;
+
+#[tokio::test]
+async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
+    let _cpu = crate::languages::CPU.write().await;
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    let client = cluster.client(Default::default())?.with_deadline(PATIENCE);
+    let (name, plugin) = ("test/probe".to_owned(), "test/probe@1".to_owned());
+    client.upload_plugin(&plugin, fs::read(component("probe-rust"))?, |_| {}).await?;
+    client.create_group(CreateGroupRequest { name, plugin, ..Default::default() }).await?;
+    let probe = Probe::new(client.group("test/probe"));
+    vectors(&probe).await?;
+    follow(&probe).await?;
+    failures(&probe).await;
+    Ok(())
+}
+
+fn from_native(field: &str, native: &str) -> anyhow::Result<Values> {
+    let bytes: Result<Vec<_>, _> = (0..native.len() / 2)
+        .map(|at| u8::from_str_radix(native.get(2 * at..2 * at + 2).unwrap_or(""), 16))
+        .collect();
+    let int64 = |text: &str| Int64(text.parse().expect("an integer"));
+    let parts = native.split_terminator(',');
+    let pairs = parts
+        .clone()
+        .filter_map(|part| part.split_once('='))
+        .map(|(name, count)| (name.to_owned(), int64(count)));
+    let mut values = Values::default();
+    match field {
+        "text" => values.text = Some(String::from_utf8(bytes?)?),
+        "bytes" => values.bytes = Some(Bytes(bytes?)),
+        "flag" => values.flag = Some(native.parse()?),
+        "integer" => values.integer = Some(native.parse()?),
+        "int64" => values.int64 = Some(int64(native)),
+        "uint64" => values.uint64 = Some(Uint64(native.parse()?)),
+        "decimal" => values.decimal = Some(native.parse()?),
+        "float" => values.float = Some(f64::from_bits(u64::from_str_radix(native, 16)?)),
+        "time" => values.time = Time::from_unix_ms(native.parse()?),
+        "color" => values.color = Some(if native == "red" { Color::Red } else { Color::DarkGreen }),
+        "list" => values.list = Some(parts.map(int64).collect()),
+        "map" => values.map = Some(pairs.collect()),
+        "items" => values.items = Some(pairs.map(|(name, count)| Item { name, count }).collect()),
+        _ => anyhow::bail!("unknown field {field}"),
+    }
+    Ok(values)
+}
+
+async fn vectors(probe: &Probe) -> anyhow::Result<()> {
+    let vectors: Value = serde_json::from_str(include_str!("../../../typed/vectors.json"))?;
+    let mut watch = probe.watch(WatchOptions::default()).await?;
+    for vector in vectors["valid"].as_array().expect("a list") {
+        let [field, native] = ["field", "native"].map(|key| vector[key].as_str().expect("a string"));
+        let values = from_native(field, native)?;
+        assert_eq!(probe.native(&values).await?, native);
+        assert_eq!(probe.echo(&values).await?, values);
+        let item = timeout(PATIENCE, watch.next()).await?;
+        let Some(Ok(WatchItem::Event(event))) = item else { panic!("{item:?}") };
+        assert_eq!(event.typed, Some(ProbeEvent::Echoed(values)));
+    }
+    // serde_json reads this number inexactly without its feature `float_roundtrip`.
+    let values = Values { float: Some(51.248178375505404), ..Values::default() };
+    assert_eq!(probe.echo(&values).await?, values);
+    Ok(())
+}
+
+async fn follow(probe: &Probe) -> anyhow::Result<()> {
+    probe.fill(&probe::FillArgs { route: "r".into(), start: 7, count: 1, ..Default::default() }).await?;
+    let list = ListArgs { route: "r".into(), ..ListArgs::default() };
+    assert!(probe.list(&list).consistency(Consistency::Local).follow(WatchOptions::default()).await.is_err());
+    let mut follow = probe.list(&list).follow(WatchOptions::default()).await?;
+    let item = follow.next().await;
+    assert!(matches!(&item, Some(Ok(FollowItem::Snapshot(page))) if page.rows[0].key.1 == 7), "{item:?}");
+
+    let add = AddArgs { name: "a".into(), amount: 2 };
+    for repeated in [false, true] {
+        let (total, response) = probe.add(&add).idempotency_key("first").with_response().await?;
+        assert_eq!((total, response.repeated), (2, repeated));
+    }
+    probe.add(&add).at_most_once().await?;
+    for total in [2, 4] {
+        let item = timeout(PATIENCE, follow.next()).await?;
+        let Some(Ok(FollowItem::Event(event))) = item else { panic!("{item:?}") };
+        assert!(matches!(&event.typed, Some(ProbeEvent::Added(added)) if added.total == total), "{event:?}");
+    }
+
+    let mut rejected = probe.list(&ListArgs::default()).follow(WatchOptions::default()).await?;
+    assert!(matches!(rejected.next().await, Some(Err(Error::Rejected(it))) if it.data["field"] == "route"));
+    assert!(timeout(PATIENCE, rejected.next()).await?.is_none());
+    Ok(())
+}
+
+async fn failures(probe: &Probe) {
+    let error = probe.add(&AddArgs { name: "b".into(), amount: -3 }).await.expect_err("a rejection");
+    assert!(matches!(error.rejection(), Some(ProbeRejection::Negative(data)) if data.total == -3), "{error}");
+    assert_eq!(error.to_string(), "NEGATIVE: the total would be -3");
+    assert!(matches!(probe.crash().await, Err(Error::Trapped { .. })));
+    let unsent = probe.echo(&Values { float: Some(f64::NAN), ..Values::default() }).await;
+    assert!(matches!(unsent, Err(Error::Client(error)) if error.reason == reason::INVALID_ARGUMENT));
+    let outdated = Command::<Probe, String>::new(probe.group(), "add", &AddArgs::default()).await;
+    assert!(matches!(outdated, Err(Error::Mismatch { payload, .. }) if payload == "0"));
+}
+
+#[test]
+fn awkward_names_keep_their_json_form() {
+    let json =
+        json!({"class": "\"\\u0022\n*/", "type": "1", "": "a", "a-b": "b", "a_b": "c", "q\"\\`,\n${x}": "d"});
+    let fields: awkward::Fields = serde_json::from_value(json.clone()).unwrap();
+    assert_eq!(serde_json::to_value(fields).unwrap(), json);
+}

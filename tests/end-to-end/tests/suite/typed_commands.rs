@@ -1,0 +1,157 @@
+//! `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe.
+
+use quorate_end_to_end::{Cluster, Output, Settings, Walk, component, quorate_in};
+use serde_json::{Value, json};
+use std::{fs, os::unix::fs::MetadataExt};
+
+fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
+    let mut arguments: Vec<_> = line.split(' ').collect();
+    if !line.starts_with("client generate") {
+        arguments.push("--timeout=2min");
+    }
+    quorate_in(cluster.folder(), &cluster.addresses().join(","), &arguments, input)
+}
+
+/// Checks the exit code, and that either stream contains `text`.
+#[track_caller]
+fn expect(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
+    let output = run_with_input(cluster, line, "");
+    let has_text = output.stdout.contains(text) || output.stderr.contains(text);
+    assert!(output.code == code && has_text, "{line}: expected {code} and {text:?}: {output:?}");
+    output
+}
+
+#[track_caller]
+fn run(cluster: &Cluster, line: &str) -> Output {
+    expect(cluster, line, 0, "")
+}
+
+/// One node with the typed group `demo/tally` and the untyped group `demo/kv`.
+async fn start() -> Cluster {
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    for (name, plugin) in [("tally", "probe-rust"), ("kv", "kv")] {
+        fs::copy(component(plugin), cluster.folder().join(format!("{name}.wasm"))).expect("copied");
+        run(&cluster, &format!("plugin upload demo/{name}@1 {name}.wasm"));
+        run(&cluster, &format!("group create demo/{name} --plugin demo/{name}@1"));
+    }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn methods_are_called_by_name() {
+    let cluster = start().await;
+    let vectors: Value = serde_json::from_str(include_str!("../../../typed/vectors.json")).expect("JSON");
+    for vector in vectors["valid"].as_array().expect("a list") {
+        let text = vector["json"].as_str().map_or_else(|| vector["json"].to_string(), str::to_owned);
+        // A command line cannot contain NUL.
+        if !text.contains('\0') {
+            let pair = format!("{}={text}", vector["field"].as_str().expect("a name"));
+            assert_eq!(cluster.quorate(&["call", "demo/tally", "native", &pair]).json(), vector["native"]);
+        }
+    }
+    let arguments = "\u{feff}{\"name\": \"7\",\r\n\"amount\": 20}\r\n";
+    fs::write(cluster.folder().join("add.json"), arguments).expect("written");
+    assert_eq!(run_with_input(&cluster, "call demo/tally add --args -", arguments).stdout, "20\n");
+    for (line, code, text) in [
+        ("add --args @add.json", 0, "40\n"),
+        ("add name=7 amount=2 --idempotency-key k", 0, "42\n"),
+        ("add amount=2 name=7 --idempotency-key k", 0, "42\n"),
+        ("add name=7 amount=-43", 3, "rejected (NEGATIVE): the total would be -1\n  data: {\"total\":-1}"),
+        ("add name=7 amount=-43 --output json", 3, r#""data":{"total":-1}"#),
+        ("echo map.a=x", 3, "rejected (INVALID_ARGUMENTS): map.a"),
+        ("echo text=\u{1b}\u{9b}", 0, r#""text": "\u001b\u009b""#),
+        ("crash", 5, "probe crashed"),
+        ("ad", 2, "did you mean add?"),
+        ("add name=7", 2, "add(name: text, amount: integer) -> integer"),
+        ("add name=7 amount=1 --consistency local", 2, "does not apply to the command add"),
+        ("whoami --idempotency-key k", 2, "does not apply to the query whoami"),
+        ("whoami --max-staleness 1s", 2, "--consistency bounded"),
+        ("whoami --consistency local", 0, "null"),
+    ] {
+        expect(&cluster, &format!("call demo/tally {line}"), code, text);
+    }
+    let answer = run(&cluster, "call demo/tally add name=7 amount=0 --output json").json();
+    assert_eq!([&answer["outcome"], &answer["reply"]], [&json!("reply"), &json!(42)]);
+    expect(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
+    expect(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_source_generates_the_same_client() {
+    let cluster = start().await;
+    let path = |name| cluster.folder().join(name);
+    let read = |name| fs::read_to_string(path(name)).expect(name);
+    // The page writes tally.json, and web/tally.ts from the component.
+    let _ = Walk::through(&["docs/plugins/calling.md"], &[], &cluster).done();
+    assert!(read("web/tally.ts").contains("export class Tally "));
+    let inode = || fs::metadata(path("web/tally.ts")).expect("a file").ino();
+    let before = inode();
+    expect(&cluster, "client generate --group demo/tally --out web/tally.ts", 0, "is up to date");
+    assert_eq!(inode(), before);
+    assert_eq!(run(&cluster, "client generate tally.json --lang ts").stdout, read("web/tally.ts"));
+    let renamed = run(&cluster, "client generate tally.json --name Other --out web/tally.ts --output json");
+    assert_eq!(renamed.json(), json!({"file": "web/tally.ts", "changed": true}));
+
+    fs::write(path("main.go"), "package main\n").expect("written");
+    fs::write(path("wide.json"), b"\xff\xfe{\0}\0").expect("written");
+    for (file, text) in [
+        ("tally.go", "package main\n"),
+        ("my-api/tally.go", "package myapi\n"),
+        ("src/main/java/a/b/Counts.java", "package a.b;"),
+    ] {
+        run(&cluster, &format!("client generate tally.json --out {file}"));
+        assert!(read(file).contains(text), "{file}");
+    }
+    for (line, code, text) in [
+        ("tally.json --out main.go", 1, "refusing to overwrite"),
+        ("tally.json --out tally.txt", 2, "cannot determine the language"),
+        ("tally.json --lang ts --package a", 2, "only Go and Java"),
+        ("wide.json --lang ts", 1, "UTF-16"),
+        ("kv.wasm --lang ts", 1, "PLUGIN_NOT_TYPED"),
+    ] {
+        expect(&cluster, &format!("client generate {line}"), code, text);
+    }
+    assert_eq!(read("main.go"), "package main\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn verification_reports_breaking_changes_to_a_publisher() {
+    let cluster = start().await;
+    // Renaming a query in the binary gives a second version without another build.
+    let mut renamed = fs::read(component("probe-rust")).expect("the probe");
+    for at in 0..renamed.len() {
+        if renamed[at..].starts_with(b"whoami") {
+            renamed[at] = b'W';
+        }
+    }
+    fs::write(cluster.folder().join("renamed.wasm"), renamed).expect("written");
+    for line in [
+        "plugin upload demo/tally@2 renamed.wasm",
+        "tenant create demo",
+        "token create publisher --tenant demo --role publish --out publisher",
+        "token create root --role admin --out root",
+        "cluster secure --quiet 1ms --token-file root",
+    ] {
+        run(&cluster, line);
+    }
+    let group = |line: &str, code, text| {
+        expect(&cluster, &format!("group {line} --token-file publisher"), code, text)
+    };
+    group("upgrade demo/tally demo/tally@1 --verify-only", 0, "0 breaking changes");
+    group("upgrade demo/tally demo/kv@1 --verify-only", 1, "plugin: is no longer typed");
+    assert!(!group("upgrade demo/kv demo/kv@1 --verify-only", 0, "").stdout.contains("breaking"));
+    let refused = group("upgrade demo/tally demo/tally@2 --verify --output json", 1, "UPGRADE_DIFFERS");
+    assert_eq!(
+        serde_json::from_str::<Value>(&refused.stdout).expect("a report")["breaking_changes"],
+        json!([{"subject": "query whoami", "path": "", "message": "was removed", "affects_state": false}])
+    );
+    group("pause demo/tally", 0, "");
+    group("upgrade demo/tally demo/tally@2 --verify-only", 1, "query whoami: was removed");
+    group("resume demo/tally", 0, "");
+    group("upgrade demo/tally demo/tally@2 --verify --accept-differences", 0, "1 breaking change");
+    expect(&cluster, "call demo/tally Whoami --token-file publisher", 0, r#""name": "publisher""#);
+
+    group("create demo/small --plugin demo/tally@1 --limit reply_bytes_max=1024", 0, "");
+    expect(&cluster, "call demo/small --token-file publisher", 1, "failed to describe itself");
+    group("upgrade demo/small demo/tally@2 --verify-only", 1, "query whoami: was removed");
+}

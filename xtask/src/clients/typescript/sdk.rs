@@ -1,0 +1,41 @@
+//! The typed guest SDK and the plugins that use it, which share the client's compiler and linters.
+
+use super::{Workspace, build, download, npm, workspace};
+use crate::{cargo, clients::VECTORS, place};
+use anyhow::{Context, Result};
+use std::{fs, os::unix::fs::symlink, path::PathBuf};
+
+const SDK: &str = "guest-sdk/js/quorate";
+const TEMPLATE: &str = "guest-sdk/js/template/typed";
+/// The package and the tools' settings, which become the root of the copy.
+const ROOT: &str = "guest-sdk/js/tests/workspace";
+/// These keep their paths in the copy, so relative imports work.
+const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/booking/seats"];
+
+pub(super) fn check(workspace: &Workspace) -> Result<()> {
+    let copy = prepare(workspace)?;
+    let inputs = [copy.clone(), workspace.source.join("package-lock.json")];
+    workspace.if_changed("sdk-check", &inputs, || cargo::run(&mut npm(&copy, &["run", "check"])))
+}
+
+pub(super) fn test(workspace: &Workspace) -> Result<()> {
+    cargo::run(&mut npm(&prepare(workspace)?, &["test"]))
+}
+
+/// Copies the sources to the cache, installs their packages, and returns the root of the copy.
+fn prepare(workspace: &Workspace) -> Result<PathBuf> {
+    let (checkout, copy) = (place::checkout(), workspace.cache.join("sdk/checkout"));
+    workspace::mirror(&checkout.join(ROOT), &copy)?;
+    SOURCES.iter().try_for_each(|source| workspace::mirror(&checkout.join(source), &copy.join(source)))?;
+    workspace::mirror(&checkout.join(SDK), &copy.join(TEMPLATE).join("quorate"))?;
+    let vectors = fs::read(checkout.join(VECTORS)).with_context(|| format!("cannot read {VECTORS}"))?;
+    workspace::write(&copy.join(VECTORS), vectors)?;
+
+    // Node.js and npm also look for packages in parent directories.
+    let (tools, link) = (build(workspace)?.join("node_modules"), workspace.cache.join("sdk/node_modules"));
+    if !link.is_symlink() {
+        symlink(tools, link).context("cannot link the TypeScript tools")?;
+    }
+    workspace.if_changed("sdk-tools", &[checkout.join(ROOT)], || download(&mut npm(&copy, &["ci"])))?;
+    Ok(copy)
+}
