@@ -119,7 +119,6 @@ impl<K: Key, V: Data> Scan<'_, K, V> {
 }
 
 /// The part of a scan that is compiled only once.
-#[derive(Clone)]
 struct Range<'a> {
     view: &'a View<'a>,
     prefix: Vec<u8>,
