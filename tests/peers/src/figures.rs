@@ -24,6 +24,13 @@ pub(crate) struct Figures {
     pub(crate) failed: u64,
 }
 
+impl Figures {
+    /// Corrects the throughput reported by a generator that was suspended half of the time.
+    pub(crate) fn of_half_the_time(self) -> Self {
+        Self { per_second: 2 * self.per_second, ..self }
+    }
+}
+
 impl fmt::Display for Figures {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { per_second, p50_us, p99_us, failed } = self;

@@ -5,6 +5,7 @@ mod compare;
 mod figures;
 mod load;
 mod profile;
+mod scenario;
 mod systems;
 
 use clap::{Parser, Subcommand};
@@ -23,7 +24,7 @@ enum Command {
     /// Compare Quorate with other replicated logs, in alternating rounds of the same workloads
     #[command(override_usage = "cargo xtask bench peers [OPTIONS] [SYSTEM]...")]
     Compare(compare::Arguments),
-    /// Generate a flame graph of a Quorate node under load
+    /// Profile Quorate under load, as a flame graph or as text
     #[command(override_usage = "cargo xtask profile [OPTIONS]")]
     Profile(profile::Arguments),
     /// Run a workload against a system

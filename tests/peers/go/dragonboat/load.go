@@ -9,13 +9,28 @@ import (
 
 // A load is what is asked of a system, and how it comes: OPERATION:callers|pipeline|rate:NUMBER:SECONDS.
 type load struct {
-	operation, arrival string
-	number, seconds    int
+	Operation, Arrival string
+	Number, Seconds    int
+}
+
+// A dataset describes the keys and values of a load.
+type dataset struct {
+	ValueBytes int
+	// If positive, shards, keys and values are random, with this many keys per shard.
+	RandomKeys int
+}
+
+// A task is one node's part of a load.
+type task struct {
+	load
+	dataset
+	// The shards that the node leads.
+	Shards []uint64
 }
 
 func parseLoad(text string) (load, error) {
 	var l load
-	_, err := fmt.Sscan(strings.ReplaceAll(text, ":", " "), &l.operation, &l.arrival, &l.number, &l.seconds)
+	_, err := fmt.Sscan(strings.ReplaceAll(text, ":", " "), &l.Operation, &l.Arrival, &l.Number, &l.Seconds)
 	return l, err
 }
 
@@ -38,5 +53,5 @@ type period struct{ begin, end time.Time }
 // The first second does not count.
 func (l load) period() period {
 	begin := time.Now().Add(time.Second)
-	return period{begin, begin.Add(time.Duration(l.seconds) * time.Second)}
+	return period{begin, begin.Add(time.Duration(l.Seconds) * time.Second)}
 }

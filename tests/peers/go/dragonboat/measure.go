@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -22,7 +24,7 @@ const (
 
 // A measurement is one load, and its figures. src/load/ of this workspace does the same in Rust.
 type measurement struct {
-	load
+	task
 	period
 	host  *dragonboat.NodeHost
 	value []byte
@@ -32,28 +34,53 @@ type measurement struct {
 	failed int
 }
 
-func key(number int) string { return fmt.Sprintf("key-%d", number%keys) }
+// A result holds the latencies and the number of failures of a task.
+type result struct {
+	Micros *hdrhistogram.Snapshot
+	Failed int
+}
 
-// fill puts every key once.
-func fill(host *dragonboat.NodeHost, size int) {
-	m := measurement{load: load{operation: "put"}, host: host, value: []byte(strings.Repeat("v", size))}
+func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, microsMax, 3) }
+
+func (m *measurement) shard() uint64 { return m.Shards[rand.IntN(len(m.Shards))] }
+
+func (m *measurement) key(number int) string {
+	if m.RandomKeys > 0 {
+		return fmt.Sprintf("key-%d", rand.IntN(m.RandomKeys))
+	}
+	return fmt.Sprintf("key-%d", number%keys)
+}
+
+func (m *measurement) put(number int) []byte {
+	put := command(m.key(number), m.value)
+	if m.RandomKeys > 0 {
+		var word [8]byte
+		for rest := put[len(put)-len(m.value):]; len(rest) > 0; rest = rest[copy(rest, word[:]):] {
+			binary.LittleEndian.PutUint64(word[:], rand.Uint64())
+		}
+	}
+	return put
+}
+
+// fill writes the keys that read loads use.
+func fill(host *dragonboat.NodeHost, t task) {
+	t.Operation = "put"
+	m := measurement{task: t, host: host, value: []byte(strings.Repeat("v", t.ValueBytes))}
 	forEach(keys, func(number int) { m.ask(number) })
 }
 
-// measure returns operations a second, median and 99th percentile in microseconds, and failures.
-func measure(host *dragonboat.NodeHost, l load, size int) string {
-	value := []byte(strings.Repeat("v", size))
-	m := measurement{load: l, period: l.period(), host: host, value: value, micros: hdrhistogram.New(1, microsMax, 3)}
-	switch l.arrival {
+func measure(host *dragonboat.NodeHost, t task) result {
+	value := []byte(strings.Repeat("v", t.ValueBytes))
+	m := measurement{task: t, period: t.period(), host: host, value: value, micros: newHistogram()}
+	switch t.Arrival {
 	case "callers":
-		forEach(l.number, m.call)
+		forEach(t.Number, m.call)
 	case "pipeline":
 		m.pipeline()
 	case "rate":
 		m.open()
 	}
-	perSecond := m.micros.TotalCount() / int64(l.seconds)
-	return fmt.Sprintf("%d %d %d %d", perSecond, m.micros.ValueAtQuantile(50), m.micros.ValueAtQuantile(99), m.failed)
+	return result{m.micros.Export(), m.failed}
 }
 
 func (m *measurement) note(begun time.Time, done bool) {
@@ -75,13 +102,13 @@ func (m *measurement) ask(number int) bool {
 	patience, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var err error
-	switch m.operation {
+	switch m.Operation {
 	case "put":
-		_, err = m.host.SyncPropose(patience, m.host.GetNoOPSession(shard), command(key(number), m.value))
+		_, err = m.host.SyncPropose(patience, m.host.GetNoOPSession(m.shard()), m.put(number))
 	case "local":
-		_, err = m.host.StaleRead(shard, key(number))
+		_, err = m.host.StaleRead(m.shard(), m.key(number))
 	default:
-		_, err = m.host.SyncRead(patience, shard, key(number))
+		_, err = m.host.SyncRead(patience, m.shard(), m.key(number))
 	}
 	return err == nil
 }
@@ -102,7 +129,7 @@ func (m *measurement) open() {
 	var running sync.WaitGroup
 	first := m.begin.Add(-time.Second)
 	for number := 0; ; number++ {
-		due := first.Add(time.Duration(number) * time.Second / time.Duration(m.number))
+		due := first.Add(time.Duration(number) * time.Second / time.Duration(m.Number))
 		if !due.Before(m.end) {
 			break
 		}
@@ -122,9 +149,9 @@ func (m *measurement) pipeline() {
 		begun time.Time
 		state *dragonboat.RequestState
 	}
-	session := m.host.GetNoOPSession(shard)
+	session := m.host.GetNoOPSession(m.shard())
 	// One more is with the reader, and one with the sender.
-	sent, done := make(chan proposal, max(m.number-2, 0)), make(chan struct{})
+	sent, done := make(chan proposal, max(m.Number-2, 0)), make(chan struct{})
 	go func() {
 		defer close(done)
 		for p := range sent {
@@ -138,7 +165,7 @@ func (m *measurement) pipeline() {
 		if !begun.Before(m.end) {
 			break
 		}
-		state, err := m.host.Propose(session, command(key(number), m.value), timeout)
+		state, err := m.host.Propose(session, m.put(number), timeout)
 		if err != nil {
 			m.note(begun, false)
 			continue

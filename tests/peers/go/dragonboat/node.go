@@ -1,12 +1,11 @@
 package main
 
 import (
-	"fmt"
+	"encoding/json"
 	"io"
 	"log"
 	"net/http"
 	"os"
-	"strconv"
 	"sync"
 
 	"github.com/lni/dragonboat/v4"
@@ -14,16 +13,19 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 )
 
-const shard = 1
-
 // serve runs a node until its standard input ends.
-func serve(folder string, number uint64, raftAddresses, loadAddresses []string) {
+func serve(folder string, number uint64, raftAddresses, loadAddresses []string, shards uint64) {
 	for _, name := range []string{"dragonboat", "config", "logdb", "raft", "rsm", "transport", "grpc", "settings"} {
 		logger.GetLogger(name).SetLevel(logger.ERROR)
 	}
 	address := raftAddresses[number-1]
 	// These times have no defaults; the others are as dragonboat has them, with a synced log.
-	host, err := dragonboat.NewNodeHost(config.NodeHostConfig{NodeHostDir: folder, RTTMillisecond: 100, RaftAddress: address})
+	settings := config.NodeHostConfig{NodeHostDir: folder, RTTMillisecond: 100, RaftAddress: address}
+	if shards > 1 {
+		// Many shards use all 16 log databases, whose default write buffers preallocate over 10 GB per node.
+		settings.Expert.LogDB = config.GetSmallMemLogDBConfig()
+	}
+	host, err := dragonboat.NewNodeHost(settings)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -31,24 +33,30 @@ func serve(folder string, number uint64, raftAddresses, loadAddresses []string) 
 	for i, address := range raftAddresses {
 		members[uint64(i)+1] = address
 	}
-	replica := config.Config{ReplicaID: number, ShardID: shard, ElectionRTT: 10, HeartbeatRTT: 1, CheckQuorum: true}
-	if err := host.StartReplica(members, false, newPairs, replica); err != nil {
-		log.Fatal(err)
-	}
-	var filled sync.Once
-	http.HandleFunc("GET /{size}/{load}", func(w http.ResponseWriter, r *http.Request) {
-		if leader, _, known, _ := host.GetLeaderID(shard); !known || leader != number {
-			http.Error(w, "this node is not the leader", http.StatusMisdirectedRequest)
-			return
+	for shard := uint64(1); shard <= shards; shard++ {
+		replica := config.Config{ReplicaID: number, ShardID: shard, ElectionRTT: 10, HeartbeatRTT: 1, CheckQuorum: true}
+		if err := host.StartReplica(members, false, newPairs, replica); err != nil {
+			log.Fatal(err)
 		}
-		size, err := strconv.Atoi(r.PathValue("size"))
-		load, loadErr := parseLoad(r.PathValue("load"))
-		if err != nil || loadErr != nil {
+	}
+	http.HandleFunc("POST /led", func(w http.ResponseWriter, _ *http.Request) {
+		var led []uint64
+		for shard := uint64(1); shard <= shards; shard++ {
+			if leader, _, known, _ := host.GetLeaderID(shard); known && leader == number {
+				led = append(led, shard)
+			}
+		}
+		_ = json.NewEncoder(w).Encode(led)
+	})
+	var filled sync.Once
+	http.HandleFunc("POST /run", func(w http.ResponseWriter, r *http.Request) {
+		var t task
+		if err := json.NewDecoder(r.Body).Decode(&t); err != nil || len(t.Shards) == 0 {
 			http.Error(w, "invalid workload", http.StatusBadRequest)
 			return
 		}
-		filled.Do(func() { fill(host, size) })
-		fmt.Fprint(w, measure(host, load, size))
+		filled.Do(func() { fill(host, t) })
+		_ = json.NewEncoder(w).Encode(measure(host, t))
 	})
 	go func() { log.Fatal(http.ListenAndServe(loadAddresses[number-1], nil)) }()
 	_, _ = io.Copy(io.Discard, os.Stdin)

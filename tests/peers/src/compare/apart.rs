@@ -45,8 +45,8 @@ pub(super) async fn run(
 
 /// The figures of each load, and the memory of a node after them, in bytes.
 async fn measure(system: System, arguments: &Arguments) -> Result<(Vec<Figures>, u64)> {
-    let mut started = system.start(&arguments.shape).await?;
-    let mut generator = started.generator()?;
+    let started = system.start(&arguments.shape).await?;
+    let mut generator = started.generator(&arguments.shape)?;
     generator.run(WARM_UP).await?;
     let mut figures = Vec::new();
     for load in &arguments.loads {

@@ -58,12 +58,14 @@ pub(super) async fn run(
 
 /// For each system, the figures of each load.
 async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Vec<Figures>; 2]> {
-    let mut started = (
+    let started = (
         one.start(&arguments.shape).await.context(Failed(one))?,
         other.start(&arguments.shape).await.context(Failed(other))?,
     );
-    let mut generators =
-        (started.0.generator().context(Failed(one))?, started.1.generator().context(Failed(other))?);
+    let mut generators = (
+        started.0.generator(&arguments.shape).context(Failed(one))?,
+        started.1.generator(&arguments.shape).context(Failed(other))?,
+    );
     let processes = [generators.0.processes(), generators.1.processes()];
     let mut both = async |load: Load, seconds: u32| {
         let timed = |system: System| Timed { load: system.nearest(load), seconds };
@@ -78,8 +80,8 @@ async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Ve
         let (mut ones, mut others) = (Vec::new(), Vec::new());
         for load in &arguments.loads {
             let figures = both(*load, 2 * arguments.seconds).await?;
-            ones.push(of_half_the_time(figures.0));
-            others.push(of_half_the_time(figures.1));
+            ones.push(figures.0.of_half_the_time());
+            others.push(figures.1.of_half_the_time());
         }
         Ok([ones, others])
     })
@@ -89,9 +91,4 @@ async fn measure([one, other]: [System; 2], arguments: &Arguments) -> Result<[Ve
     started.0.nodes.memory_bytes().context(Failed(one))?;
     started.1.nodes.memory_bytes().context(Failed(other))?;
     Ok(figures)
-}
-
-/// A generator does not know that it stood still.
-fn of_half_the_time(figures: Figures) -> Figures {
-    Figures { per_second: 2 * figures.per_second, ..figures }
 }

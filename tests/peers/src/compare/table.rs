@@ -89,7 +89,8 @@ fn print_systems<'a>(measured: impl IntoIterator<Item = &'a Measured>, left_out:
     }
 }
 
-fn table(titles: Vec<&str>, names: usize) -> Table {
+/// A Markdown table whose first `names` columns are aligned left.
+pub(crate) fn table(titles: Vec<&str>, names: usize) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(titles);
     table.column_iter_mut().skip(names).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
@@ -112,7 +113,7 @@ fn ratios(loads: &[Load], pairs: &[[&Measured; 2]]) -> Table {
 /// How many times Quorate is ahead of another.
 fn ahead(arrival: Arrival, quorate: Figures, other: Figures) -> f64 {
     let (more, less) = match arrival {
-        Arrival::Rate(_) => (other.p99_us, quorate.p99_us),
+        Arrival::Rate(_) | Arrival::Poisson(_) => (other.p99_us, quorate.p99_us),
         Arrival::Callers(_) | Arrival::Pipeline(_) => (quorate.per_second, other.per_second),
     };
     more as f64 / less as f64

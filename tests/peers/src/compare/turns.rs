@@ -37,7 +37,7 @@ impl Drop for Stopped {
 }
 
 /// Has the processes of two systems run in turns until `work` is done. All run again when this ends or is dropped.
-pub(super) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(crate) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         done = work => done,
         Err(error) = alternate(systems) => Err(error),

@@ -1,6 +1,5 @@
 //! Loads as people and the load generators write them.
 
-use clap::ValueEnum;
 use std::{fmt, str::FromStr};
 
 /// The most callers, and commands on their way.
@@ -9,7 +8,7 @@ const AT_A_TIME_MAX: u32 = 10_000;
 const RATE_MAX: u32 = 1_000_000;
 
 /// The operation that a workload sends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Put,
     /// A read that sees every previously acknowledged write.
@@ -20,6 +19,8 @@ pub(crate) enum Operation {
     Bounded,
     /// A read of the contacted node's local state.
     Local,
+    /// A random mix of this percentage of linearizable reads with puts.
+    Mixed(u8),
 }
 
 /// How operations come.
@@ -31,6 +32,15 @@ pub(crate) enum Arrival {
     Pipeline(usize),
     /// So many a second, whether or not others are answered.
     Rate(u32),
+    /// This many per second on average, at independent random times.
+    Poisson(u32),
+}
+
+impl Arrival {
+    /// Whether operations start regardless of responses, so that the result is latency, not throughput.
+    pub(crate) fn is_open_loop(self) -> bool {
+        matches!(self, Self::Rate(_) | Self::Poisson(_))
+    }
 }
 
 /// An operation, and how it comes: `put:callers:64`.
@@ -49,21 +59,43 @@ pub(crate) struct Timed {
 
 impl Operation {
     /// As people say it.
-    fn title(self) -> &'static str {
+    fn title(self) -> String {
         match self {
-            Self::Put => "put",
-            Self::Linearizable => "linearizable read",
-            Self::Lease => "lease read",
-            Self::Bounded => "bounded read (1 s)",
-            Self::Local => "local read",
+            Self::Put => self.to_string(),
+            Self::Linearizable | Self::Lease | Self::Local => format!("{self} read"),
+            Self::Bounded => "bounded read (1 s)".to_owned(),
+            Self::Mixed(percent) => format!("{percent}% reads"),
+        }
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        if let Some(percent) = text.strip_prefix("mixed-") {
+            return percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Mixed);
+        }
+        let plain = [Self::Put, Self::Linearizable, Self::Lease, Self::Bounded, Self::Local];
+        plain.into_iter().find(|operation| operation.to_string() == text)
+    }
+
+    /// Resolves a mix to a read or a put.
+    pub(super) fn draw(self, random: &mut fastrand::Rng) -> Self {
+        match self {
+            Self::Mixed(percent) if random.u8(..100) < percent => Self::Linearizable,
+            Self::Mixed(_) => Self::Put,
+            plain => plain,
         }
     }
 }
 
 impl fmt::Display for Operation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = self.to_possible_value().expect("none is hidden");
-        formatter.write_str(value.get_name())
+        formatter.write_str(match self {
+            Self::Put => "put",
+            Self::Linearizable => "linearizable",
+            Self::Lease => "lease",
+            Self::Bounded => "bounded",
+            Self::Local => "local",
+            Self::Mixed(percent) => return write!(formatter, "mixed-{percent}"),
+        })
     }
 }
 
@@ -76,6 +108,7 @@ impl Load {
             Arrival::Callers(callers) => format!("{operation}, {callers} callers"),
             Arrival::Pipeline(puts) => format!("{operation}, {puts} in flight"),
             Arrival::Rate(rate) => format!("{operation}, {rate} per second"),
+            Arrival::Poisson(rate) => format!("{operation}, {rate} per second at random times"),
         }
     }
 }
@@ -87,6 +120,7 @@ impl fmt::Display for Load {
             Arrival::Callers(callers) => write!(formatter, "callers:{callers}"),
             Arrival::Pipeline(puts) => write!(formatter, "pipeline:{puts}"),
             Arrival::Rate(rate) => write!(formatter, "rate:{rate}"),
+            Arrival::Poisson(rate) => write!(formatter, "poisson:{rate}"),
         }
     }
 }
@@ -99,8 +133,11 @@ impl FromStr for Load {
         let [operation, arrival, number] = parts[..] else {
             return Err("expected a workload with three parts, such as put:callers:64".to_owned());
         };
-        let operation = Operation::from_str(operation, false).map_err(|_| {
-            format!("unknown operation {operation:?}: expected put, linearizable, lease, bounded or local")
+        let operation = Operation::parse(operation).ok_or_else(|| {
+            format!(
+                "unknown operation {operation:?}: expected put, linearizable, lease, bounded, local or \
+                 mixed-PERCENT"
+            )
         })?;
         let up_to = |most: u32| {
             let number = number.parse::<u32>().ok().filter(|number| (1..=most).contains(number));
@@ -112,7 +149,10 @@ impl FromStr for Load {
             "pipeline" if operation == Operation::Put => Arrival::Pipeline(at_a_time()?),
             "pipeline" => return Err("only puts can be pipelined".to_owned()),
             "rate" => Arrival::Rate(up_to(RATE_MAX)?),
-            _ => return Err(format!("unknown mode {arrival:?}: expected callers, pipeline or rate")),
+            "poisson" => Arrival::Poisson(up_to(RATE_MAX)?),
+            _ => {
+                return Err(format!("unknown mode {arrival:?}: expected callers, pipeline, rate or poisson"));
+            }
         };
         Ok(Self { operation, arrival })
     }
@@ -139,8 +179,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_mix_has_its_share_of_reads() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for (percent, expected) in [(0, 0..=0), (95, 9_430..=9_570), (100, 10_000..=10_000)] {
+            let drawn = (0..10_000).map(|_| Operation::Mixed(percent).draw(&mut random));
+            let reads = drawn.filter(|operation| *operation == Operation::Linearizable).count();
+            assert!(expected.contains(&reads), "{percent}%: {reads}");
+        }
+    }
+
+    #[test]
     fn loads_are_read_as_they_are_written() {
-        for text in ["put:callers:64:10", "put:pipeline:1000:1", "lease:rate:1000000:3"] {
+        for text in
+            ["put:callers:64:10", "put:pipeline:1000:1", "lease:rate:1000000:3", "mixed-95:poisson:50:2"]
+        {
             assert_eq!(text.parse::<Timed>().expect(text).to_string(), text);
         }
     }
@@ -150,6 +202,7 @@ mod tests {
         for (text, reason) in [
             ("put:callers", "three parts"),
             ("get:callers:1", "expected put"),
+            ("mixed-101:callers:1", "mixed-PERCENT"),
             ("put:threads:1", "expected callers"),
             ("put:callers:0", "between 1 and 10000"),
             ("put:callers:many", "between 1 and 10000"),

@@ -1,12 +1,9 @@
 //! etcd by gRPC. Only what is called here is described: a client of its own would need protoc.
 
-use super::{
-    Operation,
-    generator::{self, closed},
-    tally::{Period, Tally},
-};
+use super::{Dataset, Operation, generator};
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use quorate_cluster::wait::{self, PATIENCE};
 use std::sync::Arc;
@@ -14,6 +11,22 @@ use tonic::{
     Request, Status, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel, transport::Endpoint,
 };
 use tonic_prost::ProstCodec;
+
+/// etcd's default limit on the operations in a transaction.
+const TRANSACTION_PUTS: usize = 128;
+const TRANSACTIONS_IN_FLIGHT: usize = 16;
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
+}
 
 #[derive(Clone, PartialEq, Message)]
 struct PutRequest {
@@ -71,11 +84,11 @@ struct Header {
 pub(super) struct Store {
     /// To the leader, so that no member passes anything on.
     connections: Arc<[Channel]>,
-    value: Bytes,
+    dataset: Dataset,
 }
 
 impl Store {
-    pub(super) async fn connect(addresses: &[&str], connections: usize, value: &str) -> Result<Self> {
+    pub(super) async fn connect(addresses: &[&str], connections: usize, dataset: Dataset) -> Result<Self> {
         let leader = wait::until("etcd has a leader", PATIENCE, async || {
             leader(addresses).await.map_err(|error| format!("{error:#}"))
         });
@@ -84,11 +97,28 @@ impl Store {
         for _ in 0..connections.max(1) {
             open.push(connect(&leader).await?);
         }
-        Ok(Self { connections: open.into(), value: Bytes::copy_from_slice(value.as_bytes()) })
+        Ok(Self { connections: open.into(), dataset })
+    }
+
+    fn put(&self, key: usize) -> PutRequest {
+        let mut value = Vec::new();
+        self.dataset.append_value(&mut value);
+        PutRequest { key: format!("key-{key}").into(), value: value.into() }
     }
 }
 
-async fn connect(address: &str) -> Result<Channel> {
+/// Writes every key of the dataset, in transactions.
+pub(crate) async fn preload(addresses: &[&str], dataset: Dataset) -> Result<()> {
+    let store = Store::connect(addresses, 1, dataset).await?;
+    let transactions = (0..dataset.keys()).step_by(TRANSACTION_PUTS).map(|first| {
+        let keys = (first..dataset.keys()).take(TRANSACTION_PUTS);
+        let success = keys.map(|key| RequestOp { put: Some(store.put(key)) }).collect();
+        call::<_, ()>(&store.connections[0], "/etcdserverpb.KV/Txn", TxnRequest { success })
+    });
+    Ok(stream::iter(transactions).buffer_unordered(TRANSACTIONS_IN_FLIGHT).try_collect().await?)
+}
+
+pub(super) async fn connect(address: &str) -> Result<Channel> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?.tcp_nodelay(true).connect().await?)
 }
 
@@ -120,18 +150,17 @@ where
 impl generator::Store for Store {
     async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let channel = &self.connections[caller % self.connections.len()];
-        let key = Bytes::from(format!("key-{key}"));
         if operation == Operation::Put {
-            let request = PutRequest { key, value: self.value.clone() };
+            let request = self.put(key);
             return call::<_, PutResponse>(channel, "/etcdserverpb.KV/Put", request).await.is_ok();
         }
+        let key = Bytes::from(format!("key-{key}"));
         let request = RangeRequest { key, serializable: operation == Operation::Local };
         let read = call::<_, RangeResponse>(channel, "/etcdserverpb.KV/Range", request).await;
         read.is_ok_and(|read| !read.pairs.is_empty())
     }
 
-    /// It has none: as many come from callers that wait.
-    async fn pipeline(&self, puts: usize, period: Period) -> Tally {
-        closed(self, Operation::Put, puts, period).await
+    fn dataset(&self) -> Dataset {
+        self.dataset
     }
 }

@@ -1,19 +1,26 @@
 //! Carries out loads against any system.
 
 use super::{
-    Arrival, KEYS, Operation, Timed,
+    Arrival, Dataset, KEYS, Operation, Timed,
     tally::{Period, Tally},
 };
 use crate::figures::line;
 use anyhow::{Error, Result, ensure};
+use fastrand::Rng;
+use futures::{StreamExt, stream};
 use quorate_cluster::wait::{self, PATIENCE};
-use std::time::{Duration, Instant};
+use std::{
+    iter, thread,
+    time::{Duration, Instant},
+};
 use tokio::{
     io::{AsyncBufReadExt, BufReader, stdin},
-    task::JoinSet,
+    task::{JoinSet, block_in_place},
     time::sleep,
 };
 
+/// Initial puts in flight. With HTTP/1.1, each needs a connection.
+const FILL_IN_FLIGHT: usize = 256;
 /// How far the keys of two callers are apart.
 const STRIDE: usize = 31;
 /// How long a caller waits after a failure.
@@ -26,51 +33,57 @@ pub(super) trait Store: Clone + Send + Sync + 'static {
     /// Carries out one operation. False when it fails.
     fn ask(&self, caller: usize, operation: Operation, key: usize) -> impl Future<Output = bool> + Send;
 
-    /// Keeps so many puts on their way, in whatever way the system has for that.
-    fn pipeline(&self, puts: usize, period: Period) -> impl Future<Output = Tally> + Send;
+    /// Keeps this many puts in flight: with concurrent callers, unless the protocol has a pipeline.
+    fn pipeline(&self, puts: usize, period: Period) -> impl Future<Output = Tally> + Send {
+        closed(self, Operation::Put, puts, period, Rng::with_seed(0))
+    }
+
+    fn dataset(&self) -> Dataset;
 }
 
-pub(super) async fn run<S: Store>(store: &S) -> Result<()> {
-    fill(store).await?;
+/// Runs the workloads named on standard input. Connects before each one, because the leader may have changed.
+pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S>) -> Result<()> {
+    fill(&connect().await?).await?;
+    let mut random = Rng::with_seed(seed);
     let mut loads = BufReader::new(stdin()).lines();
     while let Some(named) = loads.next_line().await? {
         let Timed { load, seconds } = named.parse().map_err(Error::msg)?;
+        let (store, random) = (&connect().await?, random.fork());
         let period = Period::of(seconds);
         let tally = match load.arrival {
-            Arrival::Callers(callers) => closed(store, load.operation, callers, period).await,
+            Arrival::Callers(callers) => closed(store, load.operation, callers, period, random).await,
             Arrival::Pipeline(puts) => store.pipeline(puts, period).await,
-            Arrival::Rate(rate) => open(store, load.operation, rate, period).await,
+            Arrival::Rate(rate) => open(store, load.operation, rate, period, random).await,
+            Arrival::Poisson(rate) => poisson(store, load.operation, rate, period, random).await,
         };
         line(&tally.figures().to_string());
     }
     Ok(())
 }
 
-/// Puts every key once. There may be no leader yet.
+/// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group.
 async fn fill<S: Store>(store: &S) -> Result<()> {
     wait::until("a put succeeds", PATIENCE, async || {
         if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
     })
     .await?;
-    let mut puts = JoinSet::new();
-    for key in 1..KEYS {
-        let store = store.clone();
-        puts.spawn(async move { store.ask(key, Operation::Put, key).await });
-    }
-    ensure!(puts.join_all().await.into_iter().all(|done| done), "failed to write all keys");
+    let puts = stream::iter(1..KEYS).map(|key| store.ask(key, Operation::Put, key));
+    let succeeded = puts.buffer_unordered(FILL_IN_FLIGHT).all(async |done| done).await;
+    ensure!(succeeded, "failed to write all keys");
     Ok(())
 }
 
 /// Callers that wait for each answer.
-pub(super) async fn closed<S: Store>(
+async fn closed<S: Store>(
     store: &S,
     operation: Operation,
     callers: usize,
     period: Period,
+    mut random: Rng,
 ) -> Tally {
     let mut running = JoinSet::new();
     for caller in 0..callers {
-        let store = store.clone();
+        let (store, mut random) = (store.clone(), random.fork());
         running.spawn(async move {
             let mut tally = Tally::new(period);
             for number in caller * STRIDE.. {
@@ -78,7 +91,8 @@ pub(super) async fn closed<S: Store>(
                 if begun >= period.end {
                     break;
                 }
-                let done = store.ask(caller, operation, number % KEYS).await;
+                let key = store.dataset().key(number, &mut random);
+                let done = store.ask(caller, operation.draw(&mut random), key).await;
                 tally.note(begun, Instant::now(), done);
                 if !done {
                     sleep(PAUSE).await;
@@ -99,7 +113,13 @@ pub(super) async fn sum(mut running: JoinSet<Tally>, period: Period) -> Tally {
 }
 
 /// So many a second. One that is late because others take long counts from when it was due.
-async fn open<S: Store>(store: &S, operation: Operation, rate: u32, period: Period) -> Tally {
+async fn open<S: Store>(
+    store: &S,
+    operation: Operation,
+    rate: u32,
+    period: Period,
+    mut random: Rng,
+) -> Tally {
     let (mut tally, mut running) = (Tally::new(period), JoinSet::new());
     let pause = Duration::from_secs(1) / rate;
     for number in 0_u32.. {
@@ -113,11 +133,7 @@ async fn open<S: Store>(store: &S, operation: Operation, rate: u32, period: Peri
         while let Some(ended) = running.try_join_next() {
             note(&mut tally, ended);
         }
-        let (store, number) = (store.clone(), number as usize);
-        running.spawn(async move {
-            let done = store.ask(number, operation, number % KEYS).await;
-            (due, Instant::now(), done)
-        });
+        running.spawn(scheduled(store, operation, number as usize, due, &mut random));
     }
     while let Some(ended) = running.join_next().await {
         note(&mut tally, ended);
@@ -125,9 +141,76 @@ async fn open<S: Store>(store: &S, operation: Operation, rate: u32, period: Peri
     tally
 }
 
+/// Runs an open loop with Poisson arrivals. Latency counts from each operation's intended start.
+async fn poisson<S: Store>(
+    store: &S,
+    operation: Operation,
+    rate: u32,
+    period: Period,
+    mut random: Rng,
+) -> Tally {
+    let (mut tally, mut running) = (Tally::precise(period), JoinSet::new());
+    let times = arrivals(rate, random.fork()).map(|offset| period.first() + offset);
+    // Tokio's timers round up to a millisecond, which would add latency and group arrivals.
+    block_in_place(|| {
+        for (number, due) in times.take_while(|due| *due < period.end).enumerate() {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            running.spawn(scheduled(store, operation, number, due, &mut random));
+            while let Some(ended) = running.try_join_next() {
+                note(&mut tally, ended);
+            }
+        }
+    });
+    while let Some(ended) = running.join_next().await {
+        note(&mut tally, ended);
+    }
+    tally
+}
+
+/// The times of a Poisson process with `rate` events per second.
+fn arrivals(rate: u32, mut random: Rng) -> impl Iterator<Item = Duration> {
+    let mut seconds = 0.0;
+    iter::repeat_with(move || {
+        seconds -= (1.0 - random.f64()).ln() / f64::from(rate);
+        Duration::from_secs_f64(seconds)
+    })
+}
+
+/// One operation of an open loop. Yields its intended start, its end and whether it succeeded.
+fn scheduled<S: Store>(
+    store: &S,
+    operation: Operation,
+    number: usize,
+    due: Instant,
+    random: &mut Rng,
+) -> impl Future<Output = (Instant, Instant, bool)> + use<S> {
+    let (store, operation, key) =
+        (store.clone(), operation.draw(random), store.dataset().key(number, random));
+    async move {
+        let done = store.ask(number, operation, key).await;
+        (due, Instant::now(), done)
+    }
+}
+
 type Ended = Result<(Instant, Instant, bool), tokio::task::JoinError>;
 
 fn note(tally: &mut Tally, ended: Ended) {
     let (due, ended, done) = ended.expect("no caller panics");
     tally.note(due, ended, done);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arrivals_are_reproducible_and_have_exponential_gaps() {
+        let draw = || arrivals(50, Rng::with_seed(7)).take(10_000).collect::<Vec<_>>();
+        let times = draw();
+        assert_eq!(times, draw());
+        assert!((194..206).contains(&times[9_999].as_secs()));
+        // A fraction of 1/e exceeds the mean.
+        let long = times.windows(2).filter(|pair| pair[1] - pair[0] > Duration::from_millis(20)).count();
+        assert!((3_530..3_830).contains(&long), "{long}");
+    }
 }

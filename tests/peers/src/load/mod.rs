@@ -3,32 +3,48 @@
 //!
 //! `java/load/` and `go/dragonboat/` do the same for clients in those languages.
 
+mod dataset;
 mod described;
+mod direct;
 mod etcd;
 mod generator;
 mod quorate;
 mod tally;
 
+pub(crate) use dataset::Dataset;
 pub(crate) use described::{Arrival, Load, Operation, Timed};
-pub(crate) use quorate::group;
+pub(crate) use etcd::preload as preload_etcd;
+pub(crate) use quorate::{group, submit_all};
+pub(crate) use tally::LEAD_IN;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
-/// How many keys there are.
+/// The number of keys outside scenarios.
 const KEYS: usize = 1_000;
 
-/// The system that the Rust load generator connects to.
-#[derive(Clone, Copy, ValueEnum)]
-enum System {
+/// How the Rust load generator sends operations.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Protocol {
+    /// Quorate's Rust client, which batches concurrent operations
+    #[default]
     Quorate,
+    /// One gRPC call per operation, to Quorate's leader
+    Unary,
+    /// One HTTP/1.1 request per operation, to Quorate's leader
+    Http,
+    /// One gRPC call per operation, to etcd's leader
     Etcd,
 }
 
 #[derive(Args)]
 pub(crate) struct Arguments {
     #[arg(value_enum)]
-    system: System,
+    protocol: Protocol,
+    #[arg(long)]
+    random_keys: Option<usize>,
+    #[arg(long, default_value_t = 0)]
+    seed: u64,
     #[arg(long, default_value_t = 1)]
     connections: usize,
     #[arg(long, default_value_t = 1)]
@@ -40,15 +56,22 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
-    let value = "v".repeat(arguments.value_bytes);
-    match arguments.system {
-        System::Quorate => {
-            let store = quorate::Store::new(&addresses, arguments.connections, arguments.groups, &value)?;
-            generator::run(&store).await
+    let Arguments { protocol, random_keys, seed, connections, groups, value_bytes, .. } = *arguments;
+    let dataset = Dataset { random_keys, value_bytes };
+    match protocol {
+        Protocol::Quorate => {
+            let store = quorate::Store::new(&addresses, connections, groups, dataset)?;
+            generator::run(seed, async || Ok(store.clone())).await
         }
-        System::Etcd => {
-            let store = etcd::Store::connect(&addresses, arguments.connections, &value).await?;
-            generator::run(&store).await
+        Protocol::Unary => {
+            generator::run(seed, async || direct::Unary::connect(&addresses, connections, dataset).await)
+                .await
+        }
+        Protocol::Http => {
+            generator::run(seed, async || direct::Http::connect(&addresses, dataset).await).await
+        }
+        Protocol::Etcd => {
+            generator::run(seed, async || etcd::Store::connect(&addresses, connections, dataset).await).await
         }
     }
 }

@@ -1,13 +1,14 @@
 //! Quorate by its own client.
 
 use super::{
-    KEYS, Operation,
+    Dataset, KEYS, Operation,
     generator::{self, sum},
     tally::{Period, Tally},
 };
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_client::{Client, ClientConfig, Consistency, Outcome, Submission};
 use std::{
+    collections::VecDeque,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -20,6 +21,8 @@ use tokio::{
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Bytes of a pipeline on their way: more than any load here has.
 const PIPELINE_BYTES_MAX: usize = 256 << 20;
+/// Commands in flight during a bulk load.
+const BULK_IN_FLIGHT: usize = 1_000;
 /// How old what a bounded read sees may be.
 const STALENESS: Duration = Duration::from_secs(1);
 
@@ -33,11 +36,16 @@ pub(super) struct Store {
     /// Each has a connection of its own to each node.
     clients: Arc<[Client]>,
     groups: Arc<[String]>,
-    value: Arc<str>,
+    dataset: Dataset,
 }
 
 impl Store {
-    pub(super) fn new(addresses: &[&str], connections: usize, groups: usize, value: &str) -> Result<Self> {
+    pub(super) fn new(
+        addresses: &[&str],
+        connections: usize,
+        groups: usize,
+        dataset: Dataset,
+    ) -> Result<Self> {
         let config = ClientConfig {
             deadline: DEADLINE,
             pipeline_bytes_max: PIPELINE_BYTES_MAX,
@@ -46,12 +54,7 @@ impl Store {
         let clients: Result<Vec<_>, _> =
             (0..connections.max(1)).map(|_| Client::lazy(addresses, config)).collect();
         let groups: Vec<String> = (0..groups.max(1)).map(group).collect();
-        Ok(Self { clients: clients?.into(), groups: groups.into(), value: value.into() })
-    }
-
-    fn put(&self, key: usize) -> String {
-        // In one piece of memory, as the other systems get their values.
-        ["put key-", &key.to_string(), " ", &self.value].concat()
+        Ok(Self { clients: clients?.into(), groups: groups.into(), dataset })
     }
 
     /// One group's part of the pipeline.
@@ -63,7 +66,7 @@ impl Store {
         let mut pipeline = client.pipeline(&self.groups[group]);
         let of_group = (group..KEYS).step_by(self.groups.len()).cycle();
         for key in of_group {
-            let given = pipeline.submit(self.put(key)).await;
+            let given = pipeline.submit(self.dataset.put_command(key)).await;
             let begun = Instant::now();
             if begun >= period.end {
                 break;
@@ -78,6 +81,24 @@ impl Store {
         pipeline.finish().await;
         answered.await.expect("counting does not panic")
     }
+}
+
+/// Pipelines the commands to the first group. Fails unless all of them succeed.
+pub(crate) async fn submit_all(client: &Client, commands: impl Iterator<Item = Vec<u8>>) -> Result<()> {
+    let client =
+        client.with_config(ClientConfig { pipeline_commands_max: BULK_IN_FLIGHT, ..*client.config() });
+    let (mut pipeline, mut in_flight) = (client.pipeline(&group(0)), VecDeque::new());
+    let mut commands = commands.fuse();
+    loop {
+        for command in commands.by_ref().take(BULK_IN_FLIGHT - in_flight.len()) {
+            in_flight.push_back(pipeline.submit(command).await?);
+        }
+        let Some(oldest) = in_flight.pop_front() else { break };
+        let outcome = oldest.await?.outcome;
+        ensure!(is_reply(&outcome), "a put failed: {outcome:?}");
+    }
+    pipeline.finish().await;
+    Ok(())
 }
 
 /// Counts the answers of a pipeline, which come in order.
@@ -100,16 +121,20 @@ impl generator::Store for Store {
             (&self.clients[caller % self.clients.len()], &self.groups[key % self.groups.len()]);
         let consistency = match operation {
             Operation::Put => {
-                let submitted = client.submit(group, self.put(key)).await;
+                let submitted = client.submit(group, self.dataset.put_command(key)).await;
                 return submitted.is_ok_and(|submitted| is_reply(&submitted.outcome));
             }
-            Operation::Linearizable => Consistency::Linearizable,
+            Operation::Linearizable | Operation::Mixed(_) => Consistency::Linearizable,
             Operation::Lease => Consistency::Lease,
             Operation::Bounded => Consistency::Bounded { max_staleness: STALENESS },
             Operation::Local => Consistency::Local,
         };
         let read = client.query(group, format!("get key-{key}"), consistency).await;
         read.is_ok_and(|queried| is_reply(&queried.outcome))
+    }
+
+    fn dataset(&self) -> Dataset {
+        self.dataset
     }
 
     async fn pipeline(&self, puts: usize, period: Period) -> Tally {

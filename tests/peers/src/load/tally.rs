@@ -5,7 +5,7 @@ use hdrhistogram::Histogram;
 use std::time::{Duration, Instant};
 
 /// The first part of each load does not count.
-const LEAD_IN: Duration = Duration::from_secs(1);
+pub(crate) const LEAD_IN: Duration = Duration::from_secs(1);
 /// Digits of a time that are kept. Each caller has a histogram: with more, to count would cost as much as to ask.
 const DIGITS: u8 = 2;
 
@@ -39,6 +39,11 @@ impl Tally {
     pub(super) fn new(period: Period) -> Self {
         let microseconds = Histogram::new(DIGITS).expect("so many digits are allowed");
         Self { period, microseconds, failed: 0 }
+    }
+
+    /// A tally with a resolution of 0.1%, for comparing latencies.
+    pub(super) fn precise(period: Period) -> Self {
+        Self { period, microseconds: Histogram::new(DIGITS + 1).expect("a valid precision"), failed: 0 }
     }
 
     /// An operation that began and ended then.

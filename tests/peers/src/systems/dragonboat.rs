@@ -21,13 +21,19 @@ pub(super) fn build() -> Result<String> {
 
 pub(super) fn start(shape: &Shape) -> Result<Started> {
     let binary = binary()?;
+    // Only scenarios give dragonboat as many groups as Quorate.
+    let groups = if shape.setup.random_keys.is_some() { shape.groups } else { 1 }.to_string();
     let nodes = Processes::start(|ports, number, data| {
         let mut command = Command::new(&binary);
         command.arg("node").arg(data).arg(number.to_string());
-        command.arg(addresses(ports, 1)).arg(addresses(ports, LOADS));
+        command.arg(addresses(ports, 1)).arg(addresses(ports, LOADS)).arg(&groups);
         Ok(command)
     })?;
-    let mut load = Command::new(&binary);
-    load.arg("load").arg(addresses(nodes.ports(), LOADS)).arg(shape.value_bytes.to_string());
-    Ok(Started::new(Nodes::Peer(nodes), load))
+    let addresses = addresses(nodes.ports(), LOADS);
+    Ok(Started::new(Nodes::Peer(nodes), move |shape| {
+        let mut load = Command::new(&binary);
+        load.args(["load", &addresses, &shape.value_bytes.to_string(), &groups]);
+        load.arg(shape.setup.random_keys.unwrap_or(0).to_string());
+        Ok(load)
+    }))
 }

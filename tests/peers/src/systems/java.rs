@@ -1,7 +1,7 @@
 //! SOFAJRaft, and RheaKV on top of it.
 
 use super::{
-    Nodes, Shape, Started,
+    Nodes, Started,
     processes::{Processes, addresses},
     tools,
 };
@@ -13,6 +13,7 @@ const OPENED: [&str; 5] = ["java.lang", "java.nio", "java.util", "sun.nio.ch", "
 const REMEDY: &str = "install Maven and a JDK 17 or newer, such as Debian's maven and default-jdk-headless";
 
 /// A peer in Java.
+#[derive(Clone, Copy)]
 pub(super) struct Java {
     /// Its folder in `java/`.
     module: &'static str,
@@ -65,14 +66,20 @@ impl Java {
         Ok(command)
     }
 
-    pub(super) fn start(&self, shape: &Shape) -> Result<Started> {
+    pub(super) fn start(self) -> Result<Started> {
         let nodes = Processes::start(|ports, number, data| {
             let mut command = self.java(self.node)?;
             command.arg(data).arg(ports.address(number)).arg(addresses(ports, 1));
             Ok(command)
         })?;
-        let mut load = self.java(self.load)?;
-        load.arg(addresses(nodes.ports(), 1)).arg(shape.value_bytes.to_string());
-        Ok(Started::new(Nodes::Peer(nodes), load))
+        let addresses = addresses(nodes.ports(), 1);
+        Ok(Started::new(Nodes::Peer(nodes), move |shape| {
+            let mut load = self.java(self.load)?;
+            load.arg(&addresses).arg(shape.value_bytes.to_string());
+            if let Some(keys) = shape.setup.random_keys {
+                load.args([keys.to_string(), shape.connections.to_string()]);
+            }
+            Ok(load)
+        }))
     }
 }

@@ -4,15 +4,21 @@ mod dragonboat;
 mod etcd;
 mod java;
 mod processes;
+mod proxy;
 mod quorate;
+mod shape;
 mod tools;
 
-use crate::load::{Load, Operation};
+use crate::load::{Arrival, Load, Operation};
 use anyhow::{Context, Result};
-use clap::{Args, ValueEnum, value_parser};
+use clap::ValueEnum;
 use processes::{Processes, resident_bytes};
+use proxy::Proxy;
 use quorate::Quorate;
-use tokio::process::Command;
+use std::process::Command;
+
+pub(crate) use processes::Generator;
+pub(crate) use shape::{Setup, Shape};
 
 /// A replicated log that can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -24,26 +30,16 @@ pub(crate) enum System {
     Dragonboat,
 }
 
-/// Options shared by all workloads.
-#[derive(Clone, Args)]
-pub(crate) struct Shape {
-    /// The size of a value, in bytes
-    #[arg(long, default_value_t = 256, value_parser = value_parser!(u32).range(1..=1_000_000))]
-    value_bytes: u32,
-    /// Connections per node, shared by the callers of Quorate and etcd; other systems use one
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=64))]
-    connections: u32,
-    /// Number of Quorate groups to spread keys over; other systems use one
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
-    groups: u32,
-}
+/// Builds the command line of a load generator.
+type LoadCommand = Box<dyn Fn(&Shape) -> Result<Command>>;
 
 /// Three nodes that run, and how they are loaded.
 pub(crate) struct Started {
     /// They end with it.
     pub(crate) nodes: Nodes,
-    /// Starts the load generator.
-    load: Command,
+    load: LoadCommand,
+    /// One in front of each node, if traffic between nodes is delayed.
+    proxies: Vec<Proxy>,
 }
 
 pub(crate) enum Nodes {
@@ -52,7 +48,7 @@ pub(crate) enum Nodes {
 }
 
 impl Nodes {
-    fn processes(&self) -> Vec<u32> {
+    pub(crate) fn processes(&self) -> Vec<u32> {
         match self {
             Self::Quorate(quorate) => quorate.processes(),
             Self::Peer(nodes) => nodes.processes(),
@@ -92,11 +88,18 @@ impl System {
     pub(crate) async fn start(self, shape: &Shape) -> Result<Started> {
         match self {
             Self::Quorate => quorate::start(shape).await,
-            Self::Etcd => etcd::start(shape),
-            Self::Sofajraft => java::SOFAJRAFT.start(shape),
-            Self::Rheakv => java::RHEAKV.start(shape),
+            Self::Etcd => etcd::start(shape).await,
+            Self::Sofajraft => java::SOFAJRAFT.start(),
+            Self::Rheakv => java::RHEAKV.start(),
             Self::Dragonboat => dragonboat::start(shape),
         }
+    }
+
+    /// Whether the system's load generator implements the workload.
+    pub(crate) fn supports(self, load: Load) -> bool {
+        let is_rust_only =
+            matches!(load.operation, Operation::Mixed(_)) || matches!(load.arrival, Arrival::Poisson(_));
+        !is_rust_only || matches!(self, Self::Quorate | Self::Etcd)
     }
 
     /// What it does in place of an operation that it lacks: the next that promises as much.

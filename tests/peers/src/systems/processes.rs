@@ -1,6 +1,6 @@
 //! Processes of peers and load generators.
 
-use super::{Nodes, Started};
+use super::{Nodes, Proxy, Shape, Started};
 use crate::{figures::Figures, load::Timed};
 use anyhow::{Context, Result, anyhow};
 use quorate_cluster::Ports;
@@ -115,15 +115,21 @@ fn last_lines(text: &str) -> String {
 }
 
 impl Started {
-    pub(super) fn new(nodes: Nodes, load: Command) -> Self {
-        Self { nodes, load: load.into() }
+    pub(super) fn new(nodes: Nodes, load: impl Fn(&Shape) -> Result<Command> + 'static) -> Self {
+        Self { nodes, load: Box::new(load), proxies: Vec::new() }
+    }
+
+    /// Bytes that have passed the delay proxies.
+    pub(crate) fn delayed_bytes(&self) -> u64 {
+        self.proxies.iter().map(Proxy::forwarded_bytes).sum()
     }
 
     /// Starts the load generator, which waits to be told a load.
-    pub(crate) fn generator(&mut self) -> Result<Generator<'_>> {
+    pub(crate) fn generator(&self, shape: &Shape) -> Result<Generator<'_>> {
         let errors = tempfile::tempfile().context("cannot create a temporary file")?;
-        self.load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
-        let mut process = self.load.spawn().context("cannot start the load generator")?;
+        let mut load = tokio::process::Command::from((self.load)(shape)?);
+        load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
+        let mut process = load.spawn().context("cannot start the load generator")?;
         let loads = process.stdin.take().context("the load generator has no input")?;
         let output = process.stdout.take().context("the load generator has no output")?;
         Ok(Generator { loads, lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })

@@ -1,8 +1,9 @@
 //! Three nodes of Quorate that run the plugin `kv`.
 
-use super::{Nodes, Shape, Started, processes::NODES, tools};
-use crate::load::group;
+use super::{Nodes, Proxy, Shape, Started, processes::NODES, tools};
+use crate::load::{Protocol, group, submit_all};
 use anyhow::{Context, Result};
+use clap::ValueEnum;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_client::{Client, ClientConfig, ClientError, CreateGroupRequest};
 use quorate_cluster::{Cluster, Node, Settings};
@@ -16,8 +17,8 @@ const CREATES_IN_FLIGHT: usize = 32;
 
 /// Nodes with their groups.
 pub(crate) struct Quorate {
-    cluster: Cluster,
-    client: Client,
+    pub(crate) cluster: Cluster,
+    pub(crate) client: Client,
 }
 
 impl Quorate {
@@ -41,8 +42,13 @@ pub(super) fn version() -> Result<String> {
 }
 
 pub(super) async fn start(shape: &Shape) -> Result<Started> {
-    let settings = Settings { nodes: NODES, ..Settings::default() };
-    let mut cluster = Cluster::prepare("peers", &tools::variable("QUORATE_BINARY")?, &settings)?;
+    let settings = Settings { nodes: shape.setup.nodes.unwrap_or(NODES), ..Settings::default() };
+    let binary = shape.binary.clone().map_or_else(|| tools::variable("QUORATE_BINARY"), Ok)?;
+    let mut cluster = Cluster::prepare("peers", &binary, &settings)?;
+    for id in 1..=settings.nodes {
+        cluster.node_mut(id).set_environment(shape.settings.clone());
+    }
+    let proxies = shape.setup.round_trip.map_or(Ok(Vec::new()), |round_trip| delay(&cluster, round_trip))?;
     cluster.start_founders()?;
     cluster.ready().await?;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
@@ -50,24 +56,48 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     let component = tools::variable("QUORATE_PLUGINS")?.join("kv.wasm");
     let component = fs::read(&component).with_context(|| format!("cannot read {}", component.display()))?;
     client.upload_plugin(PLUGIN, component, |_| {}).await?;
-    let creates = stream::iter(0..shape.groups as usize).map(|number| create(&client, number));
+    let replicas = u32::try_from(settings.nodes)?;
+    let creates = stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
-    let load = load_in_rust("quorate", &cluster.addresses().join(","), shape)?;
-    Ok(Started::new(Nodes::Quorate(Quorate { cluster, client }), load))
+    if shape.setup.preload {
+        let dataset = shape.dataset();
+        submit_all(&client, (0..dataset.keys()).map(|key| dataset.put_command(key))).await?;
+    }
+    let addresses = cluster.addresses().join(",");
+    let load = move |shape: &Shape| load_in_rust(shape.protocol, &addresses, shape);
+    Ok(Started { proxies, ..Started::new(Nodes::Quorate(Quorate { cluster, client }), load) })
 }
 
-async fn create(client: &Client, number: usize) -> Result<(), ClientError> {
+/// Configures the nodes to know each other only by the addresses of delay proxies.
+fn delay(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Proxy>> {
+    let mut proxies = Vec::new();
+    for node in cluster.nodes() {
+        let proxy = Proxy::start("127.0.0.1:0", node.address(), round_trip)?;
+        let (direct, delayed) = (node.address(), proxy.address());
+        for other in cluster.nodes() {
+            other.reconfigure(&format!("address = \"{direct}\""), &format!("address = \"{delayed}\""));
+        }
+        node.reconfigure("\nnode = ", &format!("\nlisten = \"{direct}\"\nnode = "));
+        proxies.push(proxy);
+    }
+    Ok(proxies)
+}
+
+async fn create(client: &Client, number: usize, replicas: u32) -> Result<(), ClientError> {
     let (name, plugin) = (group(number), PLUGIN.to_owned());
     client
-        .create_group(CreateGroupRequest { name, plugin, ..CreateGroupRequest::default() })
+        .create_group(CreateGroupRequest { name, plugin, replicas, ..CreateGroupRequest::default() })
         .await
         .map(|_| ())
 }
 
 /// This program as a load generator.
-pub(super) fn load_in_rust(system: &str, addresses: &str, shape: &Shape) -> Result<Command> {
+pub(super) fn load_in_rust(protocol: Protocol, addresses: &str, shape: &Shape) -> Result<Command> {
     let mut load = Command::new(env::current_exe().context("cannot locate this executable")?);
     load.args(["load", "--connections", &shape.connections.to_string()]);
-    load.args(["--groups", &shape.groups.to_string(), system, addresses, &shape.value_bytes.to_string()]);
+    load.args(["--groups", &shape.groups.to_string(), "--seed", &shape.seed.to_string()]);
+    load.args(shape.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
+    let protocol = protocol.to_possible_value().context("the protocol has no name")?;
+    load.args([protocol.get_name(), addresses, &shape.value_bytes.to_string()]);
     Ok(load)
 }

@@ -1,6 +1,7 @@
 package quorate.peers;
 
 import java.io.PrintStream;
+import java.util.List;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -8,6 +9,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * Puts every key once, then carries out the load that each line of its standard input names, and prints a
@@ -24,15 +26,16 @@ public final class LoadGenerator {
     private LoadGenerator() {}
 
     /**
-     * Arguments: ADDRESSES VALUE_BYTES. CONNECT makes a client of the addresses. Ends the process,
-     * since clients leave threads behind.
+     * Arguments: ADDRESSES VALUE_BYTES [RANDOM_KEYS CLIENTS]. CONNECT creates a client with its own connection.
+     * Ends the process, since clients leave threads behind.
      */
     public static void run(String[] arguments, Function<String, Client> connect) {
         PrintStream figures = System.out;
         // Libraries print to it, too.
         System.setOut(System.err);
         try {
-            carryOut(arguments, connect.apply(arguments[0]), figures);
+            int clients = arguments.length > 3 ? Integer.parseInt(arguments[3]) : 1;
+            carryOut(arguments, Stream.generate(() -> connect.apply(arguments[0])).limit(clients).toList(), figures);
             System.exit(0);
         } catch (Exception error) {
             error.printStackTrace();
@@ -40,15 +43,18 @@ public final class LoadGenerator {
         }
     }
 
-    private static void carryOut(String[] arguments, Client client, PrintStream figures) throws Exception {
+    private static void carryOut(String[] arguments, List<Client> clients, PrintStream figures) throws Exception {
         byte[] value = "v".repeat(Integer.parseInt(arguments[1])).getBytes();
-        waitUntilReady(client, value);
+        Dataset dataset = new Dataset(arguments.length > 2 ? Integer.parseInt(arguments[2]) : 0, value);
+        for (Client client : clients) {
+            waitUntilReady(client, value);
+        }
         CompletableFuture<?>[] puts = IntStream.range(1, KEYS)
-            .mapToObj(number -> client.put(key(number), value))
+            .mapToObj(number -> clients.get(0).put(key(number), value))
             .toArray(CompletableFuture[]::new);
         CompletableFuture.allOf(puts).get(ANSWER_SECONDS, TimeUnit.SECONDS);
         for (Scanner loads = new Scanner(System.in); loads.hasNextLine();) {
-            figures.println(new Measurement(client, Load.parse(loads.nextLine()), value).run());
+            figures.println(new Measurement(clients, Load.parse(loads.nextLine()), dataset).run());
         }
     }
 

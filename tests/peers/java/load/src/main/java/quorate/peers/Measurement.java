@@ -1,5 +1,6 @@
 package quorate.peers;
 
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -24,16 +25,16 @@ final class Measurement {
     private final LongAdder failed = new LongAdder();
     /** Has a permit for each caller that has ended, or for each operation of an open loop. */
     private final Semaphore ended = new Semaphore(0);
-    private final Client client;
+    private final List<Client> clients;
     private final Load load;
-    private final byte[] value;
+    private final Dataset dataset;
     private final long begin = System.nanoTime() + LEAD_IN_NANOS;
     private final long end;
 
-    Measurement(Client client, Load load, byte[] value) {
-        this.client = client;
+    Measurement(List<Client> clients, Load load, Dataset dataset) {
+        this.clients = clients;
         this.load = load;
-        this.value = value;
+        this.dataset = dataset;
         end = begin + TimeUnit.SECONDS.toNanos(load.seconds());
     }
 
@@ -47,24 +48,25 @@ final class Measurement {
     /** As many on their way as there are callers, or places in the pipeline. */
     private int closed() {
         for (int caller = 0; caller < load.number(); caller++) {
-            next(caller * STRIDE);
+            next(caller, caller * STRIDE);
         }
         return load.number();
     }
 
-    private void next(int number) {
+    private void next(int caller, int number) {
         long begun = System.nanoTime();
         if (begun - end >= 0) {
             ended.release();
             return;
         }
-        ask(number).whenComplete((done, error) -> {
+        ask(caller, number).whenComplete((done, error) -> {
             boolean ok = error == null && done;
             note(begun, ok);
             if (ok) {
-                next(number + 1);
+                next(caller, number + 1);
             } else {
-                CompletableFuture.delayedExecutor(PAUSE_MS, TimeUnit.MILLISECONDS).execute(() -> next(number + 1));
+                CompletableFuture.delayedExecutor(PAUSE_MS, TimeUnit.MILLISECONDS)
+                    .execute(() -> next(caller, number + 1));
             }
         });
     }
@@ -80,15 +82,15 @@ final class Measurement {
             while (due - System.nanoTime() > 0) {
                 LockSupport.parkNanos(due - System.nanoTime());
             }
-            ask(number).whenComplete((done, error) -> {
+            ask(number, number).whenComplete((done, error) -> {
                 note(due, error == null && done);
                 ended.release();
             });
         }
     }
 
-    private CompletableFuture<Boolean> ask(int number) {
-        return load.ask(client, LoadGenerator.key(number), value);
+    private CompletableFuture<Boolean> ask(int caller, int number) {
+        return load.ask(clients.get(caller % clients.size()), dataset.key(number), dataset.value());
     }
 
     private void note(long begun, boolean done) {

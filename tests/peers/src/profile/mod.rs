@@ -1,8 +1,11 @@
 //! A flame graph of the node that leads, drawn from what `perf` sees while the node is loaded.
 
+mod flat;
+
 use crate::{
     figures::say,
-    load::{Arrival, Load, Operation, Timed},
+    load::{Load, Timed},
+    scenario::Scenario,
     systems::{Nodes, Shape, System},
 };
 use anyhow::{Context, Result, bail};
@@ -26,8 +29,7 @@ use tokio::process::Command;
 const FREQUENCY: &str = "--freq=199";
 /// How callers are found: from as much of the stack as perf takes, since binaries keep no frame pointers.
 const CALL_GRAPH: &str = "--call-graph=dwarf,65528";
-const WARM_UP: Timed =
-    Timed { load: Load { operation: Operation::Put, arrival: Arrival::Callers(64) }, seconds: 3 };
+const WARM_UP_SECONDS: u32 = 2;
 /// The highest `kernel.perf_event_paranoid` with which users may look at their own processes.
 const PARANOID_MAX: i32 = 2;
 
@@ -36,6 +38,16 @@ pub(crate) struct Arguments {
     /// Workload to run: see `cargo xtask bench peers --help`
     #[arg(long, default_value = "put:callers:256")]
     load: Load,
+    /// Profile the workload and the cluster of a scenario, other than `load` and `all`
+    #[arg(long, value_enum, conflicts_with_all = ["load", "value_bytes", "connections", "groups"])]
+    scenario: Option<Scenario>,
+    /// Print CPU shares of all nodes and the load generator by process, thread, object and symbol, instead of
+    /// drawing a flame graph
+    #[arg(long, conflicts_with = "output")]
+    flat: bool,
+    /// Keep perf's samples in this file
+    #[arg(long, value_name = "FILE")]
+    samples: Option<PathBuf>,
     /// Duration of the profile, in seconds
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..=600))]
     seconds: u32,
@@ -48,19 +60,29 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     check_perf().await?;
-    let mut started = System::Quorate.start(&arguments.shape).await?;
+    let (load, shape) = match arguments.scenario {
+        Some(scenario) => {
+            let plan = scenario.plan(&arguments.shape).context("`load` and `all` cannot be profiled")?;
+            (plan.load, plan.shape)
+        }
+        None => (arguments.load, arguments.shape.clone()),
+    };
+    let started = System::Quorate.start(&shape).await?;
     let Nodes::Quorate(quorate) = &started.nodes else { bail!("the started nodes are not Quorate nodes") };
-    let leader = quorate.leader().await?;
     let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
-    let samples = folder.path().join("samples");
-    let timed = Timed { load: arguments.load, seconds: arguments.seconds };
-    let mut generator = started.generator()?;
-    generator.run(WARM_UP).await?;
-    say(&format!("profiling the leader for {} s: {}", arguments.seconds, arguments.load.title()));
+    let samples = arguments.samples.clone().unwrap_or_else(|| folder.path().join("samples"));
+    let timed = Timed { load, seconds: arguments.seconds };
+    let mut generator = started.generator(&shape)?;
+    generator.run(Timed { load, seconds: WARM_UP_SECONDS }).await?;
+    let leader = quorate.leader().await?;
+    if arguments.flat {
+        return flat::run(&mut generator, leader, timed, &samples).await;
+    }
+    say(&format!("profiling the leader for {} s: {}", arguments.seconds, load.title()));
     let (figures, ()) = tokio::try_join!(generator.run(timed), record(leader, arguments.seconds, &samples))?;
     drop(generator);
     drop(started);
-    draw(&samples, folder.path(), arguments).await?;
+    draw(&samples, folder.path(), load, &arguments.output).await?;
     say(&format!("{} ops/s; wrote the flame graph to {}", figures.per_second, arguments.output.display()));
     Ok(())
 }
@@ -102,7 +124,7 @@ async fn end(perf: &mut Command) -> Result<()> {
 }
 
 /// Draws the picture: threads at the bottom, what they called above them.
-async fn draw(samples: &Path, folder: &Path, arguments: &Arguments) -> Result<()> {
+async fn draw(samples: &Path, folder: &Path, load: Load, output: &Path) -> Result<()> {
     say("drawing");
     let (stacks, folded) = (folder.join("stacks"), folder.join("folded"));
     let mut perf = Command::new("perf");
@@ -111,8 +133,7 @@ async fn draw(samples: &Path, folder: &Path, arguments: &Arguments) -> Result<()
     let mut threads = Folder::from(FolderOptions::default());
     threads.collapse(BufReader::new(File::open(&stacks)?), BufWriter::new(File::create(&folded)?))?;
     let mut options = Options::default();
-    options.title = format!("Quorate leader: {}", arguments.load.title());
-    let output = &arguments.output;
+    options.title = format!("Quorate leader: {}", load.title());
     let picture = File::create(output).with_context(|| format!("cannot write {}", output.display()))?;
     flamegraph::from_reader(&mut options, BufReader::new(File::open(&folded)?), BufWriter::new(picture))?;
     Ok(())

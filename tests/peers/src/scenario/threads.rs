@@ -1,0 +1,171 @@
+//! The scenario `threads`: where a node's CPU time goes, and how many cores the node could use.
+//!
+//! A serial thread with a share `s` of its node's CPU time fills one core when the node uses `1 / s` cores.
+
+use super::Scenario;
+use crate::{
+    compare::table,
+    figures::{line, say},
+    load::{LEAD_IN, Timed},
+    systems::{Nodes, Shape, System},
+};
+use anyhow::{Context, Result, bail, ensure};
+use futures::future::try_join_all;
+use std::{cmp::Reverse, collections::BTreeMap, fs, path::PathBuf, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::sleep,
+};
+
+/// The kinds of threads whose work cannot move to another thread.
+const SERIAL: [&str; 2] = ["shard", "log-writer"];
+/// Elapsed time in the steps of a shard, on whichever thread they ran. Older versions lack this metric.
+const BUSY_METRIC: &str = "quorate_shard_busy_seconds_total{";
+const WARM_UP_SECONDS: u32 = 2;
+const LEGEND: &str = "The last column is a projection: a node's CPU time divided by that of its busiest \
+    thread of that kind, on the node where this is lowest. Raft steps that run inline on other threads \
+    are not counted as `shard`.";
+
+/// The name and the CPU nanoseconds of each thread of a node, by its directory in `/proc`.
+type Threads = BTreeMap<PathBuf, (String, u64)>;
+
+/// The CPU usage of one kind of thread, on all nodes.
+#[derive(Debug, Default, PartialEq)]
+struct Usage {
+    threads: usize,
+    nanoseconds: u64,
+    /// The largest share that a single thread has of its node's CPU time.
+    share_max: f64,
+}
+
+/// A thread's name without its number.
+pub(crate) fn thread_kind(name: &str) -> &str {
+    name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '-')
+}
+
+pub(super) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> {
+    say(&format!("measuring the threads of {title}"));
+    let plan = Scenario::Threads.plan(shape).context("the scenario has no workload")?;
+    let started = System::Quorate.start(&plan.shape).await?;
+    let mut generator = started.generator(&plan.shape)?;
+    generator.run(Timed { load: plan.load, seconds: WARM_UP_SECONDS }).await?;
+    let nodes = started.nodes.processes();
+    let Nodes::Quorate(quorate) = &started.nodes else { bail!("the nodes are not Quorate nodes") };
+    let read_after = async |delay| {
+        sleep(delay).await;
+        let threads = nodes.iter().copied().map(read).collect::<Result<Vec<_>>>()?;
+        let metrics = try_join_all(quorate.cluster.nodes().iter().map(|node| scrape(node.address()))).await?;
+        Ok((threads, metrics.concat()))
+    };
+    let (figures, (before, metrics_before), (after, metrics_after)) = tokio::try_join!(
+        generator.run(Timed { load: plan.load, seconds }),
+        read_after(LEAD_IN),
+        read_after(LEAD_IN + Duration::from_secs(seconds.into()))
+    )?;
+    let mut kinds = Vec::from_iter(usage(&before, &after));
+    kinds.sort_by_key(|(_, usage)| Reverse(usage.nanoseconds));
+    let total: u64 = kinds.iter().map(|(_, usage)| usage.nanoseconds).sum();
+    ensure!(total > 0, "this kernel reports no CPU time in /proc/PID/task/TID/schedstat");
+    ensure!(figures.per_second > 0, "no command succeeded");
+    let applied = figures.per_second as f64 * f64::from(seconds) * nodes.len() as f64;
+    let per_command = |nanoseconds: u64| format!("{:.2}", nanoseconds as f64 / 1e3 / applied);
+    let mut report = table(vec!["thread", "per node", "µs per command", "share", "saturates at, cores"], 1);
+    for (kind, usage) in kinds {
+        report.add_row([
+            kind.to_owned(),
+            usage.threads.div_ceil(nodes.len()).to_string(),
+            per_command(usage.nanoseconds),
+            format!("{:.1}%", 100.0 * usage.nanoseconds as f64 / total as f64),
+            if SERIAL.contains(&kind) { format!("{:.1}", usage.share_max.recip()) } else { "-".to_owned() },
+        ]);
+    }
+    line(&format!(
+        "\nthreads, {title}: {} ops/s, {} failed, {} µs of CPU time per command and node.",
+        figures.per_second,
+        figures.failed,
+        per_command(total)
+    ));
+    line(&format!("{LEGEND}\n\n{report}"));
+    if let Some(busy) = busiest_shard_seconds(&metrics_before, &metrics_after) {
+        let cores = total as f64 / 1e9 / nodes.len() as f64 / busy;
+        line(&format!(
+            "\nBy the elapsed time of its steps, which includes steps on other threads and preemption, the \
+             busiest shard saturates at {cores:.1} cores."
+        ));
+    }
+    Ok(())
+}
+
+async fn scrape(address: &str) -> Result<String> {
+    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+    // HTTP/1.0 has no chunked encoding, and ends the response by closing the connection.
+    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes()).await?;
+    stream.read_to_string(&mut response).await?;
+    ensure!(response.split(' ').nth(1) == Some("200"), "cannot read the metrics of {address}: {response}");
+    Ok(response)
+}
+
+fn busiest_shard_seconds(before: &str, after: &str) -> Option<f64> {
+    let value = |line: &str| line.strip_prefix(BUSY_METRIC)?.rsplit(' ').next()?.parse::<f64>().ok();
+    let shards = before.lines().filter_map(value).zip(after.lines().filter_map(value));
+    shards.map(|(before, after)| after - before).reduce(f64::max)
+}
+
+fn read(process: u32) -> Result<Threads> {
+    let tasks = fs::read_dir(format!("/proc/{process}/task")).context("a node has exited")?;
+    // A thread may exit at any time.
+    let threads = tasks.filter_map(|task| {
+        let task = task.ok()?.path();
+        let name = fs::read_to_string(task.join("comm")).ok()?.trim().to_owned();
+        let nanoseconds = fs::read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()?;
+        Some((task, (name, nanoseconds)))
+    });
+    Ok(threads.collect())
+}
+
+/// The usage of the threads that ran between two readings of all nodes, by kind.
+fn usage<'a>(before: &[Threads], after: &'a [Threads]) -> BTreeMap<&'a str, Usage> {
+    let mut kinds = BTreeMap::<_, Usage>::new();
+    for (before, after) in before.iter().zip(after) {
+        let spent = after.iter().map(|(task, (name, now))| {
+            (thread_kind(name), now.saturating_sub(before.get(task).map_or(0, |(_, then)| *then)))
+        });
+        let total: u64 = spent.clone().map(|(_, nanoseconds)| nanoseconds).sum();
+        for (kind, nanoseconds) in spent.filter(|(_, nanoseconds)| *nanoseconds > 0) {
+            let usage = kinds.entry(kind).or_default();
+            usage.threads += 1;
+            usage.nanoseconds += nanoseconds;
+            usage.share_max = usage.share_max.max(nanoseconds as f64 / total as f64);
+        }
+    }
+    kinds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busiest_shard_is_the_one_whose_counter_grew_most() {
+        let metrics =
+            |a, b| format!("up 9\n{BUSY_METRIC}shard=\"0\"}} {a}\n{BUSY_METRIC}shard=\"1\"}} {b}\n");
+        assert_eq!(busiest_shard_seconds(&metrics(5.0, 1.0), &metrics(5.5, 3.0)), Some(2.0));
+        assert_eq!(busiest_shard_seconds("up 1", "up 2"), None);
+    }
+
+    #[test]
+    fn the_busiest_thread_of_a_kind_sets_the_limit() {
+        let node = |threads: &[(&str, u64)]| -> Threads {
+            threads.iter().map(|&(name, time)| (name.into(), (name.to_owned(), time))).collect()
+        };
+        let before = [node(&[("shard-0", 100), ("idle", 7)]), node(&[])];
+        let after = [
+            node(&[("shard-0", 125), ("shard-1", 5), ("apply", 70), ("idle", 7)]),
+            node(&[("shard-0", 30), ("apply", 270)]),
+        ];
+        let kinds = usage(&before, &after);
+        assert_eq!(kinds["shard"], Usage { threads: 3, nanoseconds: 60, share_max: 0.25 });
+        assert!(!kinds.contains_key("idle"));
+    }
+}

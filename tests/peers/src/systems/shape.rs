@@ -1,0 +1,77 @@
+//! How a system's nodes and its load generator are configured.
+
+use crate::load::{Dataset, Protocol};
+use clap::{Args, value_parser};
+use std::{ffi::OsString, path::PathBuf, time::Duration};
+
+/// Options shared by all workloads.
+#[derive(Clone, Args)]
+#[cfg_attr(test, derive(Default))]
+pub(crate) struct Shape {
+    /// The size of a value, in bytes
+    #[arg(long, default_value_t = 256, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    pub(crate) value_bytes: u32,
+    /// Connections per node, shared by the callers of Quorate and etcd; other systems use one
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=64))]
+    pub(crate) connections: u32,
+    /// Number of Quorate groups to spread keys over; other systems use one
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
+    pub(crate) groups: u32,
+    /// Set a configuration key of the Quorate nodes, but not of baselines. Can be repeated
+    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = setting)]
+    pub(crate) settings: Vec<(String, OsString)>,
+    /// Replaces `QUORATE_BINARY`.
+    #[arg(skip)]
+    pub(crate) binary: Option<PathBuf>,
+    /// How operations are sent to Quorate.
+    #[arg(skip)]
+    pub(crate) protocol: Protocol,
+    /// Seeds the Rust load generator's keys, operations and arrival times.
+    #[arg(skip)]
+    pub(crate) seed: u64,
+    #[arg(skip)]
+    pub(crate) setup: Setup,
+}
+
+/// The properties of a cluster that only scenarios set.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Setup {
+    /// See [`Dataset::random_keys`]. If set, the other system also gets Quorate's number of clients and groups.
+    pub(crate) random_keys: Option<usize>,
+    /// Whether every key is written first (Quorate with one group, and etcd).
+    pub(crate) preload: bool,
+    /// The round-trip time added between nodes (Quorate and etcd).
+    pub(crate) round_trip: Option<Duration>,
+    /// The number of nodes and replicas, if not three (Quorate).
+    pub(crate) nodes: Option<u64>,
+}
+
+impl Shape {
+    pub(crate) fn dataset(&self) -> Dataset {
+        Dataset { random_keys: self.setup.random_keys, value_bytes: self.value_bytes as usize }
+    }
+}
+
+/// Converts `section.key=value` to the environment variable that sets the key.
+fn setting(text: &str) -> Result<(String, OsString), &'static str> {
+    const EXPECTED: &str = "expected SECTION.KEY=VALUE, such as snapshots.entries=50000";
+    let (name, value) = text.split_once('=').ok_or(EXPECTED)?;
+    let (section, key) = name.split_once('.').ok_or(EXPECTED)?;
+    if [section, key].contains(&"") {
+        return Err(EXPECTED);
+    }
+    Ok((format!("QUORATE_CONFIG_{section}__{key}").to_uppercase(), value.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_becomes_an_environment_variable() {
+        assert_eq!(setting("limits.a_b=x.y=z"), Ok(("QUORATE_CONFIG_LIMITS__A_B".into(), "x.y=z".into())));
+        for invalid in ["limits.a", "a=1.5", ".a=1", "limits.=1"] {
+            assert!(setting(invalid).is_err(), "{invalid}");
+        }
+    }
+}
