@@ -322,3 +322,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations: *backup_behind
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_state_damaged{instance="one"}', values: "0 0 1 1" }
+    alert_rule_test:
+      - { alertname: QuorateStateDamaged, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateStateDamaged
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: one }
+            exp_annotations:
+              summary: "The state database of one is corrupt"
+              runbook: docs/operate/alerts.md#quoratestatedamaged

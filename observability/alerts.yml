@@ -138,6 +138,13 @@ groups:
         annotations:
           summary: "Snapshots are failing for {{ $value }} groups led by {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#quoratesnapshotsfail
+      - alert: QuorateStateDamaged
+        expr: quorate_state_damaged == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "The state database of {{ $labels.instance }} is corrupt"
+          runbook: docs/operate/alerts.md#quoratestatedamaged
       - alert: QuorateFilesRunOut
         expr: process_open_fds{job="quorate"} / process_max_fds{job="quorate"} > 0.9
         for: 5m

@@ -116,7 +116,7 @@ impl Api {
         let Some(tenant) = asker.charged_tenant(subject) else { return Ok(None) };
         let permit = tokio::select! {
             biased;
-            permit = self.node.quotas.admit_management(tenant.as_str(), kind, deadline) => permit?,
+            permit = Box::pin(self.node.quotas.admit_management(tenant.as_str(), kind, deadline)) => permit?,
             error = self.gate.closed() => return Err(error),
         };
         // The token may have been revoked during the wait.

@@ -4,7 +4,10 @@
 //! here instead waits in front of nobody. Whether queues have formed shows in how much longer than the fastest an
 //! entry takes to be committed, as in LEDBAT (RFC 6817): the window grows by one a round, and is halved by a late entry.
 //! Where one entry at a time is too much, they pause in between.
+//!
+//! Each shard has its own window for a tenant. They react to the same queues, as flows on one link do.
 
+use crate::{Partition, replica::saturated};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -74,6 +77,9 @@ struct Window {
     shrunk: Duration,
     pause_steps: u32,
     pauses_until: Duration,
+    /// The shards that have groups of the tenant. Pauses are that many times longer, so that the tenant's lowest rate
+    /// on the node does not grow with them.
+    shards: u32,
     /// The entries that are on their way, by group and index.
     admitted: BTreeMap<(GroupId, u64), AdmittedEntry>,
     /// The groups that wait, in their order and to be looked up.
@@ -89,6 +95,7 @@ impl Default for Window {
             shrunk: Duration::ZERO,
             pause_steps: 0,
             pauses_until: Duration::ZERO,
+            shards: 1,
             admitted: BTreeMap::new(),
             queue: VecDeque::new(),
             waiting: BTreeSet::new(),
@@ -114,7 +121,7 @@ impl Window {
         }
         let times = u32::try_from(entry.bytes / SMALL_ENTRY_BYTES).unwrap_or(u32::MAX).max(1);
         let pause = (time_max * self.pause_steps / PAUSE_STEPS_MAX).saturating_mul(times);
-        self.pauses_until = now + pause.min(PAUSE_MAX);
+        self.pauses_until = now + pause.saturating_mul(self.shards).min(PAUSE_MAX);
     }
 
     fn shrink(&mut self, now: Duration) {
@@ -161,15 +168,20 @@ impl FastestCommits {
 
 impl Admission {
     /// These groups give way from now on, and no others. Gives those that waited: they are to be looked at again.
-    pub(crate) fn set(&mut self, groups: GivingWay) -> Vec<GroupId> {
+    pub(crate) fn set(&mut self, groups: GivingWay, partition: Partition) -> Vec<GroupId> {
         let mut before = mem::take(&mut self.windows);
         let mut waited = Vec::new();
         for window in before.values_mut() {
             window.waiting.clear();
             waited.extend(window.queue.drain(..));
         }
-        for tenant in groups.values() {
-            self.windows.entry(tenant.clone()).or_insert_with(|| before.remove(tenant).unwrap_or_default());
+        let mut shards = BTreeMap::<&Arc<str>, BTreeSet<usize>>::new();
+        for (group, tenant) in &groups {
+            shards.entry(tenant).or_default().insert(partition.shard_of(*group));
+        }
+        for (tenant, shards) in shards {
+            let window = before.remove(tenant).unwrap_or_default();
+            self.windows.insert(tenant.clone(), Window { shards: saturated(shards.len()), ..window });
         }
         self.groups = groups;
         // Those that still give way keep their places.

@@ -2,7 +2,7 @@
 //!
 //! A [`Shard`] drives the replicas of many groups on one thread. It reads no clock, does no IO and draws no
 //! randomness: the host calls [`Shard::step`] with the time and with what happened, and carries out the
-//! effects.
+//! effects. A node may run [several shards](Shard::for_node), and then routes inputs by a [`Partition`].
 //!
 //! ```text
 //!  Open, Message, Request ────────►┌───────┐──► Persist ──► disk ──► Persisted ─┐
@@ -25,7 +25,7 @@
 //!   [`lease_margin`](ShardConfig::lease_margin) an election timeout;
 //! - a message of type `Beat`, which is of no group, is handed in like any other.
 //!
-//! Heartbeats of all groups are coalesced into one message a node pair a tick, and many groups [take
+//! A shard coalesces the heartbeats of its groups into one message per peer and tick, and many groups [take
 //! turns](ShardConfig::replicas_per_tick) with them. A group in which nothing happens
 //! [hibernates](ShardConfig::hibernate_after) and costs nothing, on any node, until something comes
 //! for it; meanwhile coalesced heartbeats show that its nodes live, and a node that falls silent wakes only
@@ -44,11 +44,14 @@ mod log_index;
 mod log_window;
 mod logger;
 mod message;
+mod node_state;
+mod partition;
 mod peers;
 mod raft_state;
 mod random;
 mod refusal;
 mod replica;
+mod round_trips;
 mod shard;
 mod slot;
 mod status;
@@ -61,6 +64,7 @@ pub use effect::{Effect, Persist, RestoredLog, SnapshotTransferId};
 pub use input::{GroupInput, Input, Now, ReadMode, Request, RequestId};
 pub use log_index::LogIndex;
 pub use message::{Lane, lane, standing_at};
+pub use partition::Partition;
 pub use quorate_proto::entry::{
     Activation, Command, CommittedEntry, Configuration, EntryBody, EntryError, LogEntry, LogPoint, Order,
     Ticket,
@@ -68,7 +72,7 @@ pub use quorate_proto::entry::{
 pub use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 pub use raft_state::{HardState, RaftState};
 pub use refusal::Refusal;
-pub use replica::{LARGE_ENTRY_COMMANDS, STALL_ELECTION_TIMEOUTS, answer_for_stopped};
+pub use replica::{STALL_ELECTION_TIMEOUTS, answer_for_stopped};
 pub use shard::{Shard, ShardWork};
 pub use status::{MemberProgress, ReplicaLag, ReplicaStatus, Role};
 

@@ -4,7 +4,9 @@
 //! silent for an election timeout wakes the groups that it leads, and those led here that lose their quorum with it.
 //! They wake a few at a time and in random order, so that they do not all campaign at once.
 
-use crate::{ShardConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup};
+use crate::{
+    ShardConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup, round_trips::RoundTrips,
+};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,17 +16,44 @@ use std::{
 /// The time after which a reading of another node's clock gives way to the next one, whatever that shows.
 const READING_AGE_MAX: Duration = Duration::from_secs(10);
 
+/// What a node's messages have said about it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Contact {
+    /// When its last beat arrived.
+    heard: Duration,
+    /// The run of the node that sent it; 0 before the first.
+    run: u64,
+    /// Its wall clock, according to the fastest recent message.
+    wall_clock: Option<ClockReading>,
+}
+
+impl Contact {
+    /// Adds what another shard has heard.
+    pub(crate) fn merge(&mut self, other: Self) {
+        if other.heard >= self.heard {
+            (self.heard, self.run) = (other.heard, other.run);
+        }
+        if let Some(reading) = other.wall_clock {
+            self.note_wall_clock(reading);
+        }
+    }
+
+    /// A reading is behind by the message's latency, so the one that is furthest ahead is kept until it is too old.
+    fn note_wall_clock(&mut self, reading: ClockReading) {
+        let kept = self.wall_clock.unwrap_or(reading);
+        let (older, newer) = if kept.taken() <= reading.taken() { (kept, reading) } else { (reading, kept) };
+        let now = newer.taken();
+        let is_older_better = older.at(now) > newer.at(now) && now < older.taken() + READING_AGE_MAX;
+        self.wall_clock = Some(if is_older_better { older } else { newer });
+    }
+}
+
 #[derive(Default)]
 struct Peer {
-    /// When its last heartbeats came.
-    heard: Duration,
-    /// Which run of the node sent them; 0 before the first.
-    run: u64,
+    contact: Contact,
     is_alive: bool,
     /// Whether it has a member of the catalog, as this node.
     shares_catalog: bool,
-    /// Its wall clock, as the quickest message of the last seconds told.
-    wall_clock: Option<ClockReading>,
     /// The hibernated groups that have a member there.
     groups: BTreeSet<GroupId>,
 }
@@ -39,6 +68,7 @@ pub(crate) struct Peers {
     hibernated: BTreeMap<GroupId, HibernatedGroup>,
     /// Groups that are to wake, in the order that was drawn.
     waking: BTreeSet<(u64, GroupId)>,
+    pub(crate) round_trips: RoundTrips,
 }
 
 impl Peers {
@@ -52,6 +82,7 @@ impl Peers {
             peers: BTreeMap::new(),
             hibernated: BTreeMap::new(),
             waking: BTreeSet::new(),
+            round_trips: RoundTrips::default(),
         }
     }
 
@@ -82,22 +113,41 @@ impl Peers {
 
     /// What the wall clock of this node shows now, if the node has said it lately.
     pub(crate) fn wall_clock(&self, node: NodeId, now: Duration) -> Option<Duration> {
-        let reading = self.peers.get(&node)?.wall_clock?;
+        let reading = self.peers.get(&node)?.contact.wall_clock?;
         (now < reading.taken() + 2 * READING_AGE_MAX).then(|| reading.at(now))
     }
 
-    /// A message says what the wall clock of this node showed when it was sent. The reading is too early by
-    /// the time that the message was on its way: of several the latest is right.
+    /// A message says what the wall clock of this node showed when it was sent.
     pub(crate) fn note_wall_clock(&mut self, node: NodeId, wall_ms: u64, now: Duration) {
         // Earlier releases do not say it.
         if wall_ms == 0 {
             return;
         }
         let said = ClockReading::new(Duration::from_millis(wall_ms), now);
-        let kept = &mut self.peers.entry(node).or_default().wall_clock;
-        let is_better =
-            |kept: ClockReading| kept.at(now) > said.at(now) && now < kept.taken() + READING_AGE_MAX;
-        *kept = Some(kept.filter(|kept| is_better(*kept)).unwrap_or(said));
+        self.peers.entry(node).or_default().contact.note_wall_clock(said);
+    }
+
+    pub(crate) fn contact(&self, node: NodeId) -> Contact {
+        self.peers.get(&node).map(|peer| peer.contact).unwrap_or_default()
+    }
+
+    /// Adds what any shard has heard from `node`.
+    pub(crate) fn merge(&mut self, node: NodeId, contact: Contact) {
+        let known = self.contact(node);
+        if contact.heard > known.heard || (contact.heard == known.heard && contact.run != known.run) {
+            self.heartbeat(node, contact.run, contact.heard);
+        }
+        self.peers.entry(node).or_default().contact.merge(contact);
+    }
+
+    /// Whether any hibernated group is waiting for its turn to wake.
+    pub(crate) fn is_waking(&self) -> bool {
+        !self.waking.is_empty()
+    }
+
+    /// The earliest time after which a live peer could count as dead.
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
+        self.peers.values().filter(|peer| peer.is_alive).map(|peer| peer.contact.heard + self.timeout).min()
     }
 
     /// These nodes have the members of the catalog.
@@ -125,8 +175,8 @@ impl Peers {
     /// Coalesced heartbeats of this run of a node have come.
     pub(crate) fn heartbeat(&mut self, node: NodeId, run: u64, now: Duration) {
         let peer = self.peers.entry(node).or_default();
-        let (was_alive, ran) = (peer.is_alive, peer.run);
-        (peer.heard, peer.run, peer.is_alive) = (now, run, true);
+        let (was_alive, ran) = (peer.is_alive, peer.contact.run);
+        (peer.contact.heard, peer.contact.run, peer.is_alive) = (now, run, true);
         let restarted = ran != 0 && ran != run;
         if was_alive && !restarted {
             return;
@@ -153,7 +203,8 @@ impl Peers {
     /// Time passes: the groups to wake in this tick.
     pub(crate) fn tick(&mut self, now: Duration) -> Vec<GroupId> {
         let timeout = self.timeout;
-        let silent = self.peers.iter_mut().filter(|(_, peer)| peer.is_alive && now > peer.heard + timeout);
+        let silent =
+            self.peers.iter_mut().filter(|(_, peer)| peer.is_alive && now > peer.contact.heard + timeout);
         let silent: Vec<NodeId> = silent
             .map(|(node, peer)| {
                 peer.is_alive = false;

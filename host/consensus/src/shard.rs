@@ -1,17 +1,20 @@
+mod node_wide;
+
 use crate::{
-    ConfigError, Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, Refusal,
+    ConfigError, Effect, GroupInput, Input, Now, Partition, RaftMessage, RaftMessageType, RaftState, Refusal,
     ReplicaLag, ReplicaStatus, ShardConfig,
     admission::{Admission, Admitted},
     awake::Awake,
-    clocks::Clocks,
     coalesced_heartbeats,
+    node_state::SharedNodeState,
     peers::Peers,
-    replica::{Replica, ReplicaFault, answer_for_stopped, election_ticks, refuse, saturated, wakes},
+    replica::{Replica, ReplicaFault, answer_for_stopped, election_ticks, refuse, wakes},
     slot::{Slot, failed_status, panic_message, run},
 };
+use node_wide::NodeView;
 use quorate_types::{GroupId, NodeId};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     time::Duration,
@@ -20,6 +23,8 @@ use std::{
 /// Drives the replicas of many groups on one thread. See the crate's page for what the host must guarantee.
 pub struct Shard {
     config: Arc<ShardConfig>,
+    partition: Partition,
+    index: usize,
     slots: BTreeMap<GroupId, Slot>,
     /// The replicas that run and do not hibernate.
     awake: Awake,
@@ -29,11 +34,7 @@ pub struct Shard {
     log_holds: BTreeMap<GroupId, u64>,
     /// The time at which the timers were last advanced; none before the first step.
     ticked: Option<Duration>,
-    clocks: Clocks,
-    /// The ticks since the log's disk has finished anything.
-    unfinished_ticks: usize,
-    /// Whether the log's disk has finished nothing for too long.
-    is_disk_stalled: bool,
+    node: NodeView,
     work: ShardWork,
 }
 
@@ -50,29 +51,50 @@ pub struct ShardWork {
     pub replica_settles: u64,
 }
 
+impl std::iter::Sum for ShardWork {
+    fn sum<I: Iterator<Item = Self>>(shards: I) -> Self {
+        shards.fold(Self::default(), |sum, work| Self {
+            awake: sum.awake + work.awake,
+            hibernating: sum.hibernating + work.hibernating,
+            replica_ticks: sum.replica_ticks + work.replica_ticks,
+            replica_settles: sum.replica_settles + work.replica_settles,
+        })
+    }
+}
+
 impl Shard {
-    /// A shard without replicas.
+    /// The only shard of a node, without replicas.
     ///
     /// # Errors
     /// When the configuration does not [fit](ShardConfig::check).
     pub fn new(config: ShardConfig) -> Result<Self, ConfigError> {
+        Ok(Self::for_node(config, Partition::new(1))?.remove(Partition::PRIMARY))
+    }
+
+    /// The shards of a node, by index, without replicas. They may be stepped concurrently, by the same clock, each
+    /// with the inputs that `partition` routes to it. The limits per tick in `config` are divided among them.
+    ///
+    /// # Errors
+    /// When the configuration does not [fit](ShardConfig::check).
+    pub fn for_node(mut config: ShardConfig, partition: Partition) -> Result<Vec<Self>, ConfigError> {
         config.check()?;
-        let peers = Peers::new(&config);
-        let (slots, awake, work) = (BTreeMap::new(), Awake::default(), ShardWork::default());
-        let clocks = Clocks::default();
-        Ok(Self {
-            config: Arc::new(config),
-            slots,
-            awake,
-            peers,
+        config.wakes_per_tick_max = config.wakes_per_tick_max.div_ceil(partition.shards());
+        config.replicas_per_tick = config.replicas_per_tick.div_ceil(partition.shards());
+        let (config, shared) = (Arc::new(config), SharedNodeState::new(partition));
+        let shard = |index| Self {
+            config: config.clone(),
+            partition,
+            index,
+            slots: BTreeMap::new(),
+            awake: Awake::default(),
+            peers: Peers::new(&config),
             admission: Admission::default(),
             log_holds: BTreeMap::new(),
             ticked: None,
-            clocks,
-            unfinished_ticks: 0,
-            is_disk_stalled: false,
-            work,
-        })
+            node: NodeView::new(shared.clone()),
+            work: ShardWork::default(),
+        };
+        Ok((0..partition.shards()).map(shard).collect())
     }
 
     /// The work of this shard so far.
@@ -82,21 +104,24 @@ impl Shard {
     }
 
     /// Takes in all of `inputs`, in order, and adds what is to be done to `effects`, in order for each group.
-    /// Never blocks. To be called at least once every heartbeat interval; timers advance by `now`, after the
-    /// inputs, so that a shard that was kept from running hears what leaders have sent meanwhile before it
-    /// takes them for dead.
+    /// Must be called at least once per heartbeat interval, unless the shard is [idle](Self::idle_until). Timers
+    /// advance to `now` after the inputs, so that a delayed shard hears from leaders before it considers them dead.
     pub fn step(&mut self, now: Now, inputs: &mut Vec<Input>, effects: &mut Vec<Effect>) {
-        let mut touched = BTreeSet::new();
+        let mut touched = Vec::with_capacity(inputs.len());
         let first = effects.len();
+        let ticks = self.ticks(now);
+        if ticks > 0 {
+            self.read_contacts();
+        }
         for input in inputs.drain(..) {
             self.take_in(now, input, &mut touched, effects);
         }
         self.compare_clocks(now, effects);
-        let ticks = self.ticks(now);
-        let mut unwritten_ticks = None;
         for _ in 0..ticks {
-            unwritten_ticks = Some(self.tick(now, &mut touched, effects));
+            self.tick(now, &mut touched, effects);
         }
+        touched.sort_unstable();
+        touched.dedup();
         for group in touched {
             let admitted = if self.admission.holds(group) { Admitted::Nothing } else { Admitted::Everything };
             self.settle(now, group, admitted, effects);
@@ -104,13 +129,9 @@ impl Shard {
         while let Some(group) = self.admission.next(now.monotonic) {
             self.settle(now, group, Admitted::OneEntry, effects);
         }
-        // Behind what falls asleep in this step: that is to wake as well.
-        if let Some(ticks) = unwritten_ticks {
-            let unwritten = self.config.heartbeat_interval.saturating_mul(saturated(ticks));
-            self.judge_disk(unwritten >= self.config.disk_patience, effects);
-        }
-        let due = self.peers.heartbeats_due().take(if ticks > 0 { usize::MAX } else { 0 });
-        coalesced_heartbeats::coalesce(self.config.node, self.peers.run(), now, due, first, effects);
+        // After the replicas have settled: a stalled disk must also wake those that have just hibernated.
+        self.report(now.monotonic, ticks, effects);
+        self.send_beats(now, ticks, first, effects);
     }
 
     /// When to step again before the next tick, by the monotonic clock: a group that [gives way](Input::GiveWay) may
@@ -157,43 +178,17 @@ impl Shard {
         self.note_hibernation(group, effects);
     }
 
-    /// Finds out whose wall clocks are wrong, and lets no replica lead there if others can.
-    fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.clocks.are_due(now.monotonic) {
-            return;
-        }
-        if let Some(Slot::Running(catalog)) = self.slots.get(&GroupId::CATALOG) {
-            self.peers.share_catalog(&catalog.nodes());
-        }
-        let mut shown = self.peers.wall_clocks(now.monotonic);
-        shown.insert(self.config.node, Duration::from_millis(now.wall_ms));
-        if !self.clocks.compare(&shown, now.monotonic) {
-            return;
-        }
-        let report = self.clocks.told();
-        for slot in self.slots.values_mut() {
-            if let Slot::Running(replica) = slot {
-                replica.set_clocks(report.clone());
-            }
-        }
-        // Leaders whose disk has stalled may have a successor now.
-        if report.is_wrong(self.config.node) || self.is_disk_stalled {
-            self.peers.wake_led();
-        }
-        effects.push(Effect::ClocksJudged(report.as_ref().clone()));
-    }
-
-    /// Time passes. Gives the ticks for which the disk has finished nothing, though some replica waited for it.
-    fn tick(&mut self, now: Now, touched: &mut BTreeSet<GroupId>, effects: &mut Vec<Effect>) -> usize {
+    /// Advances the timers by one tick.
+    fn tick(&mut self, now: Now, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
         for group in self.peers.tick(now.monotonic) {
-            touched.insert(group);
+            touched.push(group);
             self.wake(group, effects);
         }
         self.admission.forget_before(now.monotonic.saturating_sub(self.config.heartbeat_interval));
         let mut unwritten_ticks = 0;
         for (group, ticks) in self.awake.tick(&self.config) {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
-            touched.insert(group);
+            touched.push(group);
             self.work.replica_ticks += 1;
             run(group, slot, effects, |replica, effects| {
                 replica.set_now(now);
@@ -202,25 +197,7 @@ impl Shard {
                 Ok(())
             });
         }
-        // Behind much of others a write may wait for long, while the disk does what it can.
-        self.unfinished_ticks = self.unfinished_ticks.saturating_add(1);
-        unwritten_ticks.min(self.unfinished_ticks)
-    }
-
-    /// While the log's disk finishes nothing, no replica leads here if others can.
-    fn judge_disk(&mut self, is_stalled: bool, effects: &mut Vec<Effect>) {
-        if std::mem::replace(&mut self.is_disk_stalled, is_stalled) == is_stalled {
-            return;
-        }
-        for slot in self.slots.values_mut() {
-            if let Slot::Running(replica) = slot {
-                replica.set_disk_stalled(is_stalled);
-            }
-        }
-        if is_stalled {
-            self.peers.wake_led();
-        }
-        effects.push(Effect::DiskStalled(is_stalled));
+        self.node.unwritten_ticks = unwritten_ticks;
     }
 
     fn wake(&mut self, group: GroupId, effects: &mut Vec<Effect>) {
@@ -270,36 +247,29 @@ impl Shard {
         // step down.
         let at_once_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
         self.ticked = Some(if passed > at_once_max { now.monotonic } else { ticked + interval * passed });
-        let ticks = passed.min(at_once_max);
+        // The ticks that an idle shard has skipped are not owed to a replica that wakes now.
+        let ticks = passed.min(if self.idle_until().is_some() { 1 } else { at_once_max });
         if ticks > 1 {
             self.awake.limit_owed(usize::try_from(at_once_max - ticks).unwrap_or(usize::MAX));
         }
         ticks
     }
 
-    fn take_in(
-        &mut self,
-        now: Now,
-        input: Input,
-        touched: &mut BTreeSet<GroupId>,
-        effects: &mut Vec<Effect>,
-    ) {
+    fn take_in(&mut self, now: Now, input: Input, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
             Input::Unreachable { node } => self.unreachable(node, touched, effects),
-            Input::GiveWay(groups) => touched.extend(self.admission.set(groups)),
+            Input::GiveWay(groups) => touched.extend(self.admission.set(groups, self.partition)),
             Input::Open(start) => {
-                touched.insert(start.group);
+                touched.push(start.group);
                 self.open(now, *start, effects);
             }
             Input::Close { group } => {
-                touched.insert(group);
+                touched.push(group);
                 self.close(group, effects);
             }
             Input::Message(message) if message.r#type() == RaftMessageType::Beat => {
-                let (node, monotonic) = (NodeId(message.from_node), now.monotonic);
-                self.peers.heartbeat(node, message.run, monotonic);
-                self.peers.note_wall_clock(node, message.wall_ms, monotonic);
+                self.note_beat(&message, now.monotonic);
                 for message in coalesced_heartbeats::split(message) {
                     self.receive(now, message, touched, effects);
                 }
@@ -307,12 +277,12 @@ impl Shard {
             Input::Message(message) => self.receive(now, message, touched, effects),
             Input::Group { group, event } => {
                 match event {
-                    GroupInput::Persisted { .. } => self.unfinished_ticks = 0,
+                    GroupInput::Persisted { .. } => self.node.has_persisted = true,
                     GroupInput::HoldLog { after: Some(after) } => _ = self.log_holds.insert(group, after),
                     GroupInput::HoldLog { after: None } => _ = self.log_holds.remove(&group),
                     _ => {}
                 }
-                touched.insert(group);
+                touched.push(group);
                 self.handle(now, group, event, effects);
             }
         }
@@ -322,11 +292,12 @@ impl Shard {
         &mut self,
         now: Now,
         message: RaftMessage,
-        touched: &mut BTreeSet<GroupId>,
+        touched: &mut Vec<GroupId>,
         effects: &mut Vec<Effect>,
     ) {
         let group = GroupId(message.group);
-        touched.insert(group);
+        self.peers.round_trips.observe(&message, now.monotonic);
+        touched.push(group);
         self.peers.note_wall_clock(NodeId(message.from_node), message.wall_ms, now.monotonic);
         self.wake_if(group, |replica| replica.is_woken_by(&message), effects);
         match self.slots.get_mut(&group) {
@@ -379,8 +350,8 @@ impl Shard {
         let opened = catch_unwind(AssertUnwindSafe(|| Replica::open(&self.config, start, now)));
         let slot = match opened.unwrap_or_else(|panic| Err(ReplicaFault(panic_message(&*panic)))) {
             Ok(mut replica) => {
-                replica.set_clocks(self.clocks.told().clone());
-                replica.set_disk_stalled(self.is_disk_stalled);
+                replica.set_clocks(self.node.clocks.clone());
+                replica.set_disk_stalled(self.node.is_disk_stalled);
                 replica.hold_log(self.log_holds.get(&group).copied(), effects);
                 Slot::Running(Box::new(replica))
             }
@@ -398,11 +369,11 @@ impl Shard {
         }
     }
 
-    fn unreachable(&mut self, node: NodeId, touched: &mut BTreeSet<GroupId>, effects: &mut Vec<Effect>) {
+    fn unreachable(&mut self, node: NodeId, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
         // A replica that hibernates sends nothing that could be lost.
         for group in self.awake.groups() {
             let Some(slot) = self.slots.get_mut(&group) else { continue };
-            touched.insert(group);
+            touched.push(group);
             run(group, slot, effects, |replica, _| {
                 replica.unreachable(node);
                 Ok(())

@@ -22,6 +22,8 @@ pub struct Node {
     binary: PathBuf,
     folder: PathBuf,
     environment: Vec<(OsString, OsString)>,
+    /// Variables that only one binary gets.
+    binary_environment: Vec<(PathBuf, OsString, OsString)>,
     process: Option<Child>,
     starts: u32,
 }
@@ -37,7 +39,16 @@ impl Node {
     ) -> Result<Self, ClusterError> {
         let folder = folder.join(format!("node-{id}"));
         let (binary, environment) = (binary.to_owned(), Vec::new());
-        let node = Self { id, address, binary, folder, environment, process: None, starts: 0 };
+        let node = Self {
+            id,
+            address,
+            binary,
+            folder,
+            environment,
+            binary_environment: Vec::new(),
+            process: None,
+            starts: 0,
+        };
         fs::create_dir(&node.folder)
             .and_then(|()| fs::write(node.configuration(), configuration))
             .map_err(|source| ClusterError::Write { path: node.folder.clone(), source })?;
@@ -135,6 +146,12 @@ impl Node {
         self.environment = variables.into_iter().map(|(name, value)| (name.into(), value)).collect();
     }
 
+    /// Sets a variable whenever the node runs its current binary, because another release may reject it.
+    /// [`set_environment`](Self::set_environment) overrides it.
+    pub fn set_variable_for_binary(&mut self, name: &str, value: &str) {
+        self.binary_environment.push((self.binary.clone(), name.into(), value.into()));
+    }
+
     /// Starts its process; does not wait for anything.
     ///
     /// # Panics
@@ -156,10 +173,12 @@ impl Node {
         let path = self.log_file(self.starts);
         let log = File::create(&path).and_then(|log| Ok((log.try_clone()?, log)));
         let (output, errors) = log.map_err(|source| ClusterError::Write { path, source })?;
+        let for_binary = self.binary_environment.iter().filter(|(binary, ..)| *binary == self.binary);
         let process = Command::new(&self.binary)
             // Nothing is written to its input, which ends with this process, however that ends.
             .args(["serve", "--stop-with-input", "--config"])
             .arg(self.configuration())
+            .envs(for_binary.map(|(_, name, value)| (name, value)))
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
             .stdout(output)

@@ -23,7 +23,7 @@ pub(crate) fn compile(
     }
     // SAFETY: the bytes are those that wasmtime has just made.
     let component = code.and_then(|code| unsafe { Component::deserialize(engine, code) });
-    return_free_memory();
+    return_free_memory(config);
     component
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn warm_up(
         // A failure only makes the next compilation slower.
         let _ = thread::Builder::new().name("warm-up".to_owned()).spawn(move || {
             let _ = precompile(&config, Some(&functions), version, &bytes);
-            return_free_memory();
+            return_free_memory(&config);
         });
     }
 }
@@ -62,10 +62,11 @@ pub(crate) fn precompile(
     compiler.precompile_component(bytes)
 }
 
-/// By itself glibc returns only the end of a heap, and the compiler's memory lies between what stays.
-fn return_free_memory() {
-    // SAFETY: it takes a number, and touches nothing that is allocated.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    #[allow(unsafe_code)]
-    let _ = unsafe { libc::malloc_trim(0) };
+/// The node's allocator returns freed memory only during later activity, which an idle node lacks.
+fn return_free_memory(config: &EngineConfig) {
+    mimalloc::collect(true);
+    if config.parallel_compilation {
+        // Only its own thread can collect a heap. Do not wait: the threads may be compiling another plugin.
+        rayon::spawn_broadcast(|_| mimalloc::collect(true));
+    }
 }

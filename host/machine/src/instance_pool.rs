@@ -129,11 +129,6 @@ impl InstancePool {
         fits && taken.all < self.instances_max && self.has_memory(left)
     }
 
-    /// Whether more than half of the instances, and of their memory, is free.
-    pub(crate) fn is_half_free(&self) -> bool {
-        self.lock().all * 2 < self.instances_max && self.has_memory(self.memory_bytes_max / 2)
-    }
-
     fn full(&self, taken: &Taken, kind: MachineKind) -> HostFault {
         if !self.has_memory(0) {
             let (bytes, max) = (memory_bytes(), self.memory_bytes_max);

@@ -217,10 +217,6 @@ impl Plugin for CompiledPlugin {
         self.inner.instance_pool.has_room_to_stay(self.kind())
     }
 
-    fn has_room_to_spare(&self) -> bool {
-        self.inner.instance_pool.is_half_free()
-    }
-
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         let newest = self.inner.checked.newest_execution;
         if self.inner.execution > newest {

@@ -14,6 +14,7 @@ mod hand_over;
 pub mod importing;
 mod isolation;
 mod lifecycle;
+mod log_turns;
 mod log_writer;
 mod observing;
 pub mod opening;
@@ -32,6 +33,7 @@ pub use delivery::{Delivery, HeldReplicas, Receipt, deliver, receive_snapshot, r
 pub use hand_over::successor_at_stop;
 pub use isolation::Isolation;
 pub use lifecycle::{LifecycleTracker, RoleChange, TermOfLeader};
+pub use log_turns::LogTurns;
 pub use log_writer::{LogWork, LogWriter, RefusedWrite, WriteOutcome};
 pub use observing::{ObserveEffect, ObserverDriver, QueryOutcome};
 pub use refusals::Refusals;

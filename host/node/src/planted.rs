@@ -89,6 +89,12 @@ mod bugs {
         ImportFoundsEmpty,
         /// Nodes destroy the replicas of a deleted group during its retention period.
         RemoveDeletedEarly,
+        /// The log is compacted when a sync of the state begins, instead of when it has succeeded.
+        CutBeforeSync,
+        /// Local snapshots are dropped before the upgrade is finalized.
+        SyncBeforeFinalized,
+        /// The only data replica of a group keeps no local snapshots.
+        SoleReplicaUnsaved,
     }
 
     thread_local! {

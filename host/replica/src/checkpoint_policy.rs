@@ -44,13 +44,16 @@ impl Default for CheckpointPolicy {
     }
 }
 
-/// What has grown since the last checkpoint or snapshot.
+/// What has grown since the last checkpoint, snapshot or measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Growth {
     pub(crate) entries: u64,
     pub(crate) commands: u64,
     pub(crate) bytes: u64,
     pub(crate) repeated_commands: u64,
+    /// The part of `entries` and `bytes` that a sync of the state has covered.
+    pub(crate) synced_entries: u64,
+    pub(crate) synced_bytes: u64,
 }
 
 impl Growth {
@@ -96,6 +99,13 @@ impl CheckpointPolicy {
         let bytes = u128::from(state_bytes) * u128::from(self.bytes_percent_of_state) / 100;
         let stretch = bytes / u128::from(self.bytes_max.max(1));
         u64::try_from(stretch).unwrap_or(u64::MAX).clamp(1, self.stretch_max.max(1))
+    }
+
+    /// Whether a sync of the state is due. Its cost does not depend on the state's size, so no bound is stretched.
+    pub(crate) fn is_sync_due(&self, growth: &Growth) -> bool {
+        let entries = growth.entries.saturating_sub(growth.synced_entries);
+        let bytes = growth.bytes.saturating_sub(growth.synced_bytes);
+        entries > 0 && (entries >= self.entries_max || bytes >= self.bytes_max)
     }
 
     pub(crate) fn is_due_by_time(&self, growth: &Growth) -> bool {

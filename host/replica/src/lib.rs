@@ -49,7 +49,7 @@ pub use quorate_proto::entry::{
     KeyedCommand, Order, Ticket,
 };
 pub use replica::{
-    BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart,
+    BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart, StateSync,
 };
 
 #[cfg(any(test, fuzzing))]

@@ -13,7 +13,7 @@ pub use quorate_node::ordinal::first_id;
 
 use ipnet::IpNet;
 use key::Setting;
-use quorate_node::control::ControlPolicy;
+use quorate_node::{applying::LocalSnapshots, control::ControlPolicy};
 use quorate_replica::CheckpointPolicy;
 use quorate_storage::SNAPSHOTS_KEPT_MIN;
 use quorate_tls::TlsSettings;
@@ -42,6 +42,16 @@ macro_rules! has_flag {
     };
 }
 
+/// The default of a row of `node_config!`. For a key whose values are words, `"auto"` is the default of its type.
+macro_rules! default_value {
+    ("auto") => {
+        Default::default()
+    };
+    ($value:literal) => {
+        $value
+    };
+}
+
 /// Takes rows of the form `key = default in range, or other value => field: type, flag;`, below one line that
 /// says what the key is for. With the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves.
 /// With `reloadable` its readers must use [`LiveConfig`], or `reload.rs` must pass it on.
@@ -50,7 +60,7 @@ macro_rules! node_config {
         [$section:ident]
         $(
             #[doc = $comment:literal]
-            $key:ident = $default:literal $(in $range:expr $(, or $other:literal)?)?
+            $key:ident = $default:tt $(in $range:expr $(, or $other:literal)?)?
                 => $field:ident: $type:ty $(, $flag:ident)?;
         )+
     )+) => {
@@ -148,7 +158,7 @@ macro_rules! node_config {
                     develops_plugin: false,
                     auto: BTreeSet::new(),
                     plugin_instances_fixed: false,
-                    $($($field: <$type as Setting>::of($default),)+)+
+                    $($($field: <$type as Setting>::of(default_value!($default)),)+)+
                 }
             }
         }
@@ -194,7 +204,9 @@ node_config! {
     management_time_percent = 5 in 1..=100 => management_time_percent: u32, reloadable;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
-    /// Maximum queued requests across all groups. Further requests are refused.
+    /// Threads that run Raft, each for a share of the groups. 0 or `"auto"`: one per four cores.
+    consensus_threads = 0 in 1..=64, or 0 => consensus_threads: usize, auto;
+    /// Maximum queued requests per consensus thread. Further requests are refused.
     shard_inbox_max = 16_384 in 16..=1_000_000 => shard_inbox_max: usize, reloadable;
     /// Maximum queued queries per group. Further queries are refused.
     observer_inbox_max = 4_096 in 16..=1_000_000 => observer_inbox_max: usize, reloadable;
@@ -220,7 +232,7 @@ node_config! {
     metrics_of_requests = true => metrics_of_requests: bool;
 
     [snapshots]
-    /// Take a snapshot after this many log entries.
+    /// Take a snapshot, or sync a state that has no local snapshots, after this many log entries.
     entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64, reloadable;
     /// Also take a snapshot at this interval. 0 disables periodic snapshots.
     interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>, reloadable;
@@ -228,6 +240,10 @@ node_config! {
     interval_entries_min = 100 in 1..=100_000_000 => snapshot_interval_entries_min: u64, reloadable;
     /// Log entries retained before a snapshot so that slow followers can catch up, up to 64 MiB.
     log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64, reloadable;
+    /// Whether store machines keep snapshots on this node's disk: "auto", "always" or "never".
+    local = "auto" => local_snapshots: LocalSnapshots, reloadable;
+    /// With "auto", a larger store with at least three data voters keeps no local snapshots.
+    local_bytes_max = 268_435_456 in 0..=MIB * MIB => local_snapshot_bytes_max: u64, reloadable;
     /// Number of snapshots retained per replica.
     kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize, reloadable;
     /// Rate limit on snapshot transfers to each node; 0: no limit.

@@ -8,8 +8,8 @@ tokio::task_local! {
 
 /// Does something for a caller. What it changes in the catalog is decided by that one's right, and written
 /// down as done by it.
-pub async fn on_behalf_of<T>(caller: Caller, work: impl Future<Output = T>) -> T {
-    CALLER.scope(caller, work).await
+pub fn on_behalf_of<W: Future>(caller: Caller, work: W) -> impl Future<Output = W::Output> {
+    CALLER.scope(caller, work)
 }
 
 /// For whom this task works; none: the node does it by itself.

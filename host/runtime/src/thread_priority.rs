@@ -26,18 +26,11 @@ impl Priority {
 
 thread_local! {
     static TAKES_SHORT_TURNS: Cell<bool> = const { Cell::new(false) };
-    /// The niceness with which the thread began to take short turns.
-    static USUAL_NICENESS: Cell<Option<i32>> = const { Cell::new(None) };
 }
 
 /// Whether the thread that calls was told to [take short turns](take_short_turns).
 pub(crate) fn takes_short_turns() -> bool {
     TAKES_SHORT_TURNS.get()
-}
-
-/// Whether the thread that calls [began with short turns](take_short_turns_at_first), and has not had to give way since.
-pub(crate) fn has_usual_priority() -> bool {
-    USUAL_NICENESS.get().is_some_and(|usual| getpriority_process(None) == Ok(usual))
 }
 
 /// Has a thread give way to others; on Linux none stands for the one that calls. What cannot be lowered stays as it
@@ -82,7 +75,6 @@ pub(crate) fn take_short_turns() {
 /// The same for a thread that may have to [give way](lower_priority) at any moment. It does not count as one that takes
 /// short turns: others would wait for what it holds.
 pub(crate) fn take_short_turns_at_first() {
-    USUAL_NICENESS.set(getpriority_process(None).ok());
     turns::set(None, turns::SHORT_NS);
 }
 
@@ -181,18 +173,6 @@ mod tests {
                 |_| runtime.block_on(runtime.spawn(async { takes_short_turns() })).expect("no panic");
             assert!((0..1_000_000).any(is_taken));
         }
-    }
-
-    #[test]
-    fn a_thread_has_the_usual_priority_from_its_short_turns_until_it_gives_way() {
-        let has = thread::spawn(|| {
-            let before = has_usual_priority();
-            take_short_turns_at_first();
-            let (at_first, can_be_lower) = (has_usual_priority(), getpriority_process(None) != Ok(19));
-            lower_own_priority(Priority::Lower);
-            [before, at_first, has_usual_priority() && can_be_lower]
-        });
-        assert_eq!(has.join().expect("it does not panic"), [false, true, false]);
     }
 
     #[test]

@@ -181,9 +181,9 @@ pub struct ReplicaView {
     /// Where something of replicas of its group is kept that were of no use; only where one group is
     /// described.
     pub evidence: Vec<PathBuf>,
-    /// The index of its newest snapshot; 0 when it has none.
+    /// The index of its newest snapshot or synced state; 0 when it has none.
     pub snapshot_index: u64,
-    /// The size of that snapshot in bytes.
+    /// The state's size at its last snapshot or measurement, in bytes.
     pub snapshot_bytes: u64,
     /// The rolling digest over everything applied up to `applied`: equal on replicas that hold equal state.
     pub digest: Bytes,

@@ -123,12 +123,6 @@ impl Waiters {
         pending.requests.count() + pending.batches.count()
     }
 
-    /// Whether one request or one batch is all that waits.
-    pub(crate) fn is_one(&self) -> bool {
-        let pending = self.lock();
-        pending.requests.count() + pending.batches.batches() == 1
-    }
-
     /// A number for a request that nobody waits for.
     pub(crate) fn number(&self) -> RequestId {
         RequestId(self.next.fetch_add(1, Ordering::Relaxed))

@@ -3,14 +3,21 @@
 use crate::{StorageError, torn_write};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, ErrorKind,
-    LogLevel, Options,
+    LogLevel, Options, properties,
 };
-use std::path::Path;
+use std::{
+    path::Path,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 /// Memory for writes that are not in a table file yet: one buffer of the states, and one of anything else. Each is
 /// full before it is written out, so a node that works at all holds that much.
-const STATE_BUFFER_BYTES: usize = 8 << 20;
+pub(crate) const STATE_BUFFER_BYTES: usize = 8 << 20;
 const OTHER_BUFFER_BYTES: usize = 4 << 20;
+/// The state's memtable grows with its table files, to about this fraction of them and at most this size. Larger
+/// memtables make compactions rarer, so that the same data is rewritten less often.
+const STATE_BUFFER_DIVISOR: usize = 4;
+const STATE_BUFFER_BYTES_MAX: usize = 32 << 20;
 /// The full buffers of a column family have so much before writes wait for the disk.
 const BUFFERS_BYTES_MAX: usize = 96 << 20;
 /// The files made of buffers are merged with older ones when they were so much: the less, the more often the same is
@@ -38,6 +45,10 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 const BLOCK_BYTES: usize = 16 << 10;
 /// A filter of 10 bits a key lets about one in a hundred absent keys through.
 const FILTER_BITS_PER_KEY: f64 = 10.0;
+/// The share of a memtable's size for its Bloom filter, with which most lookups skip the memtable.
+const MEMTABLE_FILTER_RATIO: f64 = 0.02;
+/// A lookup decodes up to this many keys of a block one by one, each with a CPU cache miss.
+const KEYS_PER_RESTART: i32 = 4;
 /// Values from this size on live in files of their own, so that compactions do not copy them.
 const BLOB_BYTES_MIN: u64 = 64 << 10;
 
@@ -129,6 +140,22 @@ pub(crate) fn clear_scanned_removals(db: &DB, path: &Path) -> Result<(), Storage
         .map_err(StorageError::database("be set up", path))
 }
 
+/// Sizes the memtables of a state database for the data that it holds. `current` tracks their size in bytes.
+pub(crate) fn fit_memtables(db: &DB, current: &AtomicUsize) -> Result<(), rocksdb::Error> {
+    let bytes = memtable_bytes(db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default());
+    // Each change writes an options file.
+    if current.swap(bytes, Ordering::Relaxed) == bytes {
+        return Ok(());
+    }
+    let (size, count) = (bytes.to_string(), (BUFFERS_BYTES_MAX / bytes).to_string());
+    db.set_options(&[("write_buffer_size", &size), ("max_write_buffer_number", &count)])
+}
+
+fn memtable_bytes(table_bytes: u64) -> usize {
+    let share = usize::try_from(table_bytes).unwrap_or(usize::MAX) / STATE_BUFFER_DIVISOR;
+    share.clamp(STATE_BUFFER_BYTES, STATE_BUFFER_BYTES_MAX).next_power_of_two()
+}
+
 /// The options of a column family with this content.
 pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
@@ -154,6 +181,9 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
         Content::Records => blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false),
         Content::Store => {
             blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false);
+            blocks.set_block_restart_interval(KEYS_PER_RESTART);
+            options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
+            options.set_memtable_whole_key_filtering(true);
             // A share of the whole file says nothing: one end of a queue is what is scanned.
             options.add_compact_on_deletion_collector_factory(REMOVALS_WINDOW, REMOVALS_IN_WINDOW_MAX, 0.0);
         }
@@ -166,4 +196,27 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
     }
     options.set_block_based_table_factory(&blocks);
     options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memtables_grow_with_the_table_files() {
+        assert_eq!([0, 32, 33, 65, 1 << 20].map(|mib| memtable_bytes(mib << 20) >> 20), [8, 8, 16, 32, 32]);
+        let folder = tempfile::tempdir().unwrap();
+        let budget = DatabaseBudget { cache: Cache::new_lru_cache(1 << 20), table_files_max: 64 };
+        let db =
+            open(folder.path(), true, Recovery::Prefix, &[("default", Content::Store)], &budget).unwrap();
+        db.set_options(&[("compression", "kNoCompression")]).unwrap();
+        db.put(b"key", vec![7; 33 << 20]).unwrap();
+        db.flush().unwrap();
+        fit_memtables(&db, &AtomicUsize::new(STATE_BUFFER_BYTES)).unwrap();
+        // The new size applies from the next memtable on.
+        db.put(b"key", b"").unwrap();
+        db.flush().unwrap();
+        (0..12).for_each(|key| db.put([key], vec![7; 1 << 20]).unwrap());
+        assert_eq!(db.property_int_value(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE).unwrap(), Some(12));
+    }
 }

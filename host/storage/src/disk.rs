@@ -90,7 +90,8 @@ pub(crate) fn create_folder(path: &Path) -> Result<(), StorageError> {
 fn create_one(folder: &Path) -> Result<(), StorageError> {
     let is_here = folder.is_dir();
     if !is_here {
-        fs::create_dir(folder).map_err(StorageError::io("create the directory", folder))?;
+        // Unlike `create_dir`, this succeeds if another node has just created it.
+        fs::create_dir_all(folder).map_err(StorageError::io("create the directory", folder))?;
     }
     let Some(parent) = folder.parent() else { return Ok(()) };
     // An empty parent is the current folder.

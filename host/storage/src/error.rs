@@ -259,7 +259,7 @@ pub enum StorageError {
     /// The states of the groups are damaged. Everything in them can be had again.
     #[error(
         "the state database {path} is damaged ({message}): check the disk, and restart this node to rebuild it \
-        from snapshots and logs"
+        from snapshots and logs, or from other replicas"
     )]
     DamagedStates { path: PathBuf, message: String },
 

@@ -16,7 +16,7 @@ use std::{
 use tokio::runtime::Handle;
 
 /// The largest message that is worth a [`run_woken`]: to encode and copy more takes longer than to wake another thread.
-pub const INLINE_BYTES_MAX: usize = 16 << 10;
+pub(crate) const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// A thread polls so often in one [`run_woken`], and leaves the rest to the runtime: enough for a stream and its
 /// connection, twice.
@@ -32,7 +32,7 @@ thread_local! {
 /// Calls `wake`, and then polls the [inline tasks](InlineTask) that it has woken, and those that they wake, on this
 /// thread, for a moment. The caller must hold no lock that they take, and must not have a low priority: others would
 /// wait for it.
-pub fn run_woken(wake: impl FnOnce()) {
+pub(crate) fn run_woken(wake: impl FnOnce()) {
     let _scope = Scope { outer: WOKEN.replace(Some(VecDeque::new())) };
     wake();
     for _ in 0..POLLS_MAX {
@@ -60,7 +60,7 @@ impl Drop for Scope {
 
 /// A future to be spawned, which is also polled by whoever wakes it within [`run_woken`]. It ends when that panics, as
 /// a task does.
-pub struct InlineTask(Arc<Shared>);
+pub(crate) struct InlineTask(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
@@ -81,7 +81,7 @@ enum State {
 
 impl InlineTask {
     /// Wraps a future that is to be spawned on this runtime.
-    pub fn new(runtime: Handle, future: impl Future<Output = ()> + Send + 'static) -> Self {
+    pub(crate) fn new(runtime: Handle, future: impl Future<Output = ()> + Send + 'static) -> Self {
         let state = Mutex::new(State::Idle(Box::pin(future)));
         Self(Arc::new(Shared { state, spawned: AtomicWaker::new(), runtime }))
     }

@@ -41,11 +41,11 @@ impl fmt::Display for Lane {
 /// stay in order.
 pub(crate) fn append_lane(group: GroupId, lanes: usize) -> usize {
     // Ids are given out in sequence, and groups of one tenant tend to lie apart by a constant; the golden
-    // ratio spreads any such stride.
+    // ratio spreads any such stride. Shards are assigned in the same way, so a shard's messages share a lane.
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
     let mixed = group.0.wrapping_mul(GOLDEN_RATIO) >> 32;
     let lanes = u64::try_from(lanes.max(1)).unwrap_or(1);
-    usize::try_from(mixed % lanes).unwrap_or(0)
+    usize::try_from((mixed * lanes) >> 32).unwrap_or(0)
 }
 
 #[cfg(test)]

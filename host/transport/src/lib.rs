@@ -39,7 +39,7 @@ pub use connection::check_address;
 pub use error::{AddressError, CallError, PluginSendError};
 pub use hello::HelloRefused;
 pub use inbound::{CatalogAnswer, PeerInbound, PluginUpload, UploadRefusal};
-pub use inline::{INLINE_BYTES_MAX, InlineTask, run_woken};
+pub(crate) use inline::{INLINE_BYTES_MAX, InlineTask, run_woken};
 pub use lane::Lane;
 pub use outbound::{LaneStatus, PeerStatus, Peers, PeersHandle};
 pub use server::PeerServer;

@@ -37,8 +37,10 @@ impl Level {
     pub const RETENTION: Self = Self(12);
     /// Commands carry their caller, and plugins can import `caller`.
     pub const CALLERS: Self = Self(13);
+    /// A store machine's log can be compacted up to its synced state, without a local snapshot.
+    pub const SYNCED_STATE: Self = Self(14);
     /// What this version reads.
-    pub const READ: Self = Self::CALLERS;
+    pub const READ: Self = Self::SYNCED_STATE;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

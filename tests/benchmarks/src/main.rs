@@ -88,7 +88,12 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match Arguments::parse().command {
+    let command = Arguments::parse().command;
+    // Endurance runs are tests, and keep the tests' four consensus threads.
+    if !matches!(command, Command::Endurance(_)) {
+        quorate_end_to_end::Cluster::use_default_threads();
+    }
+    match command {
         Command::Backup(arguments) => return backup::run(&arguments).await,
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,

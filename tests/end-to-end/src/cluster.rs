@@ -3,8 +3,14 @@
 use crate::{Output, binary, quorate, sessions::IdleSessions, wait};
 use quorate_cluster::Settings;
 use quorate_proto::v1::{NodeStatusRequest, NodeStatusResponse, nodes_client::NodesClient};
-use std::ops::{Deref, DerefMut};
+use std::{
+    env,
+    ops::{Deref, DerefMut},
+    sync::atomic::{AtomicBool, Ordering},
+};
 use tonic::transport::Channel;
+
+static USES_DEFAULT_THREADS: AtomicBool = AtomicBool::new(false);
 
 /// The nodes of a test, which [`quorate_cluster::Cluster`] starts and ends, and what a test does with them.
 #[derive(Debug)]
@@ -28,6 +34,12 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
+    /// Gives all later clusters of this process the default number of consensus threads, as benchmarks need. Otherwise
+    /// nodes run four on any machine. `QUORATE_DEFAULT_THREADS=1` has the same effect, for testing an earlier release.
+    pub fn use_default_threads() {
+        USES_DEFAULT_THREADS.store(true, Ordering::Relaxed);
+    }
+
     /// Three nodes that run, each of which knows all of them.
     pub async fn start() -> Self {
         Self::start_with(Settings::default()).await
@@ -48,7 +60,14 @@ impl Cluster {
     #[must_use]
     pub fn prepare(settings: &Settings) -> Self {
         let cluster = quorate_cluster::Cluster::prepare("end-to-end", &binary(), settings);
-        let processes = cluster.unwrap_or_else(|error| panic!("{error}"));
+        let mut processes = cluster.unwrap_or_else(|error| panic!("{error}"));
+        if !USES_DEFAULT_THREADS.load(Ordering::Relaxed) && env::var_os("QUORATE_DEFAULT_THREADS").is_none() {
+            for id in 1..=settings.nodes {
+                processes
+                    .node_mut(id)
+                    .set_variable_for_binary("QUORATE_CONFIG_LIMITS__CONSENSUS_THREADS", "4");
+            }
+        }
         Self { processes, idle_sessions: IdleSessions::default() }
     }
 

@@ -20,6 +20,7 @@ pub mod power_cuts;
 mod proxy;
 mod quorate;
 mod sessions;
+mod snapshot_files;
 pub mod wait;
 mod walk;
 
@@ -31,4 +32,5 @@ pub use environment::{binary, component, nginx, prometheus, say_skipped, skipped
 pub use proxy::Proxy;
 pub use quorate::{Output, quorate, quorate_in};
 pub use quorate_cluster::{Node, Settings};
+pub use snapshot_files::snapshot_indexes;
 pub use walk::{Walk, commands_of, pages};

@@ -124,10 +124,14 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
 /// A seed that has caught a rare bug. Trying it first saves minutes; if it is outdated, the search still finds another.
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
-        Bug::ForgetWaiting => Some(1_324),
+        Bug::ForgetWaiting => Some(1_456),
+        Bug::FollowAcrossRecovery => Some(1_097),
         Bug::AnySuccessor => Some(819),
-        Bug::RemovedReplicaAgain => Some(398),
+        Bug::StaleIndex => Some(296),
         Bug::ImportWithoutEvents => Some(285),
+        Bug::RefuseNeedlessSnapshot => Some(135),
+        Bug::SuspensionUnseen => Some(130),
+        Bug::JointByHalf => Some(114),
         _ => None,
     }
 }

@@ -32,6 +32,10 @@ pub(crate) enum Event {
     Observe { node: NodeId, life: u64, group: GroupId },
     /// A store machine's snapshot is written.
     SnapshotWritten { node: NodeId, life: u64, group: GroupId },
+    /// A sync of a store machine's state ends.
+    StateSynced { node: NodeId, life: u64, group: GroupId },
+    /// A measurement of a store machine's state ends.
+    StateMeasured { node: NodeId, life: u64, group: GroupId },
     /// A checkpoint in the background is done, up to its taking over.
     CheckpointPrepared { node: NodeId, life: u64, group: GroupId },
     /// A plugin is compiled.
@@ -40,6 +44,8 @@ pub(crate) enum Event {
     Fetched { node: NodeId, life: u64, plugin: PluginDigest, from: Vec<NodeId> },
     /// A replica breaks while the members of its group change.
     HurtAmidChange { group: GroupId },
+    /// A node's state database is damaged.
+    DamageStates { node: NodeId },
     /// The node looks at the catalog.
     Look { node: NodeId, life: u64 },
     /// Apply hears that an observer has failed.
@@ -87,6 +93,8 @@ impl Event {
             | Self::Observe { node, .. }
             | Self::ObserverFailed { node, .. }
             | Self::SnapshotWritten { node, .. }
+            | Self::StateSynced { node, .. }
+            | Self::StateMeasured { node, .. }
             | Self::CheckpointPrepared { node, .. }
             | Self::Compiled { node, .. }
             | Self::Fetched { node, .. }
@@ -100,6 +108,7 @@ impl Event {
                 Some(NodeId(message.to_node))
             }
             Self::HurtAmidChange { .. }
+            | Self::DamageStates { .. }
             | Self::MoveLeader { .. }
             | Self::Restart { .. }
             | Self::RoomAgain { .. }

@@ -4,7 +4,7 @@ use crate::{
     archive::TIME_SCALE,
     random::{Random, mix},
 };
-use quorate_consensus::ShardConfig;
+use quorate_consensus::{Partition, ShardConfig};
 use quorate_node::{applying::ApplyPolicy, control::ControlPolicy, requests::ReadAttempts};
 use quorate_replica::{CheckpointPolicy, ports::GroupLimits};
 use quorate_types::NodeId;
@@ -72,6 +72,8 @@ pub(crate) struct Plan {
     pub(crate) control: ControlPolicy,
     /// Snapshots that are kept of a group.
     pub(crate) snapshots_kept: usize,
+    /// The share of apply steps after which a state becomes durable by itself. That can hide a missing sync.
+    pub(crate) state_flushes_per_mille: u64,
     pub(crate) backups: Option<BackupPlan>,
     /// Whether groups retain events, and clients use consumers and idempotency keys.
     pub(crate) uses_retention: bool,
@@ -148,6 +150,7 @@ impl Plan {
                 ..ControlPolicy::default()
             },
             snapshots_kept: bytes(random.between(2, 3)),
+            state_flushes_per_mille: if cluster.chance(500) { 300 } else { 0 },
             backups: BackupPlan::draw(seed).filter(|_| members_by_catalog && !begins_old),
             uses_retention: Random::new(mix(&[seed, 84]), crate::random::Stream::Plan)
                 .chance(RETENTION_PER_MILLE),
@@ -160,12 +163,21 @@ impl Plan {
         ShardConfig { node, seed: mix(&[self.seed, node.0, life]), ..self.shard.clone() }
     }
 
+    /// One to four shards, drawn again for each node and restart.
+    pub(crate) fn partition(&self, node: NodeId, life: u64) -> Partition {
+        Partition::new(1 + (mix(&[self.seed, 90, node.0, life]) % 4) as usize)
+    }
+
+    /// The size of a log write. In half of the runs it is so small that tenants often take turns.
+    pub(crate) fn log_write_bytes(&self) -> usize {
+        if mix(&[self.seed, 91]).is_multiple_of(2) { 1 << 10 } else { 1 << 20 }
+    }
+
     /// How appliers decide.
     pub(crate) fn applying(&self) -> ApplyPolicy {
         ApplyPolicy {
             entries_between_comparisons: self.check_entries,
             snapshot_retry_entries: 12,
-            untold_bytes_max: self.shard.applying_bytes_max / 8,
             ..ApplyPolicy::default()
         }
     }

@@ -38,6 +38,7 @@ pub(crate) enum Stream {
     Recreation,
     Backups,
     Retention,
+    States,
 }
 
 /// A stream of numbers.
@@ -99,6 +100,7 @@ pub(crate) struct Randoms {
     pub(crate) recreation: Random,
     pub(crate) backups: Random,
     pub(crate) retention: Random,
+    pub(crate) states: Random,
 }
 
 impl Randoms {
@@ -126,6 +128,7 @@ impl Randoms {
             recreation: Random::new(seed, Stream::Recreation),
             backups: Random::new(seed, Stream::Backups),
             retention: Random::new(seed, Stream::Retention),
+            states: Random::new(seed, Stream::States),
         }
     }
 }

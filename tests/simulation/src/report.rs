@@ -150,6 +150,26 @@ coverage! {
     checkpoints_failed = "checkpoints failed";
     /// Snapshots of store machines.
     store_snapshots = "store snapshots";
+    /// Commits that were written when buffering ended.
+    buffered_commits_written = "buffered commits written";
+    /// Commits that were in a write buffer at a crash.
+    buffered_commits_lost = "buffered commits lost";
+    /// Syncs of states that have no local snapshots.
+    state_syncs = "states synced";
+    /// Those in clusters that began with the previous release.
+    syncs_after_finalization = "states synced after finalization";
+    /// Syncs that the disk failed.
+    syncs_failed = "state syncs failed";
+    /// Scans that replaced a snapshot.
+    states_measured = "states measured";
+    /// Compactions that no snapshot covered.
+    logs_cut_behind_state = "logs cut without a snapshot";
+    /// Restarts at which only the state held the compacted entries.
+    opened_without_snapshot = "replicas opened without a snapshot";
+    /// Damaged states that the local snapshots and log covered.
+    states_rebuilt = "damaged states rebuilt locally";
+    /// Replicas that were removed after losing their only copy of the state.
+    states_replaced = "damaged states replaced";
     /// Snapshots sent.
     snapshots_sent = "snapshots sent";
     /// Of these, lost.

@@ -179,6 +179,7 @@ impl Http {
         Some(span)
     }
 
+    /// Rare routes are boxed, because every request allocates and copies a future of the largest route's size.
     async fn answer_for(&self, resource: Resource, parts: &Parts, body: Body) -> Result<Answer, Refused> {
         match resource {
             Resource::Alive => Ok(told(self.node.nodes.is_alive())),
@@ -187,7 +188,7 @@ impl Http {
                     query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
                 Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catches_up().is_some())))
             }
-            Resource::Metrics => self.scrape(parts).await,
+            Resource::Metrics => Box::pin(self.scrape(parts)).await,
             Resource::Description => {
                 let asks_for_tokens = self.asks_for_tokens();
                 let document = || openapi::document(&METHODS, asks_for_tokens).to_string().into();
@@ -196,12 +197,12 @@ impl Http {
             }
             Resource::Commands { group } => self.submit(group, parts, body).await,
             Resource::Queries { group } => self.query(group, parts, body).await,
-            Resource::Events { group } => self.watch(group, parts).await,
-            Resource::Audit => self.watch_audit(parts).await,
-            Resource::Sessions { group } => self.open_session(group, parts, body).await,
-            Resource::Session { group, id } => self.close_session(group, &id, parts).await,
-            Resource::Plugin { reference } => self.upload(reference, parts, body).await,
-            Resource::Method(method) => self.call(method, parts, body).await,
+            Resource::Events { group } => Box::pin(self.watch(group, parts)).await,
+            Resource::Audit => Box::pin(self.watch_audit(parts)).await,
+            Resource::Sessions { group } => Box::pin(self.open_session(group, parts, body)).await,
+            Resource::Session { group, id } => Box::pin(self.close_session(group, &id, parts)).await,
+            Resource::Plugin { reference } => Box::pin(self.upload(reference, parts, body)).await,
+            Resource::Method(method) => Box::pin(self.call(method, parts, body)).await,
         }
     }
 }

@@ -8,13 +8,17 @@ use tonic::{
     Request, Status, Streaming,
     body::Body,
     client::{Grpc, GrpcService},
-    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
     codegen::{Body as HttpBody, StdError, http::uri::PathAndQuery},
     transport::Channel,
 };
 
 /// What stands around the largest answer, with room to spare.
 const FRAME_BYTES: usize = 1024 * 1024;
+/// The initial size of a call's buffers. tonic's default of 8 KiB is too large for the allocator's fast path.
+const BUFFER_BYTES: usize = 512;
+/// Encoded messages of a stream are sent once they reach this size, which is tonic's default.
+const YIELD_BYTES: usize = 32 * 1024;
 
 /// Takes messages as they are.
 #[derive(Clone, Copy)]
@@ -43,6 +47,10 @@ impl Encoder for Raw {
         buffer.put(message);
         Ok(())
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, YIELD_BYTES)
+    }
 }
 
 impl Decoder for Raw {
@@ -51,6 +59,10 @@ impl Decoder for Raw {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, YIELD_BYTES)
     }
 }
 
@@ -68,7 +80,7 @@ impl Callee {
     pub(super) async fn ask(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
         match self {
             Self::Here(service) => ask(service, request, path).await,
-            Self::There(channel) => ask(channel, request, path).await,
+            Self::There(channel) => Box::pin(ask(channel, request, path)).await,
         }
     }
 

@@ -25,13 +25,13 @@ pub(super) enum Resource {
 
 impl Resource {
     pub(super) fn of(uri: &Uri) -> Option<Self> {
-        let segments: Vec<String> = uri
+        let segments: Vec<_> = uri
             .path()
             .split('/')
             .skip(1)
-            .map(|segment| percent_decode_str(segment).decode_utf8_lossy().into_owned())
+            .map(|segment| percent_decode_str(segment).decode_utf8_lossy())
             .collect();
-        let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
+        let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
         Some(match segments[..] {
             ["healthz"] => Self::Alive,
             ["readyz"] => Self::Ready,

@@ -149,3 +149,16 @@ async fn the_page_lists_every_metric() {
         assert_eq!(page, expected, "QUORATE_WRITE_DOCS=1 cargo test -p quorate-api the_page writes it");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_command_or_query_is_counted_once_over_either_protocol() {
+    let served = serve(&[]).await;
+    served.submit("acme/nowhere", "add").await.expect_err("no such group");
+    for route in ["POST /v1/groups/acme/nowhere/commands", "POST /v1/groups/acme/nowhere/queries"] {
+        assert_eq!(ask(&served.address, route, "", b"add").await.status, 404);
+    }
+    assert_eq!(
+        value(&scrape(&served).await, "quorate_refusals_total{reason=\"GROUP_NOT_FOUND\"}"),
+        Some(3.0)
+    );
+}

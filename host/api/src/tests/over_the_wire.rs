@@ -283,3 +283,25 @@ async fn a_port_in_use_and_an_address_of_elsewhere_are_said_so() {
     let error = bind("192.0.2.1:7300").await.expect_err("an address for documentation");
     assert_eq!(error.kind(), errors::ADDRESS_UNAVAILABLE);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_calls_on_one_connection_get_their_own_replies_and_see_their_own_writes() {
+    let served = &serve(&["acme/even", "acme/odd"]).await;
+    let call = |number: usize| async move {
+        let mut client = CommandsClient::new(served.channel.clone());
+        let (group, text) = (["acme/even", "acme/odd"][number % 2], Bytes::from(format!("add {number}")));
+        let command =
+            v1::SubmitRequest { group: group.to_owned(), command: text.clone(), ..Default::default() };
+        let submitted = client.submit(command).await.expect("a reply").into_inner();
+        let query = v1::QueryRequest { group: group.to_owned(), request: text.clone(), ..Default::default() };
+        let queried = client.query(query).await.expect("a reply").into_inner();
+        assert!(queried.applied >= submitted.position.expect("a position").index);
+        for outcome in [submitted.outcome, queried.outcome] {
+            assert_eq!(
+                outcome.and_then(|outcome| outcome.result),
+                Some(v1::outcome::Result::Reply(text.clone()))
+            );
+        }
+    };
+    futures::future::join_all((0..500).map(call)).await;
+}

@@ -43,6 +43,7 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     let folder = TempDir::new().expect("a folder");
     let founders = vec![(NodeId(1), address.clone())];
     let mut config = NodeConfig::new("test", NodeId(1), folder.path().join("data"), founders);
+    config.consensus_threads = 4;
     config.request_timeout_default = PATIENCE;
     // All nodes of a test run are in one process, and each reserves address space for its instances.
     config.plugin_instances_max = INSTANCES_MAX;

@@ -34,7 +34,6 @@ use crate::{
     RequestId, Role, ShardConfig, log_window::LogWindow, peers::Peers,
 };
 pub(crate) use hibernation::{HibernatedGroup, saturated, wakes};
-pub use proposals::LARGE_ENTRY_COMMANDS;
 pub(crate) use proposals::refuse;
 #[cfg(test)]
 pub(crate) use recovery::TERMS_SKIPPED;

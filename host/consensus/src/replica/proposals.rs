@@ -3,7 +3,7 @@
 
 use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, ShardConfig};
 use quorate_types::{GroupId, Member};
-use std::{collections::VecDeque, mem};
+use std::{collections::VecDeque, mem, time::Duration};
 
 /// The cost of a command while it waits, beside its bytes: so that empty commands are not free.
 const COMMAND_FRAME_BYTES: usize = 64;
@@ -11,10 +11,6 @@ const COMMAND_FRAME_BYTES: usize = 64;
 const WAITING_ORDERS_MAX: usize = 64;
 /// The size of an order, where refusals count bytes.
 const ORDER_BYTES: usize = 64;
-
-/// While an entry with so many commands is applied, fewer than it has wait for more: they would only queue up behind
-/// it. The host [tells](crate::GroupInput::Applied) at once when such an entry is done.
-pub const LARGE_ENTRY_COMMANDS: usize = 64;
 
 /// Entries of the host's own that may wait at a time.
 const OWN_ENTRIES_MAX: usize = 16;
@@ -34,6 +30,8 @@ impl Waiting {
 struct Appended {
     index: u64,
     term: u64,
+    /// When it was appended. Not recorded for configurations.
+    at: Option<Duration>,
     requests: Vec<RequestId>,
     bytes: usize,
     is_checkpoint: bool,
@@ -53,10 +51,12 @@ pub(crate) struct Packed {
 pub(crate) struct Proposals {
     waiting: VecDeque<Waiting>,
     appended: VecDeque<Appended>,
-    /// Large entries that were committed since the last tick and are not applied, with their numbers of commands.
-    unapplied: VecDeque<(u64, usize)>,
     /// How far the log was committed when that was last looked at.
     noted_commit: u64,
+    /// The time from append to commit of the last committed entry.
+    commit_latency: Duration,
+    /// The network round trip to the nearest quorum.
+    pub(crate) round_trip: Duration,
     /// The cost of what waits and of what is appended.
     bytes: usize,
     checkpoint_waits: bool,
@@ -84,7 +84,6 @@ impl Proposals {
     pub(crate) fn shrink_to_fit(&mut self) {
         self.waiting.shrink_to_fit();
         self.appended.shrink_to_fit();
-        self.unapplied.shrink_to_fit();
         self.orders.shrink_to_fit();
         self.own.shrink_to_fit();
     }
@@ -182,15 +181,23 @@ impl Proposals {
         if packs_commands { self.pack_commands(config, time_ms) } else { None }
     }
 
-    /// Whether the commands that wait are to be packed: at least as many wait as are in flight and in large
-    /// entries that are being applied, or they fill an entry. So a lone caller waits for nobody, and many callers share
-    /// a few large entries: what an entry costs hardly depends on its size.
+    /// The number of entries over which the commands in flight are spread: the commit latency divided by the part of it
+    /// that nodes spend working. Commands thus wait for busy nodes, but not for the network.
+    fn pipeline_depth(&self, config: &ShardConfig) -> usize {
+        let working = self.commit_latency.saturating_sub(self.round_trip);
+        let depth = self.commit_latency.as_micros() / working.as_micros().max(1);
+        // The rest of the window absorbs bursts. Once it is full, entries wait for a round trip.
+        let depth_max = config.inflight_window() * 3 / 4;
+        usize::try_from(depth).unwrap_or(usize::MAX).min(depth_max).max(1)
+    }
+
+    /// Whether to pack the queued commands: they fill an entry, or match one [pipeline stage](Self::pipeline_depth) of
+    /// the commands in flight. A single caller never waits, and many callers share a few large entries.
     pub(crate) fn are_worth_an_entry(&self, config: &ShardConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
         let appended_bytes: usize = self.appended.iter().map(|entry| entry.bytes).sum();
-        let unapplied: usize = self.unapplied.iter().map(|(_, commands)| commands).sum();
-        self.waiting.len() >= in_flight + unapplied
+        self.waiting.len() >= in_flight.div_ceil(self.pipeline_depth(config))
             || self.waiting.len() >= config.entry_commands_max
             || self.bytes - appended_bytes >= config.entry_bytes_max
     }
@@ -243,19 +250,36 @@ impl Proposals {
     }
 
     /// raft has appended the entry.
-    pub(crate) fn appended(&mut self, index: u64, term: u64, packed: Packed) {
+    pub(crate) fn appended(&mut self, index: u64, term: u64, packed: Packed, now: Duration) {
         let is_checkpoint = matches!(packed.body, EntryBody::Checkpoint { .. });
         let is_timers = matches!(packed.body, EntryBody::Timers { .. });
         let Packed { body, requests, bytes } = packed;
         let own = body.is_own().then(|| body.stamped(0));
-        self.appended.push_back(Appended { index, term, requests, bytes, is_checkpoint, is_timers, own });
+        self.appended.push_back(Appended {
+            index,
+            term,
+            at: Some(now),
+            requests,
+            bytes,
+            is_checkpoint,
+            is_timers,
+            own,
+        });
     }
 
     /// raft has appended a configuration that this request waits for.
     pub(crate) fn configuration_appended(&mut self, index: u64, term: u64, request: RequestId) {
         let requests = vec![request];
-        let appended =
-            Appended { index, term, requests, bytes: 0, is_checkpoint: false, is_timers: false, own: None };
+        let appended = Appended {
+            index,
+            term,
+            at: None,
+            requests,
+            bytes: 0,
+            is_checkpoint: false,
+            is_timers: false,
+            own: None,
+        };
         self.appended.push_back(appended);
     }
 
@@ -292,27 +316,13 @@ impl Proposals {
     }
 
     /// The log is committed up to here.
-    pub(crate) fn note_commit(&mut self, committed: u64) {
+    pub(crate) fn note_commit(&mut self, committed: u64, now: Duration) {
         let new = mem::replace(&mut self.noted_commit, committed) + 1..=committed;
-        let entries = self.appended.iter().map(|entry| (entry.index, entry.requests.len()));
-        self.unapplied.extend(
-            entries.filter(|(index, commands)| new.contains(index) && *commands >= LARGE_ENTRY_COMMANDS),
-        );
-    }
-
-    /// The machine has applied the log up to here.
-    pub(crate) fn applied(&mut self, index: u64) {
-        while self.unapplied.pop_front_if(|(large, _)| *large <= index).is_some() {}
-    }
-
-    /// Whether commands may be waiting for the machine.
-    pub(crate) fn wait_for_apply(&self) -> bool {
-        !self.waiting.is_empty() && !self.unapplied.is_empty()
-    }
-
-    /// Time passes: commands wait no longer for a machine that is slow.
-    pub(crate) fn tick(&mut self) {
-        self.unapplied.clear();
+        if let Some(at) =
+            self.appended.iter().rfind(|entry| new.contains(&entry.index)).and_then(|entry| entry.at)
+        {
+            self.commit_latency = now.saturating_sub(at);
+        }
     }
 
     /// Entries are about to be replaced: `term` tells the term of the new entry at an index, if there is one.

@@ -55,9 +55,12 @@ impl Replica {
     /// Packs what waits into entries, as long as few enough are on their way, and commands only when
     /// there are enough of them: the fuller the way, the larger the entries.
     fn append_waiting(&mut self, admitted: &mut Admitted, peers: &Peers) -> bool {
+        if self.proposals.is_empty() {
+            return false;
+        }
         let mut moved = false;
         let committed = self.raw.raft.raft_log.committed;
-        self.proposals.note_commit(committed);
+        self.proposals.note_commit(committed, self.now);
         let packs_commands = self.proposals.are_worth_an_entry(&self.config, committed);
         while self.may_append() {
             let time_ms = self.stamp_ms(peers);
@@ -77,7 +80,7 @@ impl Replica {
                 break;
             }
             let raft = &self.raw.raft;
-            self.proposals.appended(raft.raft_log.last_index(), raft.term, packed);
+            self.proposals.appended(raft.raft_log.last_index(), raft.term, packed, self.now);
             moved = true;
         }
         moved
@@ -253,7 +256,7 @@ impl Replica {
         if self.is_witness {
             return self.witness_committed(effects);
         }
-        if !self.is_worth_handing() {
+        if self.applying.handed >= self.applying.committed || !self.is_worth_handing() {
             return Ok(false);
         }
         let mut entries = Vec::new();

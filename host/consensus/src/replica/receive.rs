@@ -92,7 +92,6 @@ impl Replica {
     /// The machine has applied the log up to here.
     pub(super) fn applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
         self.applying.applied(index);
-        self.proposals.applied(index);
         if self.applying.applied >= self.applying.handed
             && let Some(snapshot) = self.held_snapshot.take()
         {

@@ -15,7 +15,11 @@ impl Replica {
         self.tick_commit_notices();
         self.applying.tick();
         self.apply_lag.tick(ticks, election_ticks(&self.config), self.applying.applied);
-        self.proposals.tick();
+        if self.is_leader() {
+            let voters = self.configuration.members.iter().filter(|member| member.role.votes());
+            self.proposals.round_trip =
+                peers.round_trips.to_quorum(self.config.node, voters.map(|member| member.node));
+        }
         self.disk.tick(ticks);
         let first = self.raw.raft.msgs.len();
         for _ in 0..ticks.min(self.ticks_since_contact()) {
@@ -53,7 +57,6 @@ impl Replica {
             && !self.group.is_catalog()
             && self.unwritten_ticks() == 0
             && self.reads.is_empty()
-            && !self.proposals.wait_for_apply()
             // While an operator changes the election timeout, a follower may have a shorter one.
             && self.lease.all_promise(self.promise_ms())
             && self.transfer.is_none()

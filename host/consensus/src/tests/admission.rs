@@ -4,7 +4,10 @@ use super::{
     cluster::voters,
     lone::{Lone, config, persists},
 };
-use crate::{Command, Effect, GivingWay, GroupInput, Input, RaftState, RequestId};
+use crate::{
+    Command, Effect, GivingWay, GroupInput, Input, Partition, RaftState, RequestId,
+    admission::{Admission, LogProgress},
+};
 use quorate_types::{GroupId, ReplicaId, SessionId};
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -151,4 +154,19 @@ fn large_entries_that_are_all_slow_do_not_pass_for_fast_and_pause_by_their_size(
     };
     assert_eq!(pause(100), None, "nothing is known to be faster");
     assert_eq!(pause(128 << 10), Some(pause(32 << 10).expect("it is late") * 4));
+}
+
+#[test]
+fn pauses_grow_with_the_shards_that_a_tenant_uses() {
+    let pause = |shards| {
+        let partition = Partition::new(shards);
+        let mut admission = Admission::default();
+        admission.set((1..=20).map(|group| (GroupId(group), "busy".into())).collect(), partition);
+        let progress = LogProgress { last: 1, last_bytes: 32 << 10, committed: 1, wants_entry: true };
+        admission.appended(GroupId(1), &progress, Duration::ZERO);
+        admission.note(GroupId(1), &progress, Default::default, SLOW, FAST);
+        admission.due().expect("the group waits") - SLOW
+    };
+    assert!(!pause(1).is_zero());
+    assert_eq!(pause(4), pause(1) * 4);
 }

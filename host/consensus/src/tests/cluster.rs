@@ -6,8 +6,8 @@ use super::{
     node::{Disk, Hosted, Machine, Node, Work, Write},
 };
 use crate::{
-    Command, Effect, EntryBody, GroupInput, Input, Now, RaftMessage, RaftState, ReadMode, ReplicaStatus,
-    Request, RequestId, Role, Shard, ShardConfig, random::mix,
+    Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, ReadMode,
+    ReplicaStatus, Request, RequestId, Role, Shard, ShardConfig, random::mix,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -55,6 +55,8 @@ pub(super) struct Cluster {
     pub(super) clock_per_mille: BTreeMap<NodeId, u32>,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) faults: Faults,
+    /// Added to the random delay of every message.
+    pub(super) one_way_delay: Duration,
     /// Pairs of nodes that cannot talk, in this direction.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     pub(super) checks: Checks,
@@ -69,6 +71,12 @@ pub(super) struct Cluster {
     /// Disks of these nodes do not finish anything.
     pub(super) stuck_disks: BTreeSet<NodeId>,
     pub(super) stuck_machines: BTreeSet<NodeId>,
+    /// The number of shards of a node from its next start on. The default is one.
+    pub(super) shards: BTreeMap<NodeId, usize>,
+    /// Shards that do not step, with the inputs that wait for them.
+    pub(super) stuck_shards: BTreeMap<(NodeId, usize), Vec<Input>>,
+    /// The steps of all shards other than the primary ones.
+    pub(super) secondary_steps: usize,
     /// Nodes of a release that neither says nor hears what the time is.
     pub(super) timeless: BTreeSet<NodeId>,
     /// Replicas may be put aside: why they were.
@@ -102,6 +110,7 @@ impl Cluster {
             clock_per_mille: BTreeMap::new(),
             nodes: BTreeMap::new(),
             faults: Faults::NONE,
+            one_way_delay: Duration::ZERO,
             cut: BTreeSet::new(),
             checks: Checks::default(),
             config,
@@ -110,6 +119,9 @@ impl Cluster {
             sends_live: false,
             entries_on_start_max: usize::MAX,
             stuck_disks: BTreeSet::new(),
+            shards: BTreeMap::new(),
+            stuck_shards: BTreeMap::new(),
+            secondary_steps: 0,
             stuck_machines: BTreeSet::new(),
             timeless: BTreeSet::new(),
             may_fail: false,
@@ -120,7 +132,8 @@ impl Cluster {
             requests: 0,
         };
         for id in (1..=nodes).map(NodeId) {
-            let node = Node { id, shard: None, life: 0, groups: BTreeMap::new(), requests: BTreeSet::new() };
+            let node =
+                Node { id, shards: Vec::new(), life: 0, groups: BTreeMap::new(), requests: BTreeSet::new() };
             cluster.nodes.insert(id, node);
             cluster.start(id);
         }
@@ -191,7 +204,7 @@ impl Cluster {
     }
 
     pub(super) fn status_of(&self, node: NodeId, group: GroupId) -> Option<ReplicaStatus> {
-        self.nodes[&node].shard.as_ref()?.status(group)
+        self.nodes[&node].shards.iter().find_map(|shard| shard.status(group))
     }
 
     fn schedule(&mut self, delay: Duration, event: Event) {
@@ -207,8 +220,9 @@ impl Cluster {
         let seed = mix(&[self.config.seed, id.0, self.nodes[&id].life]);
         let config = ShardConfig { node: id, seed, ..self.config.clone() };
         let entries_max = self.entries_on_start_max;
+        let partition = Partition::new(self.shards.get(&id).copied().unwrap_or(1));
         let node = self.node(id);
-        node.shard = Some(Shard::new(config).expect("a configuration that fits"));
+        node.shards = Shard::for_node(config, partition).expect("a configuration that fits");
         let mut inputs = Vec::new();
         for (group, hosted) in &mut node.groups {
             *hosted = Hosted::new(hosted.disk.clone());
@@ -226,7 +240,7 @@ impl Cluster {
     pub(super) fn crash(&mut self, id: NodeId) {
         let survives = self.draw(3);
         let node = self.node(id);
-        node.shard = None;
+        node.shards.clear();
         node.life += 1;
         for hosted in node.groups.values_mut() {
             for write in hosted.writes.drain(..).take(usize::try_from(survives).expect("small")) {
@@ -242,7 +256,7 @@ impl Cluster {
     }
 
     pub(super) fn is_up(&self, id: NodeId) -> bool {
-        self.nodes[&id].shard.is_some()
+        !self.nodes[&id].shards.is_empty()
     }
 
     /// These nodes hear and are heard by no others.
@@ -336,14 +350,23 @@ impl Cluster {
         self.input(node, Input::group(group, GroupInput::SnapshotTaken(point)));
     }
 
-    pub(super) fn step(&mut self, id: NodeId, mut inputs: Vec<Input>) {
+    pub(super) fn step(&mut self, id: NodeId, inputs: Vec<Input>) {
         let offset = self.wall_offset_ms.get(&id).copied().unwrap_or(0);
         let wall_ms = u64::try_from(self.now.as_millis()).expect("milliseconds") + 1_000_000;
         let rate = self.clock_per_mille.get(&id).copied().unwrap_or(1_000);
         let now = Now { monotonic: self.now * rate / 1_000, wall_ms: wall_ms.saturating_add_signed(offset) };
-        let Some(shard) = &mut self.node(id).shard else { return };
+        let shards = &mut self.nodes.get_mut(&id).expect("a node of the cluster").shards;
+        let parts = Partition::new(shards.len()).split(inputs);
         let mut effects = Vec::new();
-        shard.step(now, &mut inputs, &mut effects);
+        for (index, (shard, mut inputs)) in shards.iter_mut().zip(parts).enumerate() {
+            let is_idle = shard.idle_until().is_some_and(|until| now.monotonic < until);
+            if let Some(waiting) = self.stuck_shards.get_mut(&(id, index)) {
+                waiting.append(&mut inputs);
+            } else if !is_idle || inputs.iter().any(|input| *input != Input::Tick) {
+                self.secondary_steps += usize::from(index != Partition::PRIMARY);
+                shard.step(now, &mut inputs, &mut effects);
+            }
+        }
         for effect in effects {
             self.carry_out(id, effect);
         }
@@ -449,7 +472,7 @@ impl Cluster {
             message.merged.iter_mut().for_each(|heartbeat| heartbeat.group_ms = 0);
         }
         for _ in 0..copies {
-            let delay = self.delay(self.faults.message_delay_us_max);
+            let delay = self.one_way_delay + self.delay(self.faults.message_delay_us_max);
             self.schedule(delay, Event::Deliver { from, message: Box::new(message.clone()) });
         }
     }
@@ -598,7 +621,7 @@ impl Cluster {
 
     /// How everything stands, for a failure to say.
     fn describe(&self) -> String {
-        let up = self.nodes.values().filter_map(|node| Some((node.id, node.shard.as_ref()?)));
+        let up = self.nodes.values().flat_map(|node| node.shards.iter().map(|shard| (node.id, shard)));
         let lines =
             up.flat_map(|(id, shard)| shard.statuses().map(move |status| format!("node {id}: {status:?}")));
         let disks = self.nodes.values().flat_map(|node| {

@@ -112,30 +112,6 @@ fn commands_wait_for_others_while_more_are_in_flight() {
 }
 
 #[test]
-fn commands_wait_for_others_while_a_large_entry_is_applied_but_not_beyond_a_tick() {
-    let large = u64::try_from(crate::LARGE_ENTRY_COMMANDS).expect("small");
-    let applying = |commands: u64| {
-        let mut lone = leader(|_| {});
-        let effects = lone.step((1..=commands).map(|request| propose(request, 10)).collect());
-        let number = persists(&effects).last().expect("a write").number;
-        let effects =
-            lone.step(vec![propose(1_000, 10), Input::group(GROUP, GroupInput::Persisted { number })]);
-        (lone, packed(&effects))
-    };
-    assert_eq!(applying(large - 1).1, [1], "a small one holds up nobody");
-    assert_eq!(applying(large).1, [0; 0]);
-
-    let (mut lone, _) = applying(large);
-    let index = lone.status().commit;
-    assert_eq!(packed(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index })])), [1]);
-    let (mut lone, _) = applying(large);
-    let as_many = (1..large).map(|request| propose(1_000 + request, 10)).collect();
-    assert_eq!(packed(&lone.step(as_many)), [crate::LARGE_ENTRY_COMMANDS]);
-    let (mut lone, _) = applying(large);
-    assert_eq!(packed(&lone.tick()), [1], "the machine is slow");
-}
-
-#[test]
 fn an_entry_is_bounded_by_count_and_by_bytes() {
     let mut lone = leader(|config| {
         config.entry_commands_max = 3;

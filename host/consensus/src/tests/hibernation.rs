@@ -19,7 +19,7 @@ fn cluster(nodes: u64, seed: u64) -> Cluster {
 
 /// How many of the groups on this node hibernate.
 fn hibernating(cluster: &Cluster, node: u64) -> usize {
-    cluster.nodes[&NodeId(node)].shard.as_ref().map_or(0, |shard| shard.work().hibernating)
+    cluster.nodes[&NodeId(node)].shards.iter().map(|shard| shard.work().hibernating).sum()
 }
 
 /// Goes on until the group hibernates on these nodes.
@@ -34,11 +34,11 @@ fn an_idle_group_hibernates_on_all_nodes() {
     hibernate(&mut cluster, &[1, 2, 3]);
     // Late answers arrive.
     cluster.run_ms(300);
-    let before: Vec<_> = cluster.nodes.values().map(|node| node.shard.as_ref().expect("up").work()).collect();
+    let before: Vec<_> = cluster.nodes.values().map(|node| node.shards[0].work()).collect();
     cluster.records = true;
     cluster.run_ms(60_000);
     for (node, before) in cluster.nodes.values().zip(before) {
-        assert_eq!(node.shard.as_ref().expect("up").work(), before, "nothing is done for it");
+        assert_eq!(node.shards[0].work(), before, "nothing is done for it");
     }
     let is_empty = |effect: &Effect| match effect {
         Effect::Send(message) => message.r#type() == RaftMessageType::Beat && message.merged.is_empty(),

@@ -170,8 +170,8 @@ impl Hosted {
 
 pub(super) struct Node {
     pub(super) id: NodeId,
-    /// None while it is down.
-    pub(super) shard: Option<Shard>,
+    /// Empty while it is down.
+    pub(super) shards: Vec<Shard>,
     /// Rises with every crash: what was under way before is gone.
     pub(super) life: u64,
     pub(super) groups: BTreeMap<GroupId, Hosted>,

@@ -1,9 +1,7 @@
 //! Many groups that are awake are ticked in turns.
 
 use super::cluster::{Cluster, voters};
-use crate::{
-    Command, Effect, GroupInput, Input, LARGE_ENTRY_COMMANDS, RaftMessage, RaftMessageType, ShardConfig,
-};
+use crate::{Effect, RaftMessage, RaftMessageType, ShardConfig};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
 
@@ -98,31 +96,6 @@ fn a_shard_that_was_kept_from_running_gives_no_replica_a_whole_election_timeout_
         }
         assert!(groups().all(|group| cluster.leader_of(group) == Some(LEADER)), "after {ticks_before} ticks");
     }
-}
-
-#[test]
-fn commands_wait_for_a_slow_machine_no_longer_than_a_tick_whatever_the_turn() {
-    let mut cluster = cluster(1, 6, |config| config.election_timeout = Duration::from_secs(5));
-    cluster.stuck_machines.insert(LEADER);
-    for group in groups() {
-        let requests: Vec<_> = (0..LARGE_ENTRY_COMMANDS).map(|_| cluster.request(LEADER, group)).collect();
-        cluster.checks.commands.extend(requests.iter().map(|request| (*request, "many".into())));
-        let commands = vec![Command::new("many"); requests.len()];
-        cluster.input(LEADER, Input::group(group, GroupInput::Commands { first: requests[0], commands }));
-    }
-    cluster.run_ms(30);
-    let lasts = |cluster: &Cluster| -> Vec<u64> {
-        groups()
-            .filter_map(|group| cluster.status_of(LEADER, group))
-            .map(|status| status.last.index)
-            .collect()
-    };
-    let appended: Vec<u64> = lasts(&cluster).iter().map(|last| last + 1).collect();
-    for group in groups() {
-        cluster.propose_to(LEADER, group, b"behind");
-    }
-    cluster.run_ms(110);
-    assert_eq!(lasts(&cluster), appended);
 }
 
 #[test]

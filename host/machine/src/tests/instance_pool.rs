@@ -51,13 +51,6 @@ fn a_wait_without_end_is_a_fault_of_the_host() {
 }
 
 #[test]
-fn there_is_room_to_spare_until_half_of_it_is_taken() {
-    let plugin = engine(4, LONG).compile(&Guest::store().bytes()).expect("compiles");
-    let held = [(); 2].map(|()| (start(plugin.as_ref()).expect("there is room"), plugin.has_room_to_spare()));
-    assert_eq!(held.map(|(_, has_room)| has_room), [true, false]);
-}
-
-#[test]
 fn memory_machines_that_stay_leave_room_for_what_goes_soon() {
     let engine = engine(16, Duration::from_millis(20));
     let memory = engine.compile(&Guest::memory().bytes()).expect("compiles");

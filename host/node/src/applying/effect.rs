@@ -2,8 +2,8 @@ use super::{AppliedEntry, BlockedOn, Wake, answers::Answer};
 use crate::TermOfLeader;
 use quorate_consensus::{GroupInput, RequestId};
 use quorate_replica::{
-    BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StoreSnapshot,
-    ports::{CallFailure, LifecycleEvent, SnapshotInfo},
+    BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StateSync, StoreSnapshot,
+    ports::{CallFailure, LifecycleEvent, SnapshotInfo, StateSize},
 };
 use quorate_types::{Attestation, CodeId, NodeId, PluginDigest, SettingsEdit};
 use std::time::Duration;
@@ -15,8 +15,6 @@ pub(super) type Effects<W> = Vec<ApplyEffect<W>>;
 pub enum ApplyEffect<W> {
     /// The shard is to hear this of the group.
     Tell(GroupInput),
-    /// The shard is to hear this of the group with whatever it hears next: nothing waits for it.
-    TellAside(GroupInput),
     /// The shard is to drive the replica no longer.
     Close,
     /// What can be seen of the replica has changed: whoever asks for it is to see it before anybody is
@@ -28,6 +26,11 @@ pub enum ApplyEffect<W> {
     Applied(AppliedEntry),
     /// A snapshot has replaced entries, whose events this replica never sees. Watchers must be notified.
     EventsSkipped,
+    /// The state may keep its commits in memory from now on. Views and syncs include them, but a killed process loses
+    /// them.
+    BufferWrites,
+    /// The state must write its buffered commits, and stop buffering.
+    FlushWrites,
     /// These requests are answered.
     Answered(Vec<(RequestId, Answer)>),
     /// The plugin is to be asked by an observer, as of this moment.
@@ -67,6 +70,10 @@ pub enum ApplyEffect<W> {
     /// This snapshot is to be written, and made as durable as the state. Answered by
     /// [`SnapshotWritten`](super::ApplyInput::SnapshotWritten).
     Save(StoreSnapshot),
+    /// Run this sync in the background. Answered by [`StateSynced`](super::ApplyInput::StateSynced).
+    Sync(StateSync),
+    /// Measure this state in the background. Answered by [`StateMeasured`](super::ApplyInput::StateMeasured).
+    Measure(StoreSnapshot),
     /// There is a new snapshot on disk.
     Saved(SnapshotInfo),
     /// Somebody who asked for a snapshot has it.
@@ -216,7 +223,19 @@ pub enum Notice {
         /// What the plugin said.
         failure: CallFailure,
     },
-    /// A snapshot could not be written.
+    /// The state is durable without a snapshot.
+    Synced {
+        /// The last entry that is durable in the state.
+        index: u64,
+    },
+    /// The whole state was read, and has this size.
+    Measured(StateSize),
+    /// The state could not be read.
+    NotMeasured {
+        /// The fault.
+        why: String,
+    },
+    /// A snapshot could not be written, or the state could not be synced.
     NotSaved {
         /// The fault.
         why: String,

@@ -17,7 +17,7 @@ pub(super) fn propose<W>(
         return Ok(());
     }
     let order = if is_full {
-        Order::Full { bytes: replica.newest_snapshot()?.map_or(0, |newest| newest.bytes) }
+        Order::Full { bytes: replica.state_size()?.map_or(0, |size| size.bytes) }
     } else {
         Order::Room
     };

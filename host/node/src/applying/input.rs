@@ -1,6 +1,10 @@
+use super::LocalSnapshotPolicy;
 use crate::RoleChange;
 use quorate_consensus::{CommittedEntry, LogPoint, RequestId};
-use quorate_replica::{PreparedCheckpoint, ReplicaFault, ports::SnapshotInfo};
+use quorate_replica::{
+    PreparedCheckpoint, ReplicaFault,
+    ports::{SnapshotInfo, StateSize},
+};
 use quorate_types::{Attestation, CheckpointMode, CodeId};
 use std::time::Duration;
 
@@ -51,6 +55,14 @@ pub enum ApplyInput<W> {
     StateAsked(W),
     /// What came of [`Save`](super::ApplyEffect::Save).
     SnapshotWritten(Result<Box<SnapshotInfo>, String>),
+    /// The outcome of [`Sync`](super::ApplyEffect::Sync).
+    StateSynced(Result<(), String>),
+    /// The outcome of [`Measure`](super::ApplyEffect::Measure).
+    StateMeasured(Result<StateSize, String>),
+    /// A quota needs the current size of the state.
+    MeasurementDue,
+    /// The node's policy, after the replica is opened and whenever it changes.
+    LocalSnapshots(LocalSnapshotPolicy),
     /// Raft has no use for the snapshot that was received for this index.
     SnapshotUnused {
         /// The index.
@@ -109,4 +121,6 @@ pub enum Wake {
     Preparation,
     /// The other replicas have had time to prepare a checkpoint.
     TakeOver,
+    /// Commits have been buffered for long enough.
+    FlushWrites,
 }

@@ -8,25 +8,29 @@
 
 mod answers;
 mod blocked;
+mod buffering;
 mod checkpoints;
 mod comparison;
 mod effect;
 mod fullness;
 mod input;
+mod local_snapshots;
 mod policy;
 mod reads;
 mod running;
 mod snapshots;
 mod steps;
+mod syncing;
 mod timers;
-mod untold;
 
 pub use answers::{Answer, AppliedEntry, PluginOutput, Submitted};
 pub use blocked::BlockedOn;
 pub use effect::{ApplyEffect, NotServed, Notice, SnapshotTaken};
 pub use input::{ApplyInput, Wake};
+pub use local_snapshots::{LocalSnapshotPolicy, LocalSnapshots};
 pub use policy::ApplyPolicy;
 
+use buffering::Buffering;
 use effect::Effects;
 use quorate_consensus::{Configuration, Now};
 use quorate_replica::{CheckpointPolicy, Replica, ReplicaFault, ports::LifecycleEvent};
@@ -60,29 +64,22 @@ pub struct Applier<W> {
     running: Option<RunningReplica<W>>,
     /// Why the replica has stopped.
     failure: Option<String>,
+    /// Outlives `running`, so that a stopped replica's commits are still flushed.
+    buffering: Buffering,
 }
 
 impl<W> Applier<W> {
     /// An applier for a replica that was just opened.
     #[must_use]
     pub fn new(place: ReplicaPlace, policy: ApplyPolicy, replica: Replica) -> Self {
-        Self { running: Some(RunningReplica::new(place, policy, replica)), failure: None }
+        let buffering = Buffering::new(replica.kind());
+        Self { running: Some(RunningReplica::new(place, policy, replica)), failure: None, buffering }
     }
 
     /// The replica, unless it has stopped or is closed.
     #[must_use]
     pub fn replica(&self) -> Option<&Replica> {
         self.running.as_ref().map(RunningReplica::replica)
-    }
-
-    /// Has the replica hold [the instance of its next entry](Replica::make_spare), or no more. Nothing that is decided
-    /// depends on it.
-    pub fn hold_spare(&mut self, holds: bool) {
-        match self.running.as_mut().map(|running| &mut running.replica) {
-            Some(replica) if holds => replica.make_spare(),
-            Some(replica) => replica.release_spare(),
-            None => {}
-        }
     }
 
     /// Changes how often the replica takes snapshots and is compared, from its next entry on.
@@ -107,6 +104,7 @@ impl<W> Applier<W> {
 
     /// Takes in what happened. What has to wait for its turn is done by [`advance`](Self::advance).
     pub fn take(&mut self, now: Now, input: ApplyInput<W>, effects: &mut Vec<ApplyEffect<W>>) {
+        self.buffering.observe(now.monotonic, &input, effects);
         let Some(running) = &mut self.running else { return self.refuse(input, effects) };
         if let Err(stop) = running.take(now, input, effects) {
             self.stop(stop, effects);

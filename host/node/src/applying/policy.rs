@@ -7,9 +7,6 @@ pub struct ApplyPolicy {
     pub entries_between_comparisons: u64,
     /// After a snapshot that failed, so many entries are applied before the next attempt.
     pub snapshot_retry_entries: u64,
-    /// The shard is told at once when so many bytes of commands were applied, and of less with its next
-    /// news: a small part of what it hands over before it hears what became of that.
-    pub untold_bytes_max: usize,
     /// The pause between looks for room for another instance.
     pub room_pause: Duration,
     /// The longest that a leader whose checkpoint is prepared waits for the others. One that is not ready by
@@ -22,7 +19,6 @@ impl Default for ApplyPolicy {
         Self {
             entries_between_comparisons: u64::MAX,
             snapshot_retry_entries: 1024,
-            untold_bytes_max: 1 << 20,
             room_pause: Duration::from_millis(200),
             take_over_patience_max: Duration::from_secs(10),
         }

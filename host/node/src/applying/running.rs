@@ -12,7 +12,6 @@ use super::{
     snapshots::{Snapshots, give_state},
     steps::Step,
     timers::Timers,
-    untold::Untold,
 };
 use crate::{LifecycleTracker, planted::planted};
 use quorate_consensus::{Now, RequestId};
@@ -42,8 +41,6 @@ pub(super) struct RunningReplica<W> {
     pub(super) steps: VecDeque<Step>,
     /// The requests of the entry that is being applied: refused should that panic.
     pub(super) applying: Vec<RequestId>,
-    /// What was applied, and the shard was not told of at once.
-    pub(super) untold: Untold,
     pub(super) blocked: Blocked,
     pub(super) lifecycle: LifecycleTracker,
     pub(super) reads: Reads<W>,
@@ -60,7 +57,6 @@ impl<W> RunningReplica<W> {
             replica,
             steps: VecDeque::new(),
             applying: Vec::new(),
-            untold: Untold::new(policy.untold_bytes_max),
             blocked: Blocked::new(policy.room_pause),
             lifecycle: LifecycleTracker::default(),
             reads: Reads::default(),
@@ -88,7 +84,6 @@ impl<W> RunningReplica<W> {
         let leads = self.lifecycle.leads();
         match input {
             ApplyInput::Entries(entries) => {
-                self.untold.add(&entries);
                 self.steps.push_back(Step::Entries(entries.into()));
             }
             ApplyInput::Restore(point) => self.steps.push_back(Step::Restore(point)),
@@ -105,9 +100,20 @@ impl<W> RunningReplica<W> {
             ApplyInput::SnapshotAsked(who) => {
                 self.snapshots.ask(who, &mut self.replica, leads, effects)?;
             }
-            ApplyInput::SnapshotDue => {
-                let is_due = self.replica.checkpoint_due_by_time();
-                self.snapshots.take_if(is_due, &mut self.replica, leads, effects)?;
+            ApplyInput::SnapshotDue => self.snapshots.interval_elapsed(&mut self.replica, leads, effects)?,
+            ApplyInput::MeasurementDue => {
+                self.snapshots.save_or_measure(&mut self.replica, leads, effects)?;
+            }
+            ApplyInput::LocalSnapshots(policy) => {
+                self.snapshots.policy = policy;
+                self.snapshots.review(&mut self.replica, leads, effects)?;
+            }
+            ApplyInput::StateSynced(outcome) => {
+                self.snapshots.synced(outcome, &mut self.replica, leads, effects)?;
+            }
+            ApplyInput::StateMeasured(outcome) => {
+                self.snapshots.syncing.measured(outcome, &mut self.replica, effects)?;
+                self.snapshots.review(&mut self.replica, leads, effects)?;
             }
             ApplyInput::SnapshotWanted { index_min } => {
                 self.snapshots.want(index_min, &mut self.replica, leads, effects)?;
@@ -138,6 +144,8 @@ impl<W> RunningReplica<W> {
             ApplyInput::Woken(Wake::Room) => self.blocked.look_for_room(&self.replica, effects),
             ApplyInput::Woken(Wake::Preparation) => self.checkpoints.hand_out_again(effects),
             ApplyInput::Woken(Wake::TakeOver) => propose_take_over(&self.replica, leads, effects),
+            // The applier has handled it.
+            ApplyInput::Woken(Wake::FlushWrites) => {}
             ApplyInput::MomentMissed => effects.extend(self.moment().map(ApplyEffect::Moment)),
             ApplyInput::ObserverFailed { number, fault } => {
                 // What an observer finds wrong with the state on this disk is wrong for the replica, too.

@@ -1,7 +1,12 @@
 //! Snapshots: of a memory machine at checkpoints that its leader proposes, of a store machine while it goes
-//! on.
+//! on. A store machine without [local snapshots](super::local_snapshots) is synced and measured instead.
 
-use super::{ApplyEffect, NotServed, Notice, SnapshotTaken, effect::Effects};
+use super::{
+    ApplyEffect, NotServed, Notice, SnapshotTaken,
+    effect::Effects,
+    local_snapshots::{LocalSnapshotPolicy, Need},
+    syncing::{Syncing, allow_compaction},
+};
 use quorate_consensus::{EntryBody, GroupInput, LogPoint};
 use quorate_replica::{
     Replica, ReplicaFault,
@@ -24,6 +29,12 @@ pub(super) struct Snapshots<W> {
     retry_from: u64,
     /// After a snapshot that failed, so many entries are applied before the next attempt.
     retry_entries: u64,
+    pub(super) policy: LocalSnapshotPolicy,
+    /// The policy's verdict at the last [review](Self::review).
+    need: Need,
+    /// The index of the last snapshot that a caller asked for. It is kept until the next regular sync.
+    requested: Option<u64>,
+    pub(super) syncing: Syncing,
 }
 
 impl<W> Snapshots<W> {
@@ -35,6 +46,10 @@ impl<W> Snapshots<W> {
             wanted_from: None,
             retry_from: 0,
             retry_entries,
+            policy: LocalSnapshotPolicy::default(),
+            need: Need::Periodic,
+            requested: None,
+            syncing: Syncing::default(),
         }
     }
 
@@ -67,9 +82,67 @@ impl<W> Snapshots<W> {
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if is_due && replica.applied().index >= self.retry_from {
+            return self.save_or_measure(replica, leads, effects);
+        }
+        if self.need == Need::None { self.syncing.sync_if_due(replica, effects) } else { Ok(()) }
+    }
+
+    /// The snapshot interval has elapsed. A missing local snapshot is due even if the group is idle.
+    pub(super) fn interval_elapsed(
+        &mut self,
+        replica: &mut Replica,
+        leads: bool,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if self.need == Need::None {
+            // Otherwise, an idle group would keep its log after a restart or a failed sync.
+            self.syncing.request_through(replica.applied().index);
+        } else if replica.lacks_local_snapshot()? {
             return self.begin(replica, leads, effects);
         }
-        Ok(())
+        self.take_if(replica.checkpoint_due_by_time(), replica, leads, effects)
+    }
+
+    /// Updates the state's known size and allows log compaction, with a snapshot only if the replica keeps them.
+    pub(super) fn save_or_measure(
+        &mut self,
+        replica: &mut Replica,
+        leads: bool,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if self.need == Need::None {
+            self.syncing.measure(replica, effects)
+        } else {
+            self.begin(replica, leads, effects)
+        }
+    }
+
+    /// Applies the policy after a change of the policy, the members, the state's size or the snapshots on disk.
+    pub(super) fn review(
+        &mut self,
+        replica: &mut Replica,
+        leads: bool,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if is_memory(replica) {
+            return Ok(());
+        }
+        let lacks_snapshot = replica.lacks_local_snapshot()?;
+        let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes);
+        self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
+        match self.need {
+            Need::Immediate if lacks_snapshot => self.begin(replica, leads, effects),
+            Need::Immediate | Need::Periodic => Ok(()),
+            Need::None => {
+                let newest = replica.newest_snapshot()?.map(|newest| newest.header.point.index);
+                // Work in flight ends with another review.
+                let is_busy = self.is_writing || self.syncing.is_in_flight();
+                if !is_busy && newest.is_some() && newest != self.requested {
+                    self.syncing.request();
+                }
+                self.syncing.sync_if_due(replica, effects)
+            }
+        }
     }
 
     fn begin(
@@ -94,6 +167,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         match replica.newest_snapshot()? {
+            // The sync may be deleting that snapshot. The callers are served when it ends.
+            Some(_) if self.syncing.is_in_flight() => {}
             Some(newest) => self.answer((&newest).into(), effects),
             None => {
                 let why = NotServed::NotSaved { why: "nothing has been applied yet".to_owned() };
@@ -140,7 +215,10 @@ impl<W> Snapshots<W> {
     ) -> Result<(), ReplicaFault> {
         self.is_writing = false;
         match written {
-            Ok(info) => self.taken(*info, effects),
+            Ok(info) => {
+                self.taken(*info, effects);
+                self.review(replica, leads, effects)?;
+            }
             Err(why) => {
                 // The log stays as long as it is until a later attempt.
                 self.retry_from = replica.applied().index + self.retry_entries;
@@ -152,14 +230,29 @@ impl<W> Snapshots<W> {
         if self.asked.is_empty() { Ok(()) } else { self.begin(replica, leads, effects) }
     }
 
+    /// Takes the outcome of a sync.
+    pub(super) fn synced(
+        &mut self,
+        outcome: Result<(), String>,
+        replica: &mut Replica,
+        leads: bool,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        let has_succeeded = outcome.is_ok();
+        self.syncing.synced(outcome, effects);
+        if !self.asked.is_empty() {
+            self.begin(replica, leads, effects)?;
+        }
+        // A review would repeat a failed sync at once.
+        if has_succeeded { self.review(replica, leads, effects) } else { Ok(()) }
+    }
+
     /// There is a new snapshot.
     pub(super) fn taken(&mut self, info: SnapshotInfo, effects: &mut Effects<W>) {
         let (index, term) = (info.header.point.index, info.header.point.term);
         let taken = SnapshotTaken::from(&info);
         effects.push(ApplyEffect::Saved(info));
-        // Raft passes over a snapshot of what it has not been told to be applied.
-        effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
-        effects.push(ApplyEffect::Tell(GroupInput::SnapshotTaken(LogPoint { index, term })));
+        allow_compaction(LogPoint { index, term }, effects);
         self.answer(taken, effects);
     }
 
@@ -187,8 +280,10 @@ impl<W> Snapshots<W> {
     }
 
     fn answer(&mut self, taken: SnapshotTaken, effects: &mut Effects<W>) {
-        let answered = self.asked.extract_if(.., |(_, index)| *index <= taken.index);
-        effects.extend(answered.map(|(who, _)| ApplyEffect::SnapshotTaken { who, taken }));
+        for (who, _) in self.asked.extract_if(.., |(_, index)| *index <= taken.index) {
+            self.requested = Some(taken.index);
+            effects.push(ApplyEffect::SnapshotTaken { who, taken });
+        }
     }
 }
 

@@ -64,15 +64,23 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying = requests;
-        let execution = self.replica.code().execution;
+        let code = self.replica.code();
         match self.replica.apply(&entry) {
             Ok(result) => {
                 let requests = mem::take(&mut self.applying);
+                let changes_members = result.configuration.is_some();
                 self.applied(AppliedEntry { entry, requests, result }, effects);
+                if changes_members {
+                    self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
+                }
                 // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
                 // its new replicas do not depend on the old execution version.
-                let has_crossed =
-                    self.replica.code().execution != execution && self.replica.kind() == MachineKind::Store;
+                let has_crossed = self.replica.code().execution != code.execution
+                    && self.replica.kind() == MachineKind::Store;
+                if self.replica.code() != code {
+                    // Without snapshots, a sync ends the dependence on the previous code.
+                    self.snapshots.syncing.request();
+                }
                 self.snapshots.take_if(has_crossed, &mut self.replica, self.lifecycle.leads(), effects)?;
                 Ok(())
             }
@@ -142,7 +150,7 @@ impl<W> RunningReplica<W> {
     fn settle(&mut self, now: Now, effects: &mut Effects<W>) -> Result<(), Stop> {
         let leads = self.lifecycle.leads();
         let index = self.replica.applied().index;
-        effects.push(self.untold.tell(index));
+        effects.push(ApplyEffect::Tell(GroupInput::Applied { index }));
         self.reads.flush(&self.replica, effects);
         self.checkpoints.hand_out(now, &mut self.replica, effects);
         self.comparison.ask_if_due(&self.replica, leads, effects);
@@ -175,6 +183,7 @@ impl<W> RunningReplica<W> {
         }
         effects.extend(newest.map(ApplyEffect::Saved));
         effects.push(ApplyEffect::Tell(GroupInput::Restored { index, time_ms }));
+        self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
         self.reads.flush(&self.replica, effects);
         Ok(())
     }

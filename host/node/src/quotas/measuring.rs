@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// A group is measured again after so long at the earliest.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-/// And so seldom that no more bytes a second are written for it: to measure a group is to take a snapshot.
+/// And so seldom that no more bytes a second are processed for it: a measurement reads or saves the whole state.
 const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
 
 /// When groups were measured last, beside the snapshots that are taken anyhow.

@@ -67,6 +67,11 @@ impl Snapshots for MemorySnapshots {
         Ok((info.header.clone(), Box::new(Cursor::new(content.clone()))))
     }
 
+    fn discard_through(&self, index: u64) -> Result<(), HostFault> {
+        self.stored().retain(|at, _| *at > index);
+        Ok(())
+    }
+
     fn discard(&self, index: u64) -> Result<(), HostFault> {
         self.stored().remove(&index);
         Ok(())

@@ -1,4 +1,6 @@
-use crate::ports::{AppliedPoint, HostFault, ScanRange, StateLoader, StateStore, StoreChanges, StoreView};
+use crate::ports::{
+    AppliedPoint, HostFault, ScanRange, StateLoader, StateSize, StateStore, StoreChanges, StoreView,
+};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -23,6 +25,7 @@ struct State {
     /// Without its sessions, which are in rows.
     applied: Option<AppliedPoint>,
     sessions: Arc<Pairs>,
+    size: Option<StateSize>,
 }
 
 /// What stands in the record of a point.
@@ -94,6 +97,20 @@ impl StateStore for MemoryStore {
         Ok(())
     }
 
+    fn sync(&self) -> Result<(), HostFault> {
+        self.flush();
+        Ok(())
+    }
+
+    fn recorded_size(&self) -> Result<Option<StateSize>, HostFault> {
+        Ok(self.now().size)
+    }
+
+    fn record_size(&self, size: StateSize) -> Result<(), HostFault> {
+        self.now().size = Some(size);
+        Ok(())
+    }
+
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault> {
         *self.now() = State::default();
         self.flush();
@@ -120,7 +137,7 @@ impl StateLoader for Loader {
     fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault> {
         let applied = Some(without_sessions(point));
         let sessions = Arc::new(point.tables.rows().into_iter().collect());
-        *self.store.now() = State { pairs: Arc::new(self.pairs), applied, sessions };
+        *self.store.now() = State { pairs: Arc::new(self.pairs), applied, sessions, size: None };
         self.store.flush();
         Ok(())
     }

@@ -43,7 +43,8 @@ pub(crate) use sessions::{Kept, Turn};
 pub use sessions::{OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, Sessions};
 pub use snapshots::{SnapshotHeader, SnapshotInfo, SnapshotTail, SnapshotWriter, Snapshots};
 pub use store::{
-    EmptyView, KeyRange, SCAN_BYTES_MAX, ScanRange, StateLoader, StateStore, StoreChanges, StoreView,
+    EmptyView, KeyRange, SCAN_BYTES_MAX, ScanRange, StateLoader, StateSize, StateStore, StoreChanges,
+    StoreView,
 };
 pub use tables::{TableRows, Tables};
 pub use timers::{PendingTimers, TimerChanges};

@@ -49,11 +49,6 @@ pub trait Plugin: Send + Sync {
         true
     }
 
-    /// Whether there is so much room that an instance may be held which only saves time.
-    fn has_room_to_spare(&self) -> bool {
-        false
-    }
-
     /// A fresh instance. Two fresh instances of one plugin under the same limits must behave the same to the
     /// last unit of fuel, on every node.
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault>;

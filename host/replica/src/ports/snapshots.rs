@@ -62,6 +62,10 @@ pub trait Snapshots: Send + Sync {
 
     /// Removes the one at this index, if there is one.
     fn discard(&self, index: u64) -> Result<(), HostFault>;
+
+    /// Removes all snapshots up to and including this index, and any damaged ones. They may reappear after a
+    /// power failure.
+    fn discard_through(&self, index: u64) -> Result<(), HostFault>;
 }
 
 /// A snapshot being written. Dropping it unfinished removes every trace of it.

@@ -1,4 +1,4 @@
-use super::{AppliedPoint, HostFault, TableRows};
+use super::{AppliedPoint, HostFault, SnapshotInfo, TableRows};
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -105,6 +105,20 @@ impl StoreChanges {
     }
 }
 
+/// The size that a snapshot of a state has, or would have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StateSize {
+    /// The applied index at which the state was measured.
+    pub index: u64,
+    pub bytes: u64,
+}
+
+impl From<&SnapshotInfo> for StateSize {
+    fn from(info: &SnapshotInfo) -> Self {
+        Self { index: info.header.point.index, bytes: info.bytes }
+    }
+}
+
 /// The ordered store that holds the state of one replica of a store machine. One owner writes to it.
 pub trait StateStore: Send + Sync {
     /// The state now, all of it up to the last commit.
@@ -126,6 +140,15 @@ pub trait StateStore: Send + Sync {
     /// that the changes name. It need not be durable at once: what is lost is applied again from the log,
     /// which must not be cut further than what is durable here.
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault>;
+
+    /// Makes all earlier commits and the recorded size durable. Blocks, and may be called from any thread.
+    fn sync(&self) -> Result<(), HostFault>;
+
+    /// The last size that was recorded since the state was loaded.
+    fn recorded_size(&self) -> Result<Option<StateSize>, HostFault>;
+
+    /// Stores the state's size, so that a restart need not measure it again. Durable after the next sync.
+    fn record_size(&self, size: StateSize) -> Result<(), HostFault>;
 
     /// Takes in the state of this point as it was prepared while it came from a peer, durably and in place of
     /// what is there: the same as a load of its snapshot, without reading that. False when there is none, and

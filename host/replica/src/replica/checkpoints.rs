@@ -58,8 +58,9 @@ impl Replica {
     /// machine the node calls [`Replica::snapshot`].
     #[must_use]
     pub fn checkpoint_due(&self) -> bool {
-        // Without a snapshot, or when it cannot be told, the state counts as a small one.
-        let state_bytes = || self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(0);
+        // A state of unknown size counts as a small one.
+        let recorded_bytes = self.recorded_size.map_or(0, |size| size.bytes);
+        let state_bytes = || self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(recorded_bytes);
         // What a store machine has on disk it does not apply again: its log is bounded by entries and bytes.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = Growth { commands, ..self.growth };

@@ -40,8 +40,6 @@ impl Replica {
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);
         match &entry.body {
             EntryBody::Order { order, .. } => {
-                // A migration may need its room.
-                self.release_spare();
                 let result = self.order(entry, order, point, digest)?;
                 if let Machine::Memory(machine) = &mut self.machine {
                     machine.entry_applied(&self.start, entry)?;
@@ -99,7 +97,7 @@ impl Replica {
         let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
-                store::execute(start, entry, &mut point, &mut tables, empty_ranges, &mut self.spare)?
+                store::execute(start, entry, &mut point, &mut tables, empty_ranges)?
             }
             Machine::Memory(machine) => {
                 let growth = &mut self.growth;

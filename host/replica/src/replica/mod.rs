@@ -7,19 +7,20 @@ mod entry;
 mod memory;
 mod shared_view;
 mod snapshots;
-mod spare;
 mod start;
 mod store;
+mod synced_state;
 mod undo;
 
 pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};
+pub use synced_state::StateSync;
 
 use crate::{
     Observer, ReadPoint, ReplicaFault, TimerTraps,
     checkpoint_policy::{CheckpointPolicy, Growth},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, EmptyView, GroupLimits, Plugin},
+    ports::{AppliedPoint, EmptyView, GroupLimits, Plugin, StateSize},
 };
 pub(crate) use memory::MemoryPoint;
 #[cfg(test)]
@@ -29,7 +30,6 @@ use memory::MemoryMachine;
 use quorate_proto::entry::{EntryBody, Order};
 use quorate_types::{CodeId, MachineKind, PluginDigest};
 use shared_view::SharedView;
-use spare::Spare;
 use std::sync::Arc;
 
 /// A replica's machine: applies the committed entries of one group, one after the other.
@@ -40,11 +40,14 @@ pub struct Replica {
     start: Arc<ReplicaStart>,
     applied: Arc<AppliedPoint>,
     machine: Machine,
-    spare: Spare,
     /// What read points of a store machine show.
     view: SharedView,
-    /// What has grown since the last checkpoint or snapshot.
+    /// What has grown since the last checkpoint, snapshot or measurement.
     growth: Growth,
+    /// The size that the state store has recorded.
+    recorded_size: Option<StateSize>,
+    /// The log may be compacted up to this index, whether or not a local snapshot covers it.
+    synced_index: u64,
     checkpoint_policy: CheckpointPolicy,
     /// Entries that asked something of the machine, since the last one that asked for its digest.
     unattested_entries: u64,
@@ -81,16 +84,28 @@ impl Replica {
         }
         let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
         let from = newest.map_or(start.initial.index, |newest| newest.header.point.index);
-        let growth = Growth { entries: applied.index.saturating_sub(from), ..Growth::default() };
-        let (applied, view, spare) = (Arc::new(applied), SharedView::default(), Spare::None);
+        let recorded_size = match machine {
+            Machine::Store(_) => {
+                start.state.recorded_size().map_err(ReplicaFault::while_doing("reading the state's size"))?
+            }
+            Machine::Memory(_) => None,
+        };
+        let from = recorded_size.map_or(from, |size| size.index.max(from));
+        let growth = Growth {
+            entries: applied.index.saturating_sub(from),
+            synced_entries: begins_behind.saturating_sub(from),
+            ..Growth::default()
+        };
+        let (applied, view) = (Arc::new(applied), SharedView::default());
         Ok(Self {
             checkpoint_policy: start.checkpoints,
             start,
             applied,
             machine,
-            spare,
             view,
             growth,
+            recorded_size,
+            synced_index: begins_behind,
             unattested_entries: 0,
             timer_traps: TimerTraps::default(),
             stopped: None,
@@ -202,7 +217,6 @@ impl Replica {
     /// Lets go of the instance of a memory machine, which is made again when there is something to apply:
     /// from its checkpoint and the entries since, as after a trap. For groups that nobody uses.
     pub fn rest(&mut self) {
-        self.release_spare();
         match &mut self.machine {
             Machine::Memory(machine) => machine.rest(),
             Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
@@ -238,7 +252,7 @@ impl Replica {
         self.unattested_entries
     }
 
-    /// The bytes of the commands since the newest checkpoint or snapshot.
+    /// The bytes of the commands since the newest checkpoint, snapshot or measurement.
     #[must_use]
     pub fn bytes_since_snapshot(&self) -> u64 {
         self.growth.bytes
@@ -254,7 +268,6 @@ impl Replica {
     fn stop_on_fault<T>(&mut self, result: Result<T, ReplicaFault>) -> Result<T, ReplicaFault> {
         if let Err(fault) = &result {
             self.stopped = Some(fault.to_string());
-            self.release_spare();
         }
         result
     }

@@ -84,6 +84,7 @@ impl Replica {
         self.start = Arc::new(start);
         self.applied = Arc::new(point);
         self.timer_traps = crate::TimerTraps::default();
+        self.recorded_size = None;
         self.growth = Growth::default();
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Store machines: a fresh instance per entry, each command in the overlay, one commit.
 
-use super::{ReplicaStart, activation::StateMigration, spare::Spare};
+use super::{ReplicaStart, activation::StateMigration};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
     execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
@@ -10,7 +10,7 @@ use crate::{
     store_snapshot::load_pairs,
 };
 use quorate_types::Position;
-use std::{mem, sync::Arc};
+use std::mem;
 
 /// Finds the state on disk, or makes it from the newest snapshot or from nothing. With the plugin that it is
 /// of.
@@ -18,6 +18,12 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     let applied = start.state.applied().map_err(ReplicaFault::while_doing("reading the applied point"))?;
     let newest = start.snapshots.newest().map_err(ReplicaFault::while_doing("listing the snapshots"))?;
     let newest = newest.map(|newest| newest.header.point.index);
+    // Checked first, because an outdated state may name a plugin that no node has any more.
+    let reached = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
+    let begins_behind = start.begins_behind()?;
+    if reached < begins_behind {
+        return Err(ReplicaFault::StateBehindLog { applied: reached, begins_behind });
+    }
     match (applied, newest) {
         // The store may have lost commits that were not yet durable, and the log may be cut up to the
         // snapshot.
@@ -55,23 +61,17 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
 /// Executes an entry. With what came of it, what it changed in the store. `empty_ranges`: what is known of
 /// the store, before and after.
 pub(super) fn execute(
-    start: &Arc<ReplicaStart>,
+    start: &ReplicaStart,
     entry: &CommittedEntry,
     point: &mut AppliedPoint,
     tables: &mut EntryTables,
     empty_ranges: &mut EmptyRangeCache,
-    spare: &mut Spare,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
     let tasks = EntryTasks::of(entry, &point.timers);
-    let instance = spare.take_fresh(start);
-    let had_spare = instance.is_some();
     let mut machine =
-        StoreEntry { start, instance, is_used: false, overlay: None, empty_ranges, full: point.full };
+        StoreEntry { start, instance: None, is_used: false, overlay: None, empty_ranges, full: point.full };
     let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
     point.full = machine.full;
-    if let Some(instance) = machine.instance.filter(|_| had_spare) {
-        *spare = Spare::Used { _instance: instance };
-    }
     let Some(overlay) = machine.overlay else { return Ok((calls, StoreChanges::default())) };
     let (changes, known) = overlay.into_changes_and_empty_ranges();
     *empty_ranges = known;

@@ -39,6 +39,10 @@ impl Snapshots for ShadowSnapshots {
         self.holder(index).open_state(index)
     }
 
+    fn discard_through(&self, index: u64) -> Result<(), HostFault> {
+        self.own.discard_through(index)
+    }
+
     fn discard(&self, index: u64) -> Result<(), HostFault> {
         self.own.discard(index)
     }

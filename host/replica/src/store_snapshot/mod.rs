@@ -10,7 +10,7 @@ mod tests;
 
 use crate::{
     ReplicaFault,
-    ports::{HostFault, SnapshotHeader, SnapshotInfo, Snapshots, StateLoader, StoreView},
+    ports::{HostFault, SnapshotHeader, SnapshotInfo, Snapshots, StateLoader, StateSize, StoreView},
 };
 use format::BlockReader;
 pub use format::{StreamDecoder, StreamMark};
@@ -36,6 +36,18 @@ impl StoreSnapshot {
     #[must_use]
     pub fn into_stream(self) -> StoreStream {
         StoreStream::new(self.header, self.view)
+    }
+
+    /// Reads the whole state and returns the size that its snapshot would have. Reports the bytes so far after each
+    /// piece of about a mebibyte.
+    pub fn measure(self, mut progress: impl FnMut(u64)) -> Result<StateSize, ReplicaFault> {
+        let (index, mut bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
+        let mut stream = self.into_stream();
+        while stream.advance().map_err(ReplicaFault::while_doing("measuring the state"))? {
+            bytes += stream.piece().len() as u64;
+            progress(bytes);
+        }
+        Ok(StateSize { index, bytes })
     }
 
     /// Writes it.

@@ -10,7 +10,7 @@ use crate::{
 use quorate_types::{MachineKind, PluginDigest};
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+    atomic::{AtomicU64, Ordering},
 };
 
 /// How many instances were asked for, and which of them finds no room.
@@ -18,8 +18,6 @@ use std::sync::{
 struct Room {
     asked: AtomicU64,
     refused: AtomicU64,
-    /// Whether there is none to spare.
-    is_short: AtomicBool,
 }
 
 /// A plugin on a node that lacks room once.
@@ -47,10 +45,6 @@ impl Plugin for Cramped {
 
     fn migrates(&self) -> bool {
         self.plugin.migrates()
-    }
-
-    fn has_room_to_spare(&self) -> bool {
-        !self.room.is_short.load(Ordering::Relaxed)
     }
 
     fn start(&self, group: &GroupInfo, limits: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
@@ -165,52 +159,4 @@ fn a_snapshot_that_finds_no_room_is_installed_later() {
     assert!(fault.is_no_room(), "{fault}");
     host.replica.install_snapshot(index).expect("there is room");
     assert_eq!(host.replica.applied(), other.replica.applied());
-}
-
-#[test]
-fn instances_that_are_made_ahead_take_the_place_of_others_and_change_nothing() {
-    // Alone in their entries, the first two fit on fresh instances only, and the third on none.
-    let alone = ["take 900", "take 900", "burn 2000"].map(|command| entry_of(&[command]));
-    let log = [&alone[..], &log(MachineKind::Store)].concat();
-    let applied = |is_ahead: &dyn Fn(usize) -> bool| {
-        let (mut host, room) = host(MachineKind::Store, 0);
-        let mut calls = Vec::new();
-        for (place, body) in log.iter().enumerate() {
-            if is_ahead(place) {
-                host.replica.make_spare();
-            }
-            calls.push(host.append(body.clone()).commands);
-        }
-        ((calls, host.replica.applied().clone()), room.asked.load(Ordering::Relaxed))
-    };
-    let (expected, instances) = applied(&|_| false);
-    for choice in 0..1 << log.len() {
-        assert_eq!(applied(&|place| choice >> place & 1 == 1).0, expected, "{choice:b}");
-    }
-    assert_eq!(applied(&|place| place < alone.len()).1, instances);
-}
-
-#[test]
-fn an_instance_that_is_made_ahead_goes_with_an_order_and_when_its_group_rests() {
-    let order = |host: &mut Host| drop(host.append(EntryBody::Order { time_ms: 1, order: Order::Unfreeze }));
-    for between in [order, |host: &mut Host| host.replica.rest()] {
-        let (mut host, room) = host(MachineKind::Store, 0);
-        host.replica.make_spare();
-        between(&mut host);
-        host.apply(&["add a 1"]);
-        assert_eq!(room.asked.load(Ordering::Relaxed), 2);
-    }
-}
-
-#[test]
-fn one_instance_is_made_ahead_unless_room_is_short() {
-    for (is_short, ahead) in [(false, 1), (true, 0)] {
-        let (mut host, room) = host(MachineKind::Store, 0);
-        room.is_short.store(is_short, Ordering::Relaxed);
-        host.replica.make_spare();
-        host.replica.make_spare();
-        assert_eq!(room.asked.load(Ordering::Relaxed), ahead);
-        host.apply(&["add a 1"]);
-        assert_eq!(room.asked.load(Ordering::Relaxed), 1);
-    }
 }

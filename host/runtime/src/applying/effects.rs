@@ -1,30 +1,27 @@
 //! What an applier decides, carried out: on other threads if it may take long.
 
-use super::{ApplyHandles, ApplyWorker, ObserveWork, notices, snapshot_writing::write_snapshot};
+use super::{
+    ApplyHandles, ApplyWorker, ObserveWork, notices,
+    snapshot_writing::{measure_state, sync_state, write_snapshot},
+};
 use crate::{
     RequestError,
     counters::{Called, Tally},
     health::StorageFailure,
     pool::panic_message,
     replicas::{ApplyWork, Caller, EVENT_DELIVERY, ReplicaShared},
-    thread_priority::has_usual_priority,
     traces::Span,
     view::ReplicaState,
     waiters::ReadFailure,
 };
-use quorate_consensus::{EntryBody, Input, RequestId};
+use quorate_consensus::{EntryBody, Input};
 use quorate_machine::on_plugin_stack;
 use quorate_node::{
-    applying::{
-        Answer, AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Submitted, Wake,
-    },
+    applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
 };
-use quorate_replica::{
-    BackgroundCheckpoint, Replica, ReplicaFault,
-    ports::{HostFault, Outcome},
-};
-use quorate_transport::{INLINE_BYTES_MAX, run_woken, spawn_blocking_on};
+use quorate_replica::{BackgroundCheckpoint, Replica, ReplicaFault, ports::HostFault};
+use quorate_transport::spawn_blocking_on;
 use std::{
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -38,17 +35,14 @@ impl ApplyWorker {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
             ApplyEffect::Tell(event) => handles.inbox.feedback([Input::group(shared.group, event)]),
-            ApplyEffect::TellAside(event) => handles.inbox.aside(Input::group(shared.group, event)),
             ApplyEffect::Close => handles.inbox.feedback([Input::Close { group: shared.group }]),
             ApplyEffect::Changed => self.publish(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.applied(applied),
             ApplyEffect::EventsSkipped => shared.events.skip(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
-            ApplyEffect::Query { point, who: Caller::Read(ticket) } => {
-                if let Err(ObserveWork::Query { ticket, .. }) =
-                    self.observers.query(ObserveWork::Query { point, ticket })
-                {
+            ApplyEffect::Query { point, who: Caller::Read(tickets) } => {
+                for ticket in self.observers.query(&point, tickets) {
                     let queue = "the group's query queue";
                     ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
                 }
@@ -66,14 +60,16 @@ impl ApplyWorker {
             }
             ApplyEffect::ReleaseObservers => self.observers.rest(),
             ApplyEffect::Save(snapshot) => write_snapshot(&handles.workers, shared, snapshot),
+            ApplyEffect::Sync(sync) => sync_state(&handles.runtime, shared, sync),
+            ApplyEffect::Measure(state) => measure_state(&handles.workers, shared, state),
             ApplyEffect::Saved(info) => {
                 let index = info.header.point.index;
                 tracing::debug!(group = %shared.info.name, index, bytes = info.bytes, "snapshot taken");
                 handles.metrics.note_snapshot(info.bytes);
                 let mut progress = shared.progress();
-                // A change while the snapshot was written must still cause another measurement.
-                progress.retained_change = u64::from(progress.retained_changed_at > index);
-                (progress.snapshot, progress.snapshot_failure) = (Some(info), None);
+                progress.note_size((&info).into());
+                progress.note_durable(index);
+                progress.snapshot = Some(info);
             }
             ApplyEffect::SnapshotTaken { who, taken } => who.snapshot_taken(taken),
             ApplyEffect::State { who, state } => who.state(state),
@@ -82,6 +78,8 @@ impl ApplyWorker {
             ApplyEffect::Compile(plugin) => {
                 handles.control.tell(ControlInput::Blocked { group: shared.group, plugin });
             }
+            ApplyEffect::BufferWrites => shared.state.gather(),
+            ApplyEffect::FlushWrites => self.flush_writes(),
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
             ApplyEffect::Attest { to, attestation } => {
                 // What is too much is lost: the next comparison shows the same.
@@ -98,6 +96,15 @@ impl ApplyWorker {
                 match notice {
                     Notice::NotCheckpointed { failure } => self.note_snapshot_failure(failure.to_string()),
                     Notice::NotSaved { why } => self.note_snapshot_failure(why),
+                    Notice::Synced { index } => {
+                        handles.metrics.state_syncs.add(1);
+                        shared.progress().note_durable(index);
+                    }
+                    Notice::Measured(size) => shared.progress().note_size(size),
+                    Notice::NotMeasured { why } => {
+                        shared.progress().is_unreadable = true;
+                        self.note_snapshot_failure(why);
+                    }
                     Notice::Restored { .. } => handles.metrics.snapshots_restored.add(1),
                     _ => {}
                 }
@@ -177,24 +184,7 @@ impl ApplyWorker {
         });
         self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
-        self.answer(answers);
-    }
-
-    /// Has the reply to a lone command written on this thread. Those of many are better written together, beside it.
-    fn answer(&mut self, answers: Vec<(RequestId, Answer)>) {
-        let waiters = &self.handles.waiters;
-        let is_small = matches!(
-            &answers[..],
-            [(_, Answer::Submitted(Submitted { outcome: Outcome::Reply(reply), .. }))] if reply.len() <= INLINE_BYTES_MAX
-        );
-        // Who has changed the catalog goes on with more than a reply.
-        self.was_alone =
-            is_small && !self.shared.group.is_catalog() && waiters.is_one() && has_usual_priority();
-        if self.was_alone {
-            run_woken(|| waiters.answer(answers));
-        } else {
-            waiters.answer(answers);
-        }
+        self.handles.waiters.answer(answers);
     }
 
     fn wake_after(&mut self, wake: Wake, after: Duration) {
@@ -205,7 +195,7 @@ impl ApplyWorker {
     }
 
     /// Has this worker handed some work after so long.
-    pub(super) fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
+    fn work_after(&self, after: Duration, work: ApplyWork) -> AbortHandle {
         // A sleep keeps no replica that is closed.
         let shared = Arc::downgrade(&self.shared);
         let sleep = self.handles.runtime.spawn(async move {

@@ -1,7 +1,6 @@
 //! Owns one replica's applier, and carries out what that decides.
 
 mod effects;
-mod gathering;
 mod load;
 mod notices;
 mod observe_worker;
@@ -25,31 +24,26 @@ use crate::{
     inbox::ShardInbox,
     pool::{Mailbox, Worker, Workers},
     replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared},
-    thread_priority::takes_short_turns,
     traces::Traces,
     waiters::Waiters,
 };
-use gathering::{GATHERED_FOR, Gathering};
 use load::note_load;
 use observe_worker::{ObserveWork, ObserveWorker};
 use observers::{CloseSignal, Observers};
-use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, Wake};
+use quorate_node::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, LocalSnapshotPolicy, Wake};
 use quorate_replica::{Replica, ports::Plugin};
-use quorate_types::MachineKind;
+use quorate_storage::DataFolder;
 use std::{
     collections::BTreeMap,
     mem,
     sync::Arc,
     time::{Instant, SystemTime},
 };
-use tokio::{
-    runtime::Handle,
-    sync::{OwnedSemaphorePermit, watch},
-    task::AbortHandle,
-};
+use tokio::{runtime::Handle, sync::watch, task::AbortHandle};
 
 /// The handles with which apply workers execute their effects. All replicas share one allocation.
 pub(crate) struct ApplyHandles {
+    pub(crate) folder: Arc<DataFolder>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attesting: Attesting,
@@ -66,6 +60,8 @@ struct ApplyWorker {
     handles: Arc<ApplyHandles>,
     shared: Arc<ReplicaShared>,
     config: watch::Receiver<Arc<NodeConfig>>,
+    /// The policy that the applier was last given.
+    local_snapshots: LocalSnapshotPolicy,
     observers: Observers,
     applier: Applier<Caller>,
     /// What is to be carried out; kept, so that no entry has to allocate it.
@@ -80,11 +76,6 @@ struct ApplyWorker {
     begun: Option<Instant>,
     /// A plugin that it may have waited for: held until it has gone on.
     ready: Option<Arc<dyn Plugin>>,
-    gathering: Gathering,
-    /// Whether the last entry was the command of a caller that has the node to itself.
-    was_alone: bool,
-    /// Held while the replica may hold the instance of its next entry.
-    spare: Option<OwnedSemaphorePermit>,
 }
 
 impl ApplyWorker {
@@ -98,12 +89,9 @@ impl ApplyWorker {
         let policy =
             ApplyPolicy { entries_between_comparisons: shared.check_entries, ..ApplyPolicy::default() };
         let applier = Applier::new(shared.place(), policy, replica);
-        let gathering = match shared.kind {
-            MachineKind::Store => Gathering::Idle,
-            MachineKind::Memory => Gathering::Never,
-        };
         Self {
             config: config.subscribe(),
+            local_snapshots: LocalSnapshotPolicy::default(),
             handles,
             shared,
             observers,
@@ -114,17 +102,24 @@ impl ApplyWorker {
             is_under_way: false,
             begun: None,
             ready: None,
-            gathering,
-            was_alone: false,
-            spare: None,
+        }
+    }
+
+    /// Passes a reloaded configuration, and the finalization of an upgrade, on to the applier.
+    fn follow_settings(&mut self) {
+        let mut policy = LocalSnapshotPolicy { level: self.handles.folder.level(), ..self.local_snapshots };
+        if let Some(config) = config::changed(&mut self.config) {
+            self.applier.set_intervals(config.checkpoints(), config.check_entries);
+            (policy.mode, policy.bytes_max) = (config.local_snapshots, config.local_snapshot_bytes_max);
+        }
+        if mem::replace(&mut self.local_snapshots, policy) != policy {
+            self.applier.take(clock::now(), ApplyInput::LocalSnapshots(policy), &mut self.effects);
         }
     }
 
     /// Takes it in. What that makes due is done part by part: others may have a turn between two entries.
     fn take(&mut self, input: ApplyInput<Caller>) {
-        if let Some(config) = config::changed(&mut self.config) {
-            self.applier.set_intervals(config.checkpoints(), config.check_entries);
-        }
+        self.follow_settings();
         let now = clock::now();
         if let ApplyInput::Entries(entries) = &input
             && let Some((last, _)) = entries.last()
@@ -135,14 +130,6 @@ impl ApplyWorker {
             if self.handles.traces.is_following() {
                 self.began = SystemTime::now();
             }
-            if self.gathering.begins(now.monotonic) {
-                self.shared.state.gather();
-                self.work_after(GATHERED_FOR, ApplyWork::EndGathering);
-            }
-        }
-        if matches!(input, ApplyInput::ShutDown | ApplyInput::Close) {
-            self.end_gathering();
-            self.gathering = Gathering::Never;
         }
         // A read makes nothing due.
         self.is_under_way |= !matches!(input, ApplyInput::Read { .. });
@@ -150,30 +137,7 @@ impl ApplyWorker {
         self.carry_out_all();
     }
 
-    /// Whether a read is passed on without waiting for a disk: the view for it has gathered commits written first.
-    fn reads_at_once(&self) -> bool {
-        !matches!(self.gathering, Gathering::Gathers(_))
-    }
-
-    /// Has the instance for a lone caller's next command made while its reply is under way. Only while commits are
-    /// gathered: then the next one comes soon, and the end of that lets go of the instance.
-    fn settle_spare(&mut self) {
-        let (shared, is_wanted) =
-            (&self.shared, self.was_alone && matches!(self.gathering, Gathering::Gathers(_)));
-        if is_wanted && !shared.meter.exceeds_memory() {
-            let spares = &self.handles.workers.spares;
-            self.spare = self.spare.take().or_else(|| spares.clone().try_acquire_owned().ok());
-            self.applier.hold_spare(self.spare.is_some());
-        }
-        // The instance itself may be more than its tenant has memory for.
-        if let Some(_permit) = self.spare.take_if(|_| !is_wanted || shared.meter.exceeds_memory()) {
-            self.applier.hold_spare(false);
-        }
-    }
-
-    fn end_gathering(&mut self) {
-        self.gathering.end();
-        self.settle_spare();
+    fn flush_writes(&mut self) {
         if let Err(error) = self.shared.state.end_gathering() {
             // The next entry meets the same, and stops the replica.
             tracing::debug!(group = %self.shared.info.name, %error, "failed to flush buffered state changes");
@@ -199,7 +163,6 @@ impl Worker for ApplyWorker {
                 self.ready = Some(plugin);
                 self.take(ApplyInput::PluginReady(code));
             }
-            ApplyWork::EndGathering => self.end_gathering(),
             ApplyWork::Close(done) => {
                 self.take(ApplyInput::Close);
                 self.observers.close(done);
@@ -216,7 +179,6 @@ impl Worker for ApplyWorker {
         if !self.is_under_way {
             self.ready = None;
             self.handles.metrics.apply.end(self.begun.take());
-            self.settle_spare();
         }
         true
     }
@@ -231,17 +193,5 @@ impl Worker for ApplyWorker {
 impl ApplyQueue for Mailbox<ApplyWorker> {
     fn send(self: Arc<Self>, work: ApplyWork) {
         self.push(work);
-    }
-
-    fn send_read(self: Arc<Self>, read: ApplyWork) {
-        self.work_here_or_push(read, |worker| takes_short_turns() && worker.reads_at_once());
-    }
-
-    fn defer(&self, work: ApplyWork) -> bool {
-        self.push_without_waking(work)
-    }
-
-    fn flush(self: Arc<Self>) {
-        self.wake();
     }
 }

@@ -36,6 +36,11 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
             tracing::warn!(%group, %failure, "plugin checkpoint failed");
         }
         Notice::NotSaved { why } => tracing::warn!(%group, why, "failed to write snapshot"),
+        Notice::Synced { index } => tracing::debug!(%group, index, "state synced"),
+        Notice::Measured(size) => {
+            tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
+        }
+        Notice::NotMeasured { why } => tracing::warn!(%group, why, "failed to measure the state"),
         Notice::Stopped { why } => {
             tracing::error!(%group, replica = %shared.replica, why, "replica stopped");
         }

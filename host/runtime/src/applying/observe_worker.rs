@@ -84,7 +84,7 @@ impl ObserveWorker {
         let failure = match unanswered {
             None | Some(QueryOutcome::Answered(_)) => None,
             Some(QueryOutcome::Missed) if calls.is_empty() => {
-                let read = ApplyInput::Read { index: 0, who: Caller::Read(ticket), wants_state: true };
+                let read = ApplyInput::Read { index: 0, who: Caller::Read(vec![ticket]), wants_state: true };
                 return self.shared.tell_apply(read);
             }
             Some(QueryOutcome::Missed) => None,

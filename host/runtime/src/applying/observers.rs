@@ -1,7 +1,8 @@
 //! The observers of a replica, as those see them who have work for them.
 
 use super::{ObserveWork, ObserveWorker};
-use crate::{LiveConfig, pool::Mailbox};
+use crate::{LiveConfig, pool::Mailbox, waiters::ReadTicket};
+use quorate_replica::ReadPoint;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
@@ -23,14 +24,24 @@ impl Observers {
         Self { config, mailboxes: mailboxes.into(), next: Arc::default() }
     }
 
-    /// Hands a query to one observer; gives it back when too many wait.
-    #[allow(clippy::result_large_err)] // Handed back as it came.
-    pub(crate) fn query(&self, work: ObserveWork) -> Result<(), ObserveWork> {
-        let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.mailboxes.len().max(1);
-        match self.mailboxes.get(turn) {
-            Some(mailbox) => mailbox.try_push(work, self.config.current().observer_inbox_max),
-            None => Err(work),
+    /// Distributes queries over the observers, and returns those that find a full queue. No observer is woken before
+    /// all are queued, so that each answers its share with one instance.
+    pub(crate) fn query(&self, point: &ReadPoint, tickets: Vec<ReadTicket>) -> Vec<ReadTicket> {
+        if self.mailboxes.is_empty() {
+            return tickets;
         }
+        let (count, waiting_max) = (tickets.len(), self.config.current().observer_inbox_max);
+        let first = self.next.fetch_add(count, Ordering::Relaxed) % self.mailboxes.len();
+        let turns = self.mailboxes.iter().cycle().skip(first);
+        let mut refused = Vec::new();
+        for (ticket, mailbox) in tickets.into_iter().zip(turns.clone()) {
+            let query = ObserveWork::Query { point: point.clone(), ticket };
+            if let Err(ObserveWork::Query { ticket, .. }) = mailbox.try_push(query, waiting_max) {
+                refused.push(ticket);
+            }
+        }
+        turns.take(count.min(self.mailboxes.len())).for_each(Mailbox::wake);
+        refused
     }
 
     /// Hands a callback to the observer that runs all callbacks, in order.

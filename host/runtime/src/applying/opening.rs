@@ -125,12 +125,18 @@ impl ReplicaOpener {
         if !foreign.is_empty() {
             tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
         }
+        let size = replica.state_size().map_err(NotOpened::from)?;
+        let synced_index =
+            if replica.lacks_local_snapshot().map_err(NotOpened::from)? { replica.synced_index() } else { 0 };
         let progress = Progress {
             state: ReplicaState::Running,
             plugin: replica.code(),
             state_version: replica.plugin().state_version(),
             applied: replica.applied_point(),
             snapshot: stores.snapshots.latest(),
+            durable_index: size.map_or(0, |size| size.index).max(synced_index),
+            is_unreadable: false,
+            state_bytes: size.map(|size| size.bytes),
             bytes_since: 0,
             retained_change: replica.applied().tables.retained_bytes(),
             retained_changed_at: 0,

@@ -1,18 +1,20 @@
-//! Writes the snapshot of a store machine while its group goes on.
+//! Saves, measures and syncs a store machine's state in the background.
 
 use crate::{
     pool::{Workers, panic_message},
-    replicas::ReplicaShared,
+    replicas::{Caller, ReplicaShared},
 };
 use quorate_node::applying::ApplyInput;
-use quorate_replica::{StoreSnapshot, ports::SnapshotInfo};
+use quorate_replica::{StateSync, StoreSnapshot, ports::SnapshotInfo};
 use quorate_storage::GroupState;
+use quorate_transport::spawn_blocking_on;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     thread,
     time::{Duration, Instant},
 };
+use tokio::runtime::Handle;
 
 /// Behind a snapshot of a tenant that gives way, its next one waits so many times as long as that took, but no longer than
 /// this: the disk knows no priorities.
@@ -46,15 +48,41 @@ impl Pace {
 
 /// Has a snapshot written, and tells apply when it is done.
 pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
+    spawn_scan(workers, shared, move |shared, pause| {
+        ApplyInput::SnapshotWritten(catching(|| write_durably(snapshot, &shared.state, pause)).map(Box::new))
+    });
+}
+
+/// Measures a state, and reports the outcome to the applier.
+pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, state: StoreSnapshot) {
+    spawn_scan(workers, shared, move |_, pause| ApplyInput::StateMeasured(catching(|| state.measure(pause))));
+}
+
+/// Syncs a state, and reports the outcome to the applier. The write pool would make it wait for long scans.
+pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: StateSync) {
+    let shared = shared.clone();
+    drop(spawn_blocking_on(runtime, move || {
+        shared.tell_apply(ApplyInput::StateSynced(catching(|| sync.run())));
+    }));
+}
+
+/// Turns an error or a panic into its message.
+fn catching<T, E: ToString>(work: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
+    let outcome = catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_message(panic.as_ref()))?;
+    outcome.map_err(|error| error.to_string())
+}
+
+/// Runs a paced scan of a whole state on the write pool, and hands its result to the applier.
+fn spawn_scan(
+    workers: &Arc<Workers>,
+    shared: &Arc<ReplicaShared>,
+    scan: impl FnOnce(&ReplicaShared, &mut dyn FnMut(u64)) -> ApplyInput<Caller> + Send + 'static,
+) {
     let (pools, tenant) = (&workers.write, shared.info.name.tenant());
     let (load, workers, shared) = (shared.meter.load(), workers.clone(), shared.clone());
     pools.spawn(tenant, load, move || {
         let begun = Instant::now();
-        let written = catch_unwind(AssertUnwindSafe(|| {
-            write_durably(snapshot, &shared.state, pausing(&workers, &shared))
-        }))
-        .unwrap_or_else(|panic| Err(panic_message(panic.as_ref())));
-        shared.tell_apply(ApplyInput::SnapshotWritten(written.map(Box::new)));
+        shared.tell_apply(scan(&shared, &mut pausing(&workers, &shared)));
         let gives_way = shared.meter.load().gives_way();
         drop((workers, shared));
         if gives_way {

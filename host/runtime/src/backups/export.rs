@@ -156,7 +156,7 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Base, 
         end: (&header.point).into(),
         header,
         state: Some(Box::new(move || pairs.next_piece())),
-        bytes_estimate: progress.snapshot.as_ref().map_or(progress.bytes_since, |snapshot| snapshot.bytes),
+        bytes_estimate: progress.state_bytes.unwrap_or(progress.bytes_since),
     })
 }
 

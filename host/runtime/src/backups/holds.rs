@@ -1,10 +1,7 @@
 //! Connects the table of log holds to the shard and the clock.
 
 use super::lock;
-use crate::{
-    LiveConfig, clock,
-    inbox::{ShardInbox, ShardItem},
-};
+use crate::{LiveConfig, clock, inbox::ShardInbox};
 use quorate_consensus::Input;
 use quorate_node::backup::{Holder, LogHolds};
 use quorate_types::GroupId;
@@ -39,7 +36,7 @@ impl Holds {
                 continue;
             }
             self.change(|table| table.expire(clock::monotonic()));
-            let Ok(held) = self.inbox.ask(ShardItem::HeldLogs).await else { return };
+            let Ok(held) = self.inbox.held_logs().await else { return };
             let bytes_max = config.current().log_hold_bytes_max;
             let groups = self.change(|table| table.limit(held, bytes_max));
             if groups > 0 {

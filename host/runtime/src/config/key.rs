@@ -1,6 +1,7 @@
 //! Keys of the configuration file, and the types that their values become.
 
 use super::NodeConfig;
+use quorate_node::applying::LocalSnapshots;
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 /// A key of the configuration file that has a default.
@@ -37,12 +38,21 @@ impl Key {
                 config.auto.insert(self.name);
                 return Ok(());
             }
-            Value::Switch(_) | Value::Auto => true,
+            Value::Switch(_) | Value::Auto | Value::Always | Value::Never => true,
         };
         if !fits {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
         (self.set)(config, value).map_err(|what| format!("{} is {value}, and must be {what}", self.name))
+    }
+
+    /// The values that the key accepts besides those written like its default, for an error message.
+    #[must_use]
+    pub fn alternatives(&self) -> Option<&'static str> {
+        if self.accepts_auto {
+            return Some(r#""auto""#);
+        }
+        self.default.starts_with('"').then_some(r#""always" or "never""#)
     }
 
     /// Its value as it would be written.
@@ -81,8 +91,25 @@ pub enum Value {
     Number(u64),
     /// `true` or `false`.
     Switch(bool),
-    /// `"auto"`: derived from the machine when the node starts.
+    /// `"auto"`: the node decides. A number is derived from the machine when the node starts.
     Auto,
+    /// `"always"`.
+    Always,
+    /// `"never"`.
+    Never,
+}
+
+impl Value {
+    /// The value that a string in the file stands for, if any.
+    #[must_use]
+    pub fn of_word(word: &str) -> Option<Self> {
+        match word {
+            "auto" => Some(Self::Auto),
+            "always" => Some(Self::Always),
+            "never" => Some(Self::Never),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for Value {
@@ -91,6 +118,8 @@ impl fmt::Display for Value {
             Self::Number(number) => number.fmt(formatter),
             Self::Switch(switch) => switch.fmt(formatter),
             Self::Auto => formatter.write_str("\"auto\""),
+            Self::Always => formatter.write_str("\"always\""),
+            Self::Never => formatter.write_str("\"never\""),
         }
     }
 }
@@ -113,7 +142,7 @@ impl TryFrom<Value> for u64 {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Number(number) => Ok(number),
-            Value::Switch(_) | Value::Auto => Err("a number"),
+            _ => Err("a number"),
         }
     }
 }
@@ -124,7 +153,30 @@ impl TryFrom<Value> for bool {
     fn try_from(value: Value) -> Result<Self, Self::Error> {
         match value {
             Value::Switch(switch) => Ok(switch),
-            Value::Number(_) | Value::Auto => Err("true or false"),
+            _ => Err("true or false"),
+        }
+    }
+}
+
+impl From<LocalSnapshots> for Value {
+    fn from(mode: LocalSnapshots) -> Self {
+        match mode {
+            LocalSnapshots::Auto => Self::Auto,
+            LocalSnapshots::Always => Self::Always,
+            LocalSnapshots::Never => Self::Never,
+        }
+    }
+}
+
+impl TryFrom<Value> for LocalSnapshots {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<Self, Self::Error> {
+        match value {
+            Value::Auto => Ok(Self::Auto),
+            Value::Always => Ok(Self::Always),
+            Value::Never => Ok(Self::Never),
+            Value::Number(_) | Value::Switch(_) => Err(r#""auto", "always" or "never""#),
         }
     }
 }
@@ -162,6 +214,7 @@ settings! {
     usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field as u64;
     u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field.into();
     bool, switch: bool => switch, field => field;
+    LocalSnapshots, mode: LocalSnapshots => mode, field => field;
     Duration, milliseconds: u64 => Self::from_millis(milliseconds),
         field => u64::try_from(field.as_millis()).unwrap_or(u64::MAX);
     Option<u64>, number: u64 => (number > 0).then_some(number), field => field.unwrap_or(0);

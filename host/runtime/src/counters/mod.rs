@@ -40,6 +40,7 @@ pub(crate) struct Metrics {
     pub(crate) snapshot_bytes: Counter,
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_restored: Counter,
+    pub(crate) state_syncs: Counter,
     /// Refusals that could not be written down.
     pub(crate) refusals_lost: Counter,
 }
@@ -62,6 +63,7 @@ impl Metrics {
             snapshot_bytes: Counter::default(),
             snapshots_failed: Counter::default(),
             snapshots_restored: Counter::default(),
+            state_syncs: Counter::default(),
             refusals_lost: Counter::default(),
         }
     }

@@ -77,7 +77,9 @@ impl<T> Awaited<T> {
         if !locked.sleeps || locked.is_driven {
             return;
         }
-        let Some(drive) = self.drive.get().filter(|_| takes_short_turns()) else { return self.wake(locked) };
+        let Some(drive) = self.drive.get().filter(|_| takes_short_turns()) else {
+            return self.wake(locked);
+        };
         locked.is_driven = true;
         for _ in 0..LOOKS_MAX {
             drop(locked);

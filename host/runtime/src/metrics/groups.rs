@@ -55,7 +55,11 @@ impl NodeMetrics {
         // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
         let catalog = self.cluster.catalog_state();
         let replicas = self.registry.all_that(|replica| !catalog.is_detached(replica.shared.group));
-        let survey = survey.map(|(work, lags)| (*work, reported_lags(&catalog, lags)));
+        let survey = survey.map(|survey| Survey {
+            lags: reported_lags(&catalog, &survey.lags),
+            busy: survey.busy.clone(),
+            ..*survey
+        });
         let survey = survey.as_ref();
         let mut counts = Counts::of(&replicas, &self.cluster.reachable());
         for witness in
@@ -92,7 +96,7 @@ impl NodeMetrics {
     /// The series of single groups, the catalog aside.
     fn one_by_one(&self, replicas: &[Arc<LocalReplica>], survey: Option<&Survey>) -> Vec<Family> {
         let lags: BTreeMap<GroupId, ReplicaLag> =
-            survey.iter().flat_map(|(_, lags)| lags).map(|lag| (lag.group, *lag)).collect();
+            survey.iter().flat_map(|survey| &survey.lags).map(|lag| (lag.group, *lag)).collect();
         let groups =
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
         let shown: Vec<_> = groups.clone().take(self.config.current().metrics_groups_max).collect();
@@ -151,7 +155,7 @@ pub(super) fn labels(name: &GroupName) -> Labels {
 }
 
 /// What only the shard knows.
-fn shard((work, lags): &Survey, without_majority: u64) -> Vec<Family> {
+fn shard(Survey { work, lags, .. }: &Survey, without_majority: u64) -> Vec<Family> {
     let most = |lag: fn(&ReplicaLag) -> u64| lags.iter().map(lag).max().unwrap_or_default();
     let without_leader: u64 = lags.iter().map(|lag| u64::from(!lag.has_leader)).sum();
     vec![

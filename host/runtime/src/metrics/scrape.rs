@@ -86,6 +86,12 @@ impl NodeMetrics {
         let mut families = calls::families(&self.metrics.calls);
         families.extend(self.requests());
         families.extend(self.replicas(survey));
+        let busy = survey.into_iter().flat_map(|survey| &survey.busy).enumerate();
+        families.push(Family::counters(
+            "quorate_shard_busy_seconds_total",
+            "Time that each shard has spent running Raft. A rate near 1 means that its consensus thread is saturated.",
+            busy.map(|(shard, busy)| (label("shard", shard.to_string()), busy.as_secs_f64())),
+        ));
         families.extend(self.system());
         families
     }
@@ -169,6 +175,11 @@ impl NodeMetrics {
                 "quorate_snapshots_restored_total",
                 "Snapshots received from another node and restored.",
                 metrics.snapshots_restored.get(),
+            ),
+            Family::counter(
+                "quorate_state_syncs_total",
+                "Syncs of a store that allowed log compaction without a local snapshot.",
+                metrics.state_syncs.get(),
             ),
             Family::counter(
                 "quorate_audit_lost_total",

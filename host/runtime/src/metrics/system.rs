@@ -73,6 +73,11 @@ impl NodeMetrics {
                 started.as_secs_f64(),
             ),
             Family::gauge(
+                "quorate_state_damaged",
+                "1 if the node has found corruption in its state database, otherwise 0.",
+                u64::from(self.views.folder.is_state_damaged()),
+            ),
+            Family::gauge(
                 "quorate_upgrade_unfinalized",
                 "1 if the node runs a newer release and the cluster's upgrade to it is not finalized, \
                  otherwise 0.",

@@ -95,37 +95,15 @@ impl<W: Worker> Mailbox<W> {
         self.wake_locked(waiting);
     }
 
-    /// Adds work at the end unless so much waits already; gives it back then.
+    /// Adds work at the end unless so much waits already; gives it back then. The caller must [wake](Self::wake) the
+    /// mailbox afterwards.
     pub(crate) fn try_push(self: &Arc<Self>, work: W::Work, waiting_max: usize) -> Result<(), W::Work> {
         let mut waiting = lock(&self.waiting);
         if waiting.count >= waiting_max {
             return Err(work);
         }
         waiting.push(work);
-        self.wake_locked(waiting);
         Ok(())
-    }
-
-    /// Adds work at the end, which lies there until more is pushed or the mailbox is [woken](Self::wake). Whether it is
-    /// the first that lies there.
-    pub(crate) fn push_without_waking(&self, work: W::Work) -> bool {
-        let mut waiting = lock(&self.waiting);
-        waiting.push(work);
-        !waiting.scheduled && waiting.queue.len() == 1
-    }
-
-    /// Does work on the thread that calls if nothing else waits and the worker says that it is done in a moment; or else
-    /// adds it at the end.
-    pub(crate) fn work_here_or_push(self: &Arc<Self>, work: W::Work, is_brief: impl FnOnce(&W) -> bool) {
-        let waiting = lock(&self.waiting);
-        let is_idle = !waiting.scheduled && waiting.queue.is_empty();
-        // While the queue is locked, so that what is pushed later is done later.
-        let worker = if is_idle { self.worker.try_lock().ok() } else { None };
-        drop(waiting);
-        match worker.filter(|worker| is_brief(worker)) {
-            Some(mut worker) => drop(attempt(&mut *worker, |worker| worker.work(work))),
-            None => self.push(work),
-        }
     }
 
     /// Has what lies there done.

@@ -66,45 +66,6 @@ fn the_thread_that_worked_last_is_woken_first() {
 }
 
 #[test]
-fn work_that_wakes_nobody_lies_until_more_comes_or_the_mailbox_is_woken() {
-    let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
-    let (seen, order) = mpsc::channel();
-    let [left, followed, woken] = [(); 3].map(|()| pool.mailbox("acme", Collector { seen: seen.clone() }));
-    assert_eq!([1, 2].map(|work| left.push_without_waking(work)), [true, false]);
-    assert!(followed.push_without_waking(3) && woken.push_without_waking(5));
-    followed.push(4);
-    woken.wake();
-    pool.stop();
-    let mut seen: Vec<_> = order.try_iter().map(|number| number.expect("no panic")).collect();
-    seen.sort_unstable();
-    assert_eq!(seen, [3, 4, 5]);
-}
-
-#[test]
-fn brief_work_is_done_by_whoever_brings_it_but_overtakes_nothing() {
-    struct Telling(mpsc::Sender<(u32, thread::ThreadId)>);
-    impl Worker for Telling {
-        type Work = u32;
-        fn work(&mut self, work: u32) {
-            self.0.send((work, thread::current().id())).expect("the test listens");
-        }
-        fn panicked(&mut self, _: String) {}
-    }
-    let done_here = |lies_there: &[u32], is_brief: bool| {
-        let pool = Pool::start("test", 1, Priority::Usual).expect("threads");
-        let (sender, done) = mpsc::channel();
-        let mailbox = pool.mailbox("a", Telling(sender));
-        lies_there.iter().for_each(|work| assert!(mailbox.push_without_waking(*work)));
-        mailbox.work_here_or_push(2, |_| is_brief);
-        pool.stop();
-        done.try_iter().map(|(work, thread)| (work, thread == thread::current().id())).collect::<Vec<_>>()
-    };
-    assert_eq!(done_here(&[], true), [(2, true)]);
-    assert_eq!(done_here(&[], false), [(2, false)]);
-    assert_eq!(done_here(&[1], true), [(1, false), (2, false)]);
-}
-
-#[test]
 fn work_takes_as_much_room_as_it_counts_for_until_it_is_done() {
     struct Counted;
     impl Worker for Counted {

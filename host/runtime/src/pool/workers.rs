@@ -2,15 +2,11 @@
 
 use super::Pools;
 use crate::{NodeConfig, thread_priority::Priority};
-use std::{collections::BTreeMap, io, sync::Arc};
-use tokio::sync::Semaphore;
+use std::{collections::BTreeMap, io};
 
 /// Snapshots of one tenant that are written at a time. Most of that is waiting for the disk, for which the log of
 /// others waits then, too.
 const SNAPSHOTS_WRITTEN_MAX: usize = 1;
-
-/// Replicas of a node that hold the instance of their next entry. It is for a caller that has the node to itself.
-const SPARES_MAX: usize = 1;
 
 /// The pools that do the work of all replicas of a node.
 pub(crate) struct Workers {
@@ -20,11 +16,9 @@ pub(crate) struct Workers {
     pub(crate) observe: Pools,
     /// Writes snapshots.
     pub(crate) write: Pools,
-    /// Permits a replica to hold the instance of its next entry.
-    pub(crate) spares: Arc<Semaphore>,
 }
 
-crate::thread_safety::threads_share!(Workers { apply, observe, write, spares });
+crate::thread_safety::threads_share!(Workers { apply, observe, write });
 
 impl Workers {
     /// Starts their threads.
@@ -33,7 +27,6 @@ impl Workers {
             apply: Pools::start("apply", config.apply_threads, Priority::Usual)?,
             observe: Pools::start("observe", config.observer_threads, Priority::Usual)?,
             write: Pools::start("write", SNAPSHOTS_WRITTEN_MAX, Priority::Lower)?,
-            spares: Arc::new(Semaphore::new(SPARES_MAX)),
         })
     }
 

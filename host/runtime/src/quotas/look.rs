@@ -1,11 +1,7 @@
 //! The look at all tenants that a node takes every second.
 
 use super::{TELL_TIMEOUT, TenantQuotas, connections_key, rates_max};
-use crate::{
-    Deadline, clock,
-    inbox::ShardInbox,
-    replicas::{Caller, LocalReplica},
-};
+use crate::{Deadline, clock, inbox::ShardInbox, replicas::LocalReplica};
 use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
 use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
@@ -16,7 +12,6 @@ use quorate_types::{
     GroupName, MachineKind, PerNode, StoredBytes, TenantName, TenantUse, TenantUses, shares::WEIGHT_DEFAULT,
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 /// How often it is taken.
@@ -65,7 +60,7 @@ impl TenantQuotas {
         self.workers.set_weights(&weights);
         self.watches.set_weights(weights.clone());
         self.uploads.set_weights(weights.clone());
-        self.inbox.set_weights(weights);
+        self.inbox.set_weights(&weights);
         limit(&state, &known.parts, now, &meters);
         for group in fill(&state, known, now, &leading, &self.inbox) {
             // A failure is retried at the next look.
@@ -164,7 +159,7 @@ fn stored(replica: &LocalReplica) -> StoredBytes {
     // Snapshots include retained events and keys, but those can change by far more than the size of the commands.
     let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
-        measured: progress.snapshot.as_ref().map_or(0, |snapshot| snapshot.bytes).max(retained),
+        measured: progress.state_bytes.unwrap_or(0).max(retained),
         since: progress.bytes_since.saturating_add(progress.retained_change),
     }
 }
@@ -230,9 +225,7 @@ fn fill(
             }
             let StoredBytes { measured, since } = stored(group);
             if step.measures && since > 0 && known.measuring.is_due(now, group.shared.group, measured) {
-                // Nobody waits for it.
-                let (nobody, _) = oneshot::channel();
-                group.apply(ApplyInput::SnapshotAsked(Caller::Snapshot(nobody)));
+                group.apply(ApplyInput::MeasurementDue);
             }
         }
     }

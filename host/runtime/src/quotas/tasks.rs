@@ -2,7 +2,7 @@
 
 use crate::thread_priority::{Priority, lower_own_priority};
 use quorate_tls::ConnectionInfo;
-use quorate_transport::{Background, InlineTask};
+use quorate_transport::Background;
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 use tokio::runtime::Handle;
 
@@ -14,7 +14,7 @@ pub(super) fn lowest() -> Background {
 }
 
 /// Starts tasks for a connection. While that [gives way](ConnectionInfo::gives_way) they run on a thread of the lowest
-/// priority, where nobody else waits for them. Otherwise they are [inline tasks](InlineTask).
+/// priority, where nobody else waits for them.
 #[derive(Clone)]
 pub struct ConnectionTasks {
     usual: Handle,
@@ -60,7 +60,7 @@ impl ConnectionTasks {
         };
         match lowest {
             Some(lowest) => lowest.spawn(task),
-            None => usual.spawn(InlineTask::new(usual.clone(), task)),
+            None => usual.spawn(task),
         };
     }
 }

@@ -14,8 +14,6 @@ pub(crate) enum ApplyWork {
     Input(ApplyInput<Caller>),
     /// A plugin that the replica may wait for is compiled. Held until the replica has been told.
     PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
-    /// The state has gathered its commits for long enough.
-    EndGathering,
     /// The replica goes: everything that it holds is let go, and then this is told.
     Close(oneshot::Sender<()>),
 }
@@ -30,13 +28,4 @@ impl From<ApplyInput<Caller>> for ApplyWork {
 pub(crate) trait ApplyQueue: Send + Sync {
     /// Queues work and schedules the worker.
     fn send(self: Arc<Self>, work: ApplyWork);
-
-    /// Like [`send`](Self::send), but runs the read on the calling thread if that cannot block.
-    fn send_read(self: Arc<Self>, read: ApplyWork);
-
-    /// Queues work without scheduling the worker. Returns true if it is the first deferred item.
-    fn defer(&self, work: ApplyWork) -> bool;
-
-    /// Schedules the worker if it has deferred work.
-    fn flush(self: Arc<Self>);
 }

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 
 /// Somebody who waits.
 pub(crate) enum Caller {
-    /// For the state to be new enough, and perhaps for a query.
-    Read(ReadTicket),
+    /// For the state to be new enough, and perhaps for queries.
+    Read(Vec<ReadTicket>),
     /// For a snapshot to be taken.
     Snapshot(oneshot::Sender<Result<SnapshotTaken, RequestError>>),
     /// For the state of a store machine, to send it.
@@ -25,10 +25,10 @@ impl Caller {
     /// Says why there is no answer. Whoever asked may have gone.
     pub(crate) fn refuse(self, group: GroupId, why: NotServed) {
         match self {
-            Self::Read(ticket) => match why {
+            Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
                 NotServed::Closed => ticket.refuse(Refusal::NotHere),
                 why => ticket.fail(ReadFailure::Error(error(group, why))),
-            },
+            }),
             Self::Snapshot(reply) => {
                 let _ = reply.send(Err(error(group, why)));
             }
@@ -39,8 +39,8 @@ impl Caller {
 
     /// The state is as new as it was waited for.
     pub(crate) fn reached(self) {
-        if let Self::Read(ticket) = self {
-            let _ = ticket.reply.send(Ok(Vec::new()));
+        if let Self::Read(tickets) = self {
+            tickets.into_iter().for_each(|ticket| drop(ticket.reply.send(Ok(Vec::new()))));
         }
     }
 

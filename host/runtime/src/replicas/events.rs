@@ -176,6 +176,7 @@ impl Events {
     }
 
     /// Whether anybody watches them now.
+    #[cfg(test)]
     pub(crate) fn are_watched(&self) -> bool {
         self.watched().as_ref().is_some_and(|watched| watched.channel.receiver_count() > 0)
             || self.stream().as_ref().is_some_and(|changes| !changes.is_closed())

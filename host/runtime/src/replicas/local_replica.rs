@@ -18,7 +18,7 @@ use quorate_node::{
 };
 use quorate_replica::{
     TimerTraps,
-    ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo},
+    ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo, StateSize},
 };
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
 use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, NodeId, ReplicaId};
@@ -39,7 +39,14 @@ pub(crate) struct Progress {
     pub(crate) state_version: u32,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
+    /// The last snapshot that was saved. A store machine may have deleted it since.
     pub(crate) snapshot: Option<SnapshotInfo>,
+    /// The last entry that a snapshot or a sync of the state is known to cover.
+    pub(crate) durable_index: u64,
+    /// Whether the last measurement failed. A successful sync then leaves the alarm raised.
+    pub(crate) is_unreadable: bool,
+    /// The state's size at its last snapshot or measurement.
+    pub(crate) state_bytes: Option<u64>,
     /// The bytes of the commands since.
     pub(crate) bytes_since: u64,
     /// The bytes by which retained events and keys may have grown or shrunk since, and the index of the last change.
@@ -48,6 +55,24 @@ pub(crate) struct Progress {
     /// Why the last snapshot could not be taken, until one is.
     pub(crate) snapshot_failure: Option<SnapshotFailureView>,
     pub(crate) leaders_seen: Vec<TermOfLeader>,
+}
+
+impl Progress {
+    pub(crate) fn note_size(&mut self, size: StateSize) {
+        self.state_bytes = Some(size.bytes);
+        // A change while the state was read must still cause another measurement.
+        self.retained_change = u64::from(self.retained_changed_at > size.index);
+        if std::mem::take(&mut self.is_unreadable) {
+            self.snapshot_failure = None;
+        }
+    }
+
+    pub(crate) fn note_durable(&mut self, index: u64) {
+        self.durable_index = self.durable_index.max(index);
+        if !self.is_unreadable {
+            self.snapshot_failure = None;
+        }
+    }
 }
 
 /// The stores of a replica on this node's disk.
@@ -207,12 +232,6 @@ impl ReplicaShared {
         self.lead().role == Role::Leader
     }
 
-    /// Whether somebody waits for each entry to be applied here: callers for the leader, watchers for any replica, and
-    /// every node for what the catalog says.
-    pub(crate) fn is_waited_for(&self) -> bool {
-        self.leads() || self.group.is_catalog() || self.events.are_watched()
-    }
-
     /// Which replica it is, and where.
     pub(crate) fn place(&self) -> ReplicaPlace {
         ReplicaPlace { group: self.group, replica: self.replica, node: self.node }
@@ -246,11 +265,13 @@ impl LocalReplica {
         self.apply.clone().send(work.into());
     }
 
-    /// Has a read answered once this index is applied. An idle apply worker would only be woken to pass it on, so the
-    /// thread that calls does that, unless it is one that may have to wait for a core.
-    pub(crate) fn read(&self, index: u64, ticket: ReadTicket) {
-        let wants_state = !ticket.requests.is_empty();
-        let read = ApplyInput::Read { index, who: Caller::Read(ticket), wants_state };
-        self.apply.clone().send_read(read.into());
+    /// Has reads answered once this index is applied.
+    pub(crate) fn read(&self, index: u64, mut tickets: Vec<ReadTicket>) {
+        let barriers: Vec<_> = tickets.extract_if(.., |ticket| ticket.requests.is_empty()).collect();
+        for (tickets, wants_state) in [(barriers, false), (tickets, true)] {
+            if !tickets.is_empty() {
+                self.apply(ApplyInput::Read { index, who: Caller::Read(tickets), wants_state });
+            }
+        }
     }
 }

@@ -39,7 +39,7 @@ impl Registry {
 
     /// The number of a group's replica or witness.
     pub(crate) fn number(&self, group: GroupId) -> Option<ReplicaId> {
-        let replica = self.get(group).map(|replica| replica.shared.replica);
+        let replica = self.read().get(&group).map(|replica| replica.shared.replica);
         replica.or_else(|| self.witness(group).map(|witness| witness.replica))
     }
 

@@ -1,5 +1,6 @@
 //! Commands and queries on their way through raft and back.
 
+mod admission;
 mod batches;
 mod consumers;
 mod levels;
@@ -14,7 +15,7 @@ use crate::{
     counters::Metrics,
     inbox::{InboxError, ShardInbox},
     replicas::{Caller, EventReceiver, ReplicaShared},
-    traces::{Traces, current_trace},
+    traces::Traces,
     view::{SnapshotTaken, Submitted},
     waiters::{Waiter, Waiters, answered},
 };
@@ -82,7 +83,7 @@ impl Requests {
     /// When this did not have the command applied, or nobody can tell: [`RequestError::OutcomeUnknown`]. A command
     /// with a ticket or an idempotency key may then be submitted again.
     pub async fn submit(
-        self: &Arc<Self>,
+        &self,
         group: GroupId,
         command: impl Into<Command>,
         deadline: Deadline,
@@ -100,7 +101,7 @@ impl Requests {
     /// # Errors
     /// Those of [`submit`](Self::submit).
     pub async fn open_session(
-        self: &Arc<Self>,
+        &self,
         group: GroupId,
         timeout_ms: u64,
         deadline: Deadline,
@@ -111,16 +112,6 @@ impl Requests {
         let command = open_session(&catalog, group, timeout_ms);
         drop(catalog);
         self.submit(group, command, deadline).await
-    }
-
-    /// Replicates a command, also of the catalog. Hands it on before it first waits.
-    pub(crate) async fn propose(
-        self: &Arc<Self>,
-        group: GroupId,
-        command: Command,
-        deadline: Deadline,
-    ) -> Result<Submitted, RequestError> {
-        Batches::new(self.clone()).in_trace(current_trace()).submit_one(group, command, deadline).await
     }
 
     /// What came of a command of so many bytes, for whoever has submitted it.

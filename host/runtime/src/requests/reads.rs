@@ -81,7 +81,8 @@ impl Requests {
 
     /// Returns once this node has applied everything that was answered anywhere before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        self.read(group, &[], None, Consistency::Linearizable, deadline).await.map(|_| ())
+        // Boxed, because every call's future has room for a barrier, and few calls need one.
+        Box::pin(self.read(group, &[], None, Consistency::Linearizable, deadline)).await.map(|_| ())
     }
 
     async fn read(
@@ -93,7 +94,7 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<Vec<Queried>, RequestError> {
         if group.is_catalog() {
-            self.router.entered(deadline).await?;
+            Box::pin(self.router.entered(deadline)).await?;
         }
         loop {
             let mut attempt = self.attempt(group, requests.to_vec(), caller, consistency)?;
@@ -142,7 +143,7 @@ impl Requests {
             is_confirmed: is_confirmed_too,
         };
         let Some(mode) = mode else {
-            replica.read(0, ticket);
+            replica.read(0, vec![ticket]);
             return Ok(Attempt { answer, is_confirmed, _waiting: None });
         };
         let waiting = self.waiters.wait(Waiter::Read(ticket));

@@ -1,6 +1,5 @@
 //! The thread that writes to the log's disk.
 
-use super::log_turns::LogTurns;
 use crate::{
     counters::Metrics,
     health::{StorageFailure, StorageHealth},
@@ -8,7 +7,7 @@ use crate::{
     replicas::Registry,
     thread_priority::take_short_turns,
 };
-use quorate_node::{LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
+use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome, applying::ApplyInput};
 use quorate_storage::{RaftBatch, RaftStore, StorageError};
 use quorate_types::GroupId;
 use std::{
@@ -19,20 +18,20 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// Pieces of work that are taken in at a time.
+/// The thread stops collecting work for a write once it has this many pieces.
 const WORK_MAX: usize = 1024;
 
 /// Work for this thread, and who is told that a replica is removed.
 pub(crate) type LogWork = quorate_node::LogWork<oneshot::Sender<Result<(), StorageError>>>;
 
-/// Starts the thread. It ends when the sender is dropped and everything is written.
+/// Starts the thread. It ends when all senders are dropped and everything is written.
 pub(crate) fn start(
     store: Arc<RaftStore>,
     inbox: Arc<ShardInbox>,
     health: Arc<StorageHealth>,
     metrics: Arc<Metrics>,
     registry: Arc<Registry>,
-) -> io::Result<(mpsc::Sender<LogWork>, JoinHandle<()>)> {
+) -> io::Result<(mpsc::Sender<Vec<LogWork>>, JoinHandle<()>)> {
     // The queue has no bound of its own: raft bounds what is not yet persisted of each group.
     let (sender, receiver) = mpsc::channel();
     let mut writer = LogThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
@@ -56,15 +55,19 @@ struct LogThread {
 }
 
 impl LogThread {
-    fn run(&mut self, waiting: &mpsc::Receiver<LogWork>) {
+    fn run(&mut self, waiting: &mpsc::Receiver<Vec<LogWork>>) {
         let mut turns = LogTurns::default();
         loop {
             let mut came = Vec::new();
             if turns.is_empty() {
                 let Ok(first) = waiting.recv() else { return };
-                came.push(first);
+                came = first;
             }
-            came.extend(waiting.try_iter().take(WORK_MAX - came.len()));
+            while came.len() < WORK_MAX
+                && let Ok(more) = waiting.try_recv()
+            {
+                came.extend(more);
+            }
             let work = turns.next(came, |group| self.owner(group));
             if !self.health.is_sound() {
                 // Another folder may be the one that holds what this node promised.
@@ -141,8 +144,9 @@ fn refusal(group: GroupId, error: &StorageError) -> RefusedWrite {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inbox::ShardItem;
-    use quorate_consensus::{Configuration, GroupInput, HardState, Input, LogEntry, LogPoint, Persist};
+    use quorate_consensus::{
+        Configuration, GroupInput, HardState, Input, LogEntry, LogPoint, Partition, Persist,
+    };
     use quorate_storage::{DataFolder, NewReplica, NodeIdentity};
     use quorate_types::{NodeId, ReplicaId};
 
@@ -165,18 +169,14 @@ mod tests {
             batch.create(NewReplica::bootstrap(group, ReplicaId(1), Vec::new()));
         }
         store.write(batch).expect("written");
-        let inbox = Arc::new(ShardInbox::new(1));
+        let inbox = Arc::new(ShardInbox::new(Partition::new(1), 1, true));
         let (health, metrics) = (Arc::<StorageHealth>::default(), Arc::new(Metrics::new(true)));
         let (writer, registry) = (LogWriter::default(), Arc::default());
         LogThread { writer, store, inbox: inbox.clone(), health: health.clone(), metrics, registry }
             .write(work);
-        let mut items = Vec::new();
-        inbox.take(&mut items);
-        let inputs = items.into_iter().filter_map(|item| match item {
-            ShardItem::Input(input) => Some(input),
-            _ => None,
-        });
-        (inputs.collect(), health.is_sound())
+        let mut inputs = Vec::new();
+        inbox.queue(0).take(&mut inputs, &mut Vec::new());
+        (inputs, health.is_sound())
     }
 
     #[test]

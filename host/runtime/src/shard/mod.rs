@@ -1,8 +1,7 @@
-//! The thread that drives consensus, and the thread that writes its logs.
+//! The threads that drive consensus, and the thread that writes their logs.
 
 mod commit_time;
-mod deferred_apply;
-mod log_turns;
+mod confirmed_reads;
 pub(crate) mod log_writer;
 mod outbound;
 mod thread;

@@ -1,18 +1,18 @@
 //! The thread that drives consensus, and those that do while it sleeps. They compute and hand on, and wait for nothing.
 
-use super::{Outbound, commit_time::CommitTime, deferred_apply::DeferredApply, log_writer::LogWork};
+use super::{Outbound, commit_time::CommitTime, confirmed_reads::ConfirmedReads, log_writer::LogWork};
 use crate::{
     NodeConfig, clock,
     cluster::log_clocks,
     config,
     counters::Metrics,
     health::StorageHealth,
-    inbox::{Retirement, ShardInbox, ShardItem},
+    inbox::{Retirement, ShardCall, ShardInbox},
     replicas::{Caller, Registry, raft_failed},
     thread_priority::take_short_turns,
     waiters::Waiters,
 };
-use quorate_consensus::{ClockReport, Effect, Input, Refusal, Role, Shard};
+use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, Shard};
 use quorate_node::{
     RoleChange,
     applying::{ApplyInput, Wake},
@@ -22,7 +22,7 @@ use quorate_types::GroupId;
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, PoisonError, atomic::Ordering, mpsc},
+    sync::{Arc, Mutex, PoisonError, mpsc},
     thread::{self, JoinHandle},
     time::Duration,
 };
@@ -34,6 +34,7 @@ const EFFECTS_KEPT: usize = 256;
 /// The shard, and what its thread needs.
 pub(crate) struct ShardThread {
     pub(crate) shard: Shard,
+    pub(crate) index: usize,
     pub(crate) tick: Duration,
     pub(crate) config: watch::Receiver<Arc<NodeConfig>>,
     pub(crate) inbox: Arc<ShardInbox>,
@@ -43,51 +44,50 @@ pub(crate) struct ShardThread {
     pub(crate) leading: Arc<watch::Sender<()>>,
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     pub(crate) registry: Arc<Registry>,
-    pub(crate) log: mpsc::Sender<LogWork>,
+    pub(crate) log: mpsc::Sender<Vec<LogWork>>,
     pub(crate) outbound: Outbound,
 }
 
 /// The shard with what is kept from step to step.
 struct Stepped {
     thread: ShardThread,
-    items: Vec<ShardItem>,
     inputs: Vec<Input>,
     effects: Vec<Effect>,
     commits: CommitTime,
-    deferred: DeferredApply,
     next_tick: Duration,
     /// Until when the shard's own thread sleeps at most.
     wakes_at: Duration,
     /// How long the machine has been suspended in all.
     suspended: Duration,
+    /// The total time of all steps.
+    busy: Duration,
     has_panicked: bool,
 }
 
 impl ShardThread {
     /// Starts the thread. It ends when its inbox is stopped.
     pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
-        let (inbox, tick) = (self.inbox.clone(), self.tick);
+        let (inbox, index, tick) = (self.inbox.clone(), self.index, self.tick);
         let shard = Arc::new(Mutex::new(Stepped {
             thread: self,
-            items: Vec::new(),
             inputs: Vec::new(),
             effects: Vec::new(),
             commits: CommitTime::default(),
-            deferred: DeferredApply::default(),
-            next_tick: clock::now().monotonic + tick,
+            next_tick: clock::monotonic() + tick,
             wakes_at: Duration::ZERO,
             suspended: clock::suspended(),
+            busy: Duration::ZERO,
             has_panicked: false,
         }));
         let driven = Arc::downgrade(&shard);
-        inbox.when_asleep(move || {
+        inbox.queue(index).when_asleep(move || {
             let Some(shard) = driven.upgrade() else { return false };
             // Its thread has woken for a tick.
             let Ok(mut shard) = shard.try_lock() else { return false };
             // Ticks have work for all groups, which may be thousands.
-            let is_taken = clock::now().monotonic < shard.next_tick && shard.go_on();
+            let is_taken = clock::monotonic() < shard.next_tick && shard.go_on();
             if shard.next_step() < shard.wakes_at {
-                shard.thread.inbox.feedback([]);
+                shard.thread.inbox.queue(index).wake_thread();
             }
             is_taken
         });
@@ -96,7 +96,7 @@ impl ShardThread {
             let lock = || shard.lock().unwrap_or_else(PoisonError::into_inner);
             loop {
                 let wakes_at = lock().fall_asleep();
-                inbox.wait(wakes_at.saturating_sub(clock::now().monotonic));
+                inbox.queue(index).wait(wakes_at.saturating_sub(clock::monotonic()));
                 if !lock().go_on() {
                     return;
                 }
@@ -104,9 +104,9 @@ impl ShardThread {
         })
     }
 
-    fn carry_out(&self, effect: Effect, deferred: &mut DeferredApply, now: Duration) {
+    fn carry_out(&self, effect: Effect, writes: &mut Vec<LogWork>, reads: &mut ConfirmedReads) {
         match effect {
-            Effect::Persist(persist) => self.write(LogWork::Persist(persist)),
+            Effect::Persist(persist) => writes.push(LogWork::Persist(persist)),
             Effect::Send(message) => self.outbound.send([message]),
             Effect::SendSnapshot { id, node, message } => {
                 self.outbound.send_snapshot(self.registry.get(id.group), id, node, message);
@@ -117,16 +117,13 @@ impl ShardThread {
                     replica.shared.events.set_stalled(is_stalled);
                 }
             }
-            Effect::Apply { group, entries } => match self.registry.get(group) {
-                Some(replica) => deferred.apply(&replica, ApplyInput::Entries(entries), now),
-                None => self.refuse(ApplyInput::Entries(entries)),
-            },
+            Effect::Apply { group, entries } => self.apply(group, ApplyInput::Entries(entries)),
             Effect::Restore { group, point, .. } => self.apply(group, ApplyInput::Restore(point)),
             Effect::SnapshotUnused { group, point } => {
                 self.apply(group, ApplyInput::SnapshotUnused { index: point.index });
             }
             Effect::CutLog { group, truncated, configuration } => {
-                self.write(LogWork::Cut { group, truncated, configuration });
+                writes.push(LogWork::Cut { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.outbound.fetch(group, first, last, bytes_max);
@@ -136,16 +133,7 @@ impl ShardThread {
             }
             Effect::ReadReady { group, request, index } => {
                 if let Some(ticket) = self.waiters.read(request) {
-                    ticket.is_confirmed.store(true, Ordering::Relaxed);
-                    match self.registry.get(group) {
-                        Some(replica) => {
-                            if let Some(asked) = ticket.asked {
-                                replica.shared.note_confirmed(asked, index);
-                            }
-                            replica.read(index, ticket);
-                        }
-                        None => ticket.refuse(Refusal::NotHere),
-                    }
+                    reads.push(group, index, ticket);
                 }
             }
             Effect::LeaderTransferred { request, leader, .. } => {
@@ -213,7 +201,7 @@ impl ShardThread {
         }
     }
 
-    fn write(&self, work: LogWork) {
+    fn write(&self, work: Vec<LogWork>) {
         // The log writer ends after this thread, or has failed; then nothing is promised any more.
         let _ = self.log.send(work);
     }
@@ -222,7 +210,8 @@ impl ShardThread {
 impl Stepped {
     /// When the shard is to step if nothing comes.
     fn next_step(&self) -> Duration {
-        self.thread.shard.next_admission().map_or(self.next_tick, |admission| admission.min(self.next_tick))
+        let tick = self.thread.shard.idle_until().unwrap_or(self.next_tick);
+        self.thread.shard.next_admission().map_or(tick, |admission| admission.min(tick))
     }
 
     /// Notes until when the shard's own thread sleeps, and gives that.
@@ -247,39 +236,32 @@ impl Stepped {
     }
 
     fn step(&mut self) -> bool {
-        let Self { thread, items, inputs, effects, .. } = self;
-        if !thread.inbox.take(items) {
+        let Self { thread, inputs, effects, .. } = self;
+        let mut calls = Vec::new();
+        if !thread.inbox.queue(thread.index).take(inputs, &mut calls) {
             return false;
         }
         if let Some(config) = config::changed(&mut thread.config) {
             thread.shard.set_log_margin(config.log_margin_entries);
         }
-        let (mut statuses, mut held_logs, mut retired) = (Vec::new(), Vec::new(), Vec::new());
-        for item in items.drain(..) {
-            match item {
-                ShardItem::Input(input) => inputs.push(input),
-                ShardItem::Statuses(reply) => statuses.push(reply),
-                ShardItem::HeldLogs(reply) => held_logs.push(reply),
-                ShardItem::Survey(reply) => {
-                    // The caller may have gone.
-                    let _ = reply.send((thread.shard.work(), thread.shard.lags().collect()));
-                }
-                ShardItem::Retire(retirement) => {
-                    inputs.push(Input::Close { group: retirement.group });
-                    retired.push(retirement);
-                }
-            }
-        }
         let now = clock::now();
         if now.monotonic >= self.next_tick {
             self.next_tick = now.monotonic + thread.tick;
+            // Releases the memory of a burst. Doing so in every step would reallocate constantly under load.
+            inputs.shrink_to(EFFECTS_KEPT);
+            effects.shrink_to(EFFECTS_KEPT);
             let before = std::mem::replace(&mut self.suspended, clock::suspended());
-            if self.suspended > before + thread.tick {
+            if thread.index == Partition::PRIMARY && self.suspended > before + thread.tick {
                 thread.resume(self.suspended - before);
             }
         }
+        let saw_stuck_shard = thread.shard.sees_stuck_shard();
         thread.shard.step(now, inputs, effects);
-        inputs.shrink_to(EFFECTS_KEPT);
+        if thread.shard.sees_stuck_shard() && !saw_stuck_shard {
+            tracing::warn!(
+                "a consensus thread is unresponsive; peers will take over this node's idle groups"
+            );
+        }
         let leads = |group| thread.registry.get(group).is_some_and(|replica| replica.shared.leads());
         if thread.metrics.of_requests
             && let Some(took) = self.commits.watch(effects, now.monotonic, leads)
@@ -288,8 +270,14 @@ impl Stepped {
         }
         // Writes first, since to send takes this thread a while: a leader applies nothing that its own disk lacks.
         let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CutLog { .. });
+        let mut reads = ConfirmedReads::default();
+        let mut writes = Vec::new();
         for write in effects.extract_if(.., is_write) {
-            thread.carry_out(write, &mut self.deferred, now.monotonic);
+            thread.carry_out(write, &mut writes, &mut reads);
+        }
+        // Together, or the log writer would start a sync for the first one alone.
+        if !writes.is_empty() {
+            thread.write(std::mem::take(&mut writes));
         }
         // Messages next, and all at once: other nodes write while this one does, and each lane is woken once.
         let sends = effects.extract_if(.., |effect| matches!(effect, Effect::Send(_)));
@@ -298,22 +286,18 @@ impl Stepped {
             _ => None,
         }));
         for effect in effects.drain(..) {
-            thread.carry_out(effect, &mut self.deferred, now.monotonic);
+            thread.carry_out(effect, &mut writes, &mut reads);
         }
-        self.deferred.wake_due(now.monotonic);
-        // Memory is not held for what thousands of groups had to say at once.
-        effects.shrink_to(EFFECTS_KEPT);
-        items.shrink_to(EFFECTS_KEPT);
-        for Retirement { group, replica, done } in retired {
-            thread.write(LogWork::Remove { group, replica, who: done });
+        reads.serve(&thread.registry);
+        for call in calls {
+            match call {
+                ShardCall::Inspect(inspect) => inspect(&thread.shard, self.busy),
+                ShardCall::Retire(Retirement { group, replica, done }) => {
+                    thread.write(vec![LogWork::Remove { group, replica, who: done }]);
+                }
+            }
         }
-        for reply in statuses {
-            // The caller may have gone.
-            let _ = reply.send(thread.shard.statuses().collect());
-        }
-        for reply in held_logs {
-            let _ = reply.send(thread.shard.held_logs());
-        }
+        self.busy += clock::monotonic().saturating_sub(now.monotonic);
         true
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn fit<E>(
     if config.plugin_instances_fixed {
         return start(config);
     }
-    let threads = (config.apply_threads + config.observer_threads) as u64;
+    let threads = (config.apply_threads + config.observer_threads + config.consensus_threads) as u64;
     let _headroom = Reservation::new(
         HEADROOM_BYTES + config.block_cache_bytes as u64 + threads * HEADROOM_BYTES_PER_THREAD,
     );

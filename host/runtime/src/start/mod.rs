@@ -31,7 +31,7 @@ use disk::open_folder;
 use machine::Machine;
 use open_files::OpenFiles;
 use parts::Parts;
-use quorate_consensus::Shard;
+use quorate_consensus::{Partition, Shard};
 use quorate_machine::{Engine, EngineError};
 use quorate_node::applying::ApplyInput;
 use quorate_storage::StorageError;
@@ -94,7 +94,7 @@ impl From<OpenError> for StartError {
 pub struct RunningNode {
     shared: Shared,
     parts: Parts,
-    shard: JoinHandle<()>,
+    shards: Vec<JoinHandle<()>>,
     log_writer: JoinHandle<()>,
 }
 
@@ -185,7 +185,8 @@ impl RunningNode {
         let engine = address_space::fit(&mut config, |config| start_engine(config, &folder))?;
         resources::log(&config, machine);
         let config = Arc::new(config);
-        let shard = Shard::new(shard_config(&config))
+        let partition = Partition::new(config.consensus_threads);
+        let shards = Shard::for_node(shard_config(&config), partition)
             .map_err(|error| StartError::Config { why: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
@@ -208,7 +209,7 @@ impl RunningNode {
             cluster: Arc::new(cluster(config.clone(), peers.clone(), &identity)),
             peer_server: PeerServer::new(identity, peers_config, Arc::new(inbound.clone())),
             live_config: LiveConfig::new(config.clone()),
-            inbox: Arc::new(ShardInbox::new(config.shard_inbox_max).measuring(config.metrics_of_requests)),
+            inbox: Arc::new(ShardInbox::new(partition, config.shard_inbox_max, config.metrics_of_requests)),
             waiters: Arc::default(),
             attesting,
             leading: Arc::default(),
@@ -231,14 +232,14 @@ impl RunningNode {
             config,
         };
         let parts = shared.parts(loader);
-        let (shard, log_writer) = start_threads(&shared, shard).map_err(StartError::Thread)?;
+        let (shards, log_writer) = start_threads(&shared, shards).map_err(StartError::Thread)?;
         parts.joining.enter_unasked()?;
         inbound.connect(&parts.receiver);
         if let Some(exporter) = exporter {
             shared.tasks.spawn(exporter.run(shared.stopping.clone()));
         }
         shared.tasks.spawn(attest(peers, shared.tasks.clone(), shared.stopping.clone(), noted));
-        Ok(Self { shared, parts, shard, log_writer })
+        Ok(Self { shared, parts, shards, log_writer })
     }
 
     /// The handle for whoever serves the node's API.
@@ -271,7 +272,7 @@ impl RunningNode {
 
     /// Ends the node without a word to its plugins and the other nodes.
     pub(crate) async fn halt(self) {
-        let Self { shared, shard, log_writer, .. } = self;
+        let Self { shared, shards, log_writer, .. } = self;
         shared.stopping.cancel();
         shared.peer_server.shutdown().await;
         shared.cluster.peers.shutdown().await;
@@ -282,8 +283,10 @@ impl RunningNode {
         }
         let workers = shared.workers.clone();
         let drain = tokio::task::spawn_blocking(move || {
-            // In this order: the shard feeds the others.
-            let _ = shard.join();
+            // In this order: the shards feed the others.
+            for shard in shards {
+                let _ = shard.join();
+            }
             let _ = log_writer.join();
             workers.stop();
         });
@@ -312,8 +315,8 @@ impl RunningNode {
     }
 }
 
-/// Starts the thread that drives consensus, and the one that writes its logs.
-fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, JoinHandle<()>)> {
+/// Starts a thread for each shard, and the one that writes their logs.
+fn start_threads(shared: &Shared, shards: Vec<Shard>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
     let Shared { config, folder, cluster, registry, .. } = shared;
     let store = folder.raft();
     let (log, log_writer) = log_writer::start(
@@ -323,8 +326,9 @@ fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, J
         shared.metrics.clone(),
         registry.clone(),
     )?;
-    let thread = ShardThread {
+    let thread = |(index, shard)| ShardThread {
         shard,
+        index,
         tick: config.heartbeat_interval,
         config: shared.live_config.subscribe(),
         inbox: shared.inbox.clone(),
@@ -334,16 +338,18 @@ fn start_threads(shared: &Shared, shard: Shard) -> io::Result<(JoinHandle<()>, J
         leading: shared.leading.clone(),
         clocks: cluster.clocks.clone(),
         registry: registry.clone(),
-        log,
+        log: log.clone(),
         outbound: Outbound {
             inbox: shared.inbox.clone(),
             runtime: shared.runtime.clone(),
             peers: cluster.peers.clone(),
-            store,
+            store: store.clone(),
             transfers: Arc::default(),
         },
     };
-    Ok((thread.start()?, log_writer))
+    let threads: io::Result<Vec<_>> =
+        shards.into_iter().enumerate().map(thread).map(ShardThread::start).collect();
+    Ok((threads.inspect_err(|_| shared.inbox.stop())?, log_writer))
 }
 
 /// The certificates of a node that is told to speak TLS.

@@ -75,6 +75,7 @@ impl Shared {
             live_config: self.live_config.clone(),
             meters: self.meters.clone(),
             handles: Arc::new(ApplyHandles {
+                folder: folder.clone(),
                 inbox: self.inbox.clone(),
                 waiters: self.waiters.clone(),
                 attesting: self.attesting.clone(),

@@ -6,6 +6,10 @@ use crate::NodeConfig;
 const MIB: u64 = 1 << 20;
 /// With fewer threads, one slow command or query would hold up all others of its tenant.
 const THREADS_MIN: u64 = 2;
+/// Consensus takes about a fifth of a node's CPU time under writes to many groups.
+const CORES_PER_CONSENSUS_THREAD: u64 = 4;
+/// Beyond this, other stages limit the node, and more threads only make batches smaller.
+const CONSENSUS_THREADS_MAX: u64 = 8;
 /// The block cache gets this part of the memory, and plugins that part. The rest is for write buffers, Raft
 /// logs and the compiler.
 const BLOCK_CACHE_DIVISOR: u64 = 8;
@@ -19,6 +23,9 @@ const COMPILED_BYTES_MAX: u64 = 16 * 1024 * MIB;
 pub(super) fn resolve(config: &mut NodeConfig, machine: Machine) {
     for key in NodeConfig::KEYS {
         let value = match key.name {
+            "consensus_threads" if config.consensus_threads == 0 || config.auto.contains(key.name) => {
+                Some(machine.cores.div_ceil(CORES_PER_CONSENSUS_THREAD).min(CONSENSUS_THREADS_MAX))
+            }
             name if !config.auto.contains(name) => None,
             "apply_threads" | "observer_threads" => Some(machine.cores.max(THREADS_MIN)),
             "block_cache_bytes" => machine.memory_bytes.map(|bytes| bytes / BLOCK_CACHE_DIVISOR),
@@ -42,6 +49,7 @@ pub(super) fn log(config: &NodeConfig, machine: Machine) {
         memory_bytes = machine.memory_bytes,
         apply_threads = config.apply_threads,
         observer_threads = config.observer_threads,
+        consensus_threads = config.consensus_threads,
         block_cache_bytes = config.block_cache_bytes,
         compiled_bytes_max = config.compiled_bytes_max,
         plugin_memory_bytes_max = config.plugin_memory_bytes_max.unwrap_or_default(),
@@ -78,6 +86,16 @@ mod tests {
         assert_eq!(sizes(true, 8, Some(4096), Some(40_000)), [8, 8, 512, 2048, 2000]);
         assert_eq!(sizes(true, 1, Some(32), Some(100)), [2, 2, 8, 64, 256]);
         assert_eq!(sizes(true, 512, Some(1 << 24), Some(1 << 30)), [256, 256, 1 << 20, 1 << 20, 16_384]);
+    }
+
+    #[test]
+    fn consensus_threads_follow_the_cores_unless_set() {
+        for (set, cores, expected) in [(0, 1, 1), (0, 2, 1), (0, 6, 2), (0, 16, 4), (0, 512, 8), (3, 16, 3)] {
+            let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
+            config.consensus_threads = set;
+            resolve(&mut config, Machine { cores, memory_bytes: None, disk_bytes: None });
+            assert_eq!(config.consensus_threads, expected, "{cores} cores");
+        }
     }
 
     #[test]

@@ -62,15 +62,22 @@ pub(super) fn peer_identity(config: &NodeConfig, folder: &DataFolder) -> PeerIde
 }
 
 pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certificates>>) -> PeersConfig {
+    let defaults = PeersConfig::default();
+    let append_lanes = defaults.append_lanes.max(config.consensus_threads);
+    let message_bytes_max = command_bytes_max() + MESSAGE_FRAME_BYTES;
     PeersConfig {
         plugin_bytes_max: config.plugin_bytes_max,
-        message_bytes_max: command_bytes_max() + MESSAGE_FRAME_BYTES,
+        message_bytes_max,
         snapshot_bytes_per_second_max: config.snapshot_bytes_per_second_max,
         snapshot_total_bytes_per_second_max: config.snapshot_total_bytes_per_second_max,
         snapshot_sends_max: config.snapshot_sends_max,
         snapshot_receives_max: config.snapshot_receives_max,
         certificates,
-        ..PeersConfig::default()
+        append_lanes,
+        // More lanes share the same memory, as long as each has room for the largest message.
+        lane_bytes_max: (defaults.lane_bytes_max * defaults.append_lanes / append_lanes)
+            .max(message_bytes_max),
+        ..defaults
     }
 }
 

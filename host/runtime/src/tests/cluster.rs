@@ -106,6 +106,7 @@ impl Cluster {
         let node = founders_id(number);
         let mut config =
             NodeConfig::new("test", node, self.seats[number - 1].folder.path().join("data"), founders);
+        config.consensus_threads = 4;
         config.election_timeout = Duration::from_millis(400);
         config.heartbeat_interval = Duration::from_millis(50);
         // All nodes of all tests share the address space of one process.

@@ -182,21 +182,3 @@ async fn an_entry_that_finds_every_place_taken_is_applied_when_one_is_free() {
     assert_eq!(replica.state, ReplicaState::Running);
     cluster.stop_all().await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_group_of_a_lone_caller_holds_its_next_instance_only_while_commands_come() {
-    let mut cluster = Cluster::start_with(1, |config| config.hibernate_after = None).await;
-    let first = cluster.group("acme/shelf", shelf()).await.id;
-    let second = create("acme/second", &reference("acme/shelf@1"));
-    let second = cluster.node(1).groups.create(second, soon()).await.expect("the group is created").id;
-    for group in [first, second] {
-        until("an instance outlives an answer", || async {
-            cluster.submit(group, "a").await;
-            cluster.submit(group, "a").await;
-            (cluster.instances(1) == 1).then_some(())
-        })
-        .await;
-        all_sleep(&cluster).await;
-    }
-    cluster.stop_all().await;
-}

@@ -52,27 +52,6 @@ async fn a_follower_applies_what_nobody_asks_it_for() {
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_leader_the_catalog_and_a_follower_that_is_watched_are_waited_for() {
-    let mut cluster = Cluster::start(3).await;
-    let group = cluster.group("acme/counter", counter()).await.id;
-    cluster.converge(group).await;
-    let shared = |number, group| cluster.registry(number).get(group).expect("it has one").shared.clone();
-    until("one leads and is waited for, and the others are not", || async {
-        let replicas = cluster.running().into_iter().map(|number| shared(number, group));
-        let mut found: Vec<_> = replicas.map(|shared| (shared.leads(), shared.is_waited_for())).collect();
-        found.sort_unstable();
-        (found == [(false, false), (false, false), (true, true)]).then_some(())
-    })
-    .await;
-    for number in cluster.running() {
-        assert!(shared(number, GroupId::CATALOG).is_waited_for());
-        let _watcher = cluster.node(number).requests.watch(group).expect("it works");
-        assert!(shared(number, group).is_waited_for());
-    }
-    cluster.stop_all().await;
-}
-
 /// Who leads a group, as a node says that is given a command: itself, if it takes that. None while there is nobody.
 async fn leader_by(cluster: &Cluster, number: usize, group: GroupId) -> Option<NodeId> {
     let node = cluster.node(number);

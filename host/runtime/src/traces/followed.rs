@@ -12,13 +12,13 @@ use std::{
 };
 
 #[derive(Default)]
-pub(super) struct Requests {
+pub(super) struct FollowedRequests {
     contexts: Mutex<BTreeMap<RequestId, TraceContext>>,
     /// As many as there are above, for those who need not lock it if there is none.
     count: AtomicUsize,
 }
 
-impl Requests {
+impl FollowedRequests {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RequestId, TraceContext>> {
         self.contexts.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -15,7 +15,7 @@ pub(crate) use export::Exporter;
 pub(crate) use followed::Followed;
 
 use export::Outgoing;
-use followed::Requests;
+use followed::FollowedRequests;
 use quorate_consensus::RequestId;
 use quorate_proto::traces::SpanKind;
 use quorate_types::TraceContext;
@@ -43,12 +43,16 @@ pub struct Traces {
     outgoing: Option<Outgoing>,
     /// Which requests that belong to no trace begin one.
     share: Share,
-    followed: Requests,
+    followed: FollowedRequests,
 }
 
 impl Traces {
     pub(crate) fn new(outgoing: Option<Outgoing>, begun_per_million: u32) -> Self {
-        Self { outgoing, share: Share::of_a_million(begun_per_million), followed: Requests::default() }
+        Self {
+            outgoing,
+            share: Share::of_a_million(begun_per_million),
+            followed: FollowedRequests::default(),
+        }
     }
 
     /// Begins what a client asks for; `parent` is the place that it asks from. None if it belongs to no

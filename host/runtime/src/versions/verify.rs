@@ -140,12 +140,14 @@ impl Versions {
     ) -> Result<ShadowRun, String> {
         let shared = &replica.shared;
         let base = shared.snapshots.latest();
-        if let Some(base) = base.as_ref().filter(|base| base.bytes > SHADOW_SNAPSHOT_BYTES_MAX) {
+        let state_bytes = base.as_ref().map(|base| base.bytes).or(shared.progress().state_bytes);
+        if let Some(bytes) = state_bytes.filter(|bytes| *bytes > SHADOW_SNAPSHOT_BYTES_MAX) {
             return Err(format!(
-                "the group's latest snapshot is {} bytes, but at most {SHADOW_SNAPSHOT_BYTES_MAX} can be \
-                 copied into memory",
-                base.bytes
+                "the group's state is {bytes} bytes, but at most {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"
             ));
+        }
+        if base.is_none() && shared.progress().durable_index > 0 {
+            return Err("the group's leader keeps no local snapshot to replay from".to_owned());
         }
         let (last, activation) = {
             let progress = shared.progress();

@@ -1,4 +1,4 @@
-//! How much memory the C library's allocator keeps for itself.
+//! How much memory the C library's allocator keeps for itself. RocksDB uses it, while Rust code uses mimalloc.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use std::{env, ffi::OsString};

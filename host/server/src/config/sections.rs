@@ -47,13 +47,13 @@ impl Source<'_> {
         let written = match value.get_ref() {
             toml::Value::Integer(number) => u64::try_from(*number).ok().map(Value::Number),
             toml::Value::Boolean(switch) => Some(Value::Switch(*switch)),
-            toml::Value::String(word) if word == "auto" => Some(Value::Auto),
+            toml::Value::String(word) => Value::of_word(word),
             _ => None,
         };
         let written = written.ok_or_else(|| {
-            let auto = if known.accepts_auto { ", or be \"auto\"" } else { "" };
+            let others = known.alternatives().map(|others| format!(", or be {others}")).unwrap_or_default();
             let why =
-                format!("{key} is {value}, but must be written as in `{key} = {}`{auto}", known.default);
+                format!("{key} is {value}, but must be written as in `{key} = {}`{others}", known.default);
             self.refuse(value, why)
         })?;
         known.set(node, written).map_err(|why| self.refuse(value, why))

@@ -241,6 +241,12 @@ impl DataFolder {
         self.states.group(group, replica)
     }
 
+    /// Whether corruption was found in the state database, which the next start will therefore discard.
+    #[must_use]
+    pub fn is_state_damaged(&self) -> bool {
+        self.states.is_damaged()
+    }
+
     /// The snapshots of this group. Leftovers of a crash are removed when it is opened; while somebody holds
     /// it, the same one is given.
     ///

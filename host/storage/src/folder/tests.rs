@@ -150,9 +150,12 @@ fn the_folder_of_another_cluster_is_refused() {
 fn the_folder_of_a_later_format_is_refused_whatever_else_it_says() {
     let disk = Disk::new();
     drop(disk.open());
-    fs::write(identity_file(&disk), "quorate data folder\nformat = 9\nzone = moon\n").unwrap();
+    fs::write(identity_file(&disk), "quorate data folder\nformat = 99\nzone = moon\n").unwrap();
     let error = disk.try_open().unwrap_err();
-    assert!(matches!(error, StorageError::OtherFormat { found: 9, supported: FOLDER_FORMAT, .. }), "{error}");
+    assert!(
+        matches!(error, StorageError::OtherFormat { found: 99, supported: FOLDER_FORMAT, .. }),
+        "{error}"
+    );
 }
 
 #[test]

@@ -102,6 +102,21 @@ impl GroupFolder {
         self.remove(&mut snapshots, &finished.dir.path(&self.path))
     }
 
+    pub(super) fn remove_through(&self, index: u64) -> Result<(), StorageError> {
+        let mut snapshots = self.lock();
+        let redundant = snapshots.extract(|at, _| at <= index);
+        let mut folders: Vec<_> = redundant.iter().map(|finished| finished.dir.path(&self.path)).collect();
+        folders.append(&mut snapshots.damaged);
+        let retired: Vec<_> = folders.iter().map(|folder| self.retire(&mut snapshots, folder)).collect();
+        // Deleting gigabytes is slow, and the apply thread needs the lock.
+        drop(snapshots);
+        if !retired.is_empty() {
+            // Otherwise a power failure could undo a rename and keep some deletions, which looks like damage.
+            sync_folder(&self.path)?;
+        }
+        retired.into_iter().try_for_each(|folder| remove_folder(&folder?))
+    }
+
     pub(super) fn remove_foreign(
         &self,
         belongs: impl Fn(&SnapshotInfo) -> bool,
@@ -273,11 +288,15 @@ impl GroupFolder {
         Ok(names(&self.path)?.iter().filter(|name| outdated(name)).map(|name| self.path.join(name)).collect())
     }
 
-    /// Removes a folder. It is renamed first: half of one must not pass for a whole one after a crash.
     pub(super) fn remove(&self, snapshots: &mut SnapshotIndex, folder: &Path) -> Result<(), StorageError> {
+        remove_folder(&self.retire(snapshots, folder)?)
+    }
+
+    /// Renames a folder before its deletion, so that a crash cannot leave a partial snapshot under a valid name.
+    fn retire(&self, snapshots: &mut SnapshotIndex, folder: &Path) -> Result<PathBuf, StorageError> {
         let removed = SnapshotDir::Removed { number: snapshots.next_number() }.path(&self.path);
         fs::rename(folder, &removed).map_err(StorageError::io("remove the snapshot", folder))?;
-        remove_folder(&removed)
+        Ok(removed)
     }
 }
 

@@ -9,7 +9,7 @@ pub(super) struct SnapshotIndex {
     /// Whole snapshots, by the index of their last entry.
     pub(super) finished: BTreeMap<u64, Finished>,
     /// Folders of finished snapshots whose manifest or size is wrong. They stay for whoever looks into it,
-    /// until the next snapshot is installed.
+    /// until the next snapshot is installed or the state is synced.
     pub(super) damaged: Vec<PathBuf>,
     /// The highest number that any folder's name has or had.
     pub(super) number: u64,

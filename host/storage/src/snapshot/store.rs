@@ -178,6 +178,10 @@ impl Snapshots for SnapshotStore {
         }
     }
 
+    fn discard_through(&self, index: u64) -> Result<(), HostFault> {
+        Ok(self.folder.remove_through(index)?)
+    }
+
     fn discard(&self, index: u64) -> Result<(), HostFault> {
         Ok(self.remove(index)?)
     }

@@ -1,4 +1,11 @@
-use super::{group::GroupState, handle::Handle, incarnation::Incarnation, keys, value_cache::ValueCache};
+use super::{
+    group::GroupState,
+    handle::Handle,
+    incarnation::Incarnation,
+    keys,
+    sync::{SharedSync, SyncMethod},
+    value_cache::ValueCache,
+};
 use crate::{
     StorageError,
     damage::read_failed,
@@ -9,16 +16,22 @@ use crate::{
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{
     Cache, DB, ErrorKind, IngestExternalFileOptions, IteratorMode, Options, ReadOptions, WriteBatch,
+    WriteOptions,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
 };
 
 /// Noted in the database's folder when damage is met while it is open.
 const DAMAGED: &str = "DAMAGED";
+/// The value cache of a node, in addition to the block cache.
+const VALUE_CACHE_BYTES_MAX: usize = 16 << 20;
 /// Table files held open of a database that is only looked into.
 const LOOKED_INTO_FILES_MAX: i32 = 64;
 /// The end of the name of a database that was set aside.
@@ -28,7 +41,7 @@ const LOADING: &str = "loading";
 
 /// Moves a damaged database out of the way, in place of the one that was moved before.
 ///
-/// All that a state holds is in the snapshots and the log as well: logs are only cut behind snapshots.
+/// A replica with local snapshots rebuilds its state from them and its log. Any other fails to open, and is replaced.
 fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     let aside = path.with_extension(ASIDE);
     if path.exists() {
@@ -50,13 +63,31 @@ pub(crate) struct OpenDatabase {
     /// How table files are written that the database is to take in.
     pub(super) table_options: Options,
     pub(super) values: ValueCache,
+    memtable_bytes: AtomicUsize,
+    syncs: SharedSync,
+    flushes: SharedSync,
+    /// The groups whose commits bypass the WAL. A group stays here even if its replica is reopened: after a crash, a
+    /// logged commit would be recovered without the unlogged ones before it.
+    unlogged: Mutex<BTreeSet<GroupId>>,
+    is_damaged: AtomicBool,
     _lock: Arc<FolderLock>,
 }
 
 impl OpenDatabase {
     fn new(db: DB, path: &Path, cache: &Cache, lock: Arc<FolderLock>) -> Self {
         let table_options = database::family_options(Content::Store, cache);
-        Self { db, path: path.to_owned(), table_options, values: ValueCache::default(), _lock: lock }
+        Self {
+            db,
+            path: path.to_owned(),
+            table_options,
+            values: ValueCache::new(VALUE_CACHE_BYTES_MAX),
+            memtable_bytes: AtomicUsize::new(database::STATE_BUFFER_BYTES),
+            syncs: SharedSync::default(),
+            flushes: SharedSync::default(),
+            unlogged: Mutex::default(),
+            is_damaged: AtomicBool::new(false),
+            _lock: lock,
+        }
     }
 
     /// A new database, to look into tables that are taken into it. It is of no use to anybody else.
@@ -80,9 +111,44 @@ impl OpenDatabase {
         self.db.write(writes).map_err(|error| self.failed("be written", error))
     }
 
-    /// Makes everything written so far survive a power failure.
+    fn unlogged(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
+        self.unlogged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets the group's later commits bypass the WAL. After a crash, they are applied again from the Raft log.
+    pub(super) fn bypass_wal(&self, group: GroupId) {
+        self.unlogged().insert(group);
+    }
+
+    /// Writes a commit of this group.
+    pub(super) fn commit(&self, group: GroupId, writes: WriteBatch) -> Result<(), StorageError> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(self.unlogged().contains(&group));
+        self.db.write_opt(writes, &options).map_err(|error| self.failed("be written", error))
+    }
+
+    /// Makes the group's commits so far survive a power failure.
+    pub(super) fn sync_commits(&self, group: GroupId) -> Result<(), StorageError> {
+        // A growing database is synced regularly, and by threads that may block.
+        if let Err(error) = database::fit_memtables(&self.db, &self.memtable_bytes) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to resize the memtables");
+        }
+        if !self.unlogged().contains(&group) {
+            return self.sync();
+        }
+        let flushed = self.flushes.run(|| self.db.latest_sequence_number(), |_| self.db.flush());
+        flushed.map_err(|error| self.failed("be synced", error))
+    }
+
+    /// Makes all writes so far survive a power failure, except commits that [bypass the WAL](Self::bypass_wal).
     pub(super) fn sync(&self) -> Result<(), StorageError> {
-        self.db.flush_wal(true).map_err(|error| self.failed("be synced", error))
+        let sync = |method| match method {
+            SyncMethod::Wal => self.db.flush_wal(true),
+            SyncMethod::Rewrite => self.db.flush(),
+        };
+        self.syncs
+            .run(|| self.db.latest_sequence_number(), sync)
+            .map_err(|error| self.failed("be synced", error))
     }
 
     /// Something failed. When that is because of damage, the database is made anew the next time it is
@@ -104,6 +170,7 @@ impl OpenDatabase {
     }
 
     fn note_damage(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
         if let Err(error) = write_file_atomically(&self.path.join(DAMAGED), &[]) {
             tracing::error!(path = %self.path.display(), %error, "failed to mark the database as damaged");
         }
@@ -145,8 +212,8 @@ impl StateDatabase {
                 tracing::error!(
                     path = %path.display(),
                     aside = %aside.display(),
-                    "state database is damaged; rebuilding it from snapshots and logs; the old files were moved \
-                    aside and can be deleted"
+                    "state database is damaged; rebuilding it from snapshots and logs, or from other replicas; \
+                    the old files were moved aside, and can be deleted once all groups are healthy"
                 );
                 open(true)?
             }
@@ -180,6 +247,10 @@ impl StateDatabase {
         Ok(Arc::new(GroupState::new(handle)))
     }
 
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.database.is_damaged.load(Ordering::Relaxed)
+    }
+
     /// The groups that have a state.
     pub(crate) fn groups(&self) -> Result<BTreeSet<GroupId>, StorageError> {
         let mut options = ReadOptions::default();
@@ -206,6 +277,8 @@ impl StateDatabase {
         writes.delete(keys::group(group));
         let (first, end) = keys::incarnations(group);
         writes.delete_range(first, end);
-        self.database.write(writes)
+        self.database.write(writes)?;
+        self.database.unlogged().remove(&group);
+        Ok(())
     }
 }

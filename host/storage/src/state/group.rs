@@ -4,12 +4,15 @@ use super::{
     incarnation::Incarnation,
     keys::{self, DataKeys},
     loader::Loader,
+    size,
     tables::Tables,
     view::{View, WriterView},
 };
 use crate::{StorageError, damage::corruption, record::unseal};
 use bytes::Bytes;
-use quorate_replica::ports::{AppliedPoint, HostFault, StateLoader, StateStore, StoreChanges, StoreView};
+use quorate_replica::ports::{
+    AppliedPoint, HostFault, StateLoader, StateSize, StateStore, StoreChanges, StoreView,
+};
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{ReadOptions, WriteBatch};
 use std::{fmt, path::PathBuf, sync::Arc};
@@ -66,7 +69,7 @@ impl GroupState {
     pub fn flush(&self) -> Result<Option<AppliedPoint>, StorageError> {
         // First the point: what is committed meanwhile is synced too, but need not be.
         let point = self.applied_point()?;
-        self.handle.database.sync()?;
+        self.database().sync_commits(self.group())?;
         Ok(point)
     }
 
@@ -184,7 +187,7 @@ impl StateStore for GroupState {
         self.handle.write_gathered()?;
         let view = self.view_by(|incarnation, data| {
             let view = View::of_now(self.database().clone(), self.group(), data);
-            view.keeping_values(self.handle.stretch_of_view(incarnation))
+            view.with_cache(self.handle.cache_version(incarnation))
         });
         Ok(Arc::new(view?))
     }
@@ -200,6 +203,21 @@ impl StateStore for GroupState {
 
     fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
         Ok(self.handle.commit(&changes, point)?)
+    }
+
+    fn sync(&self) -> Result<(), HostFault> {
+        self.handle.write_gathered()?;
+        // Only large states are synced this way, and rarely enough that each sync can afford a memtable flush.
+        self.database().bypass_wal(self.group());
+        Ok(self.database().sync_commits(self.group())?)
+    }
+
+    fn recorded_size(&self) -> Result<Option<StateSize>, HostFault> {
+        Ok(size::read(&self.handle)?)
+    }
+
+    fn record_size(&self, size: StateSize) -> Result<(), HostFault> {
+        Ok(size::write(&self.handle, size)?)
     }
 
     fn take_in(&self, point: &AppliedPoint) -> Result<bool, HostFault> {

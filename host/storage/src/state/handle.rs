@@ -6,7 +6,7 @@ use super::{
     incarnation::Incarnation,
     keys::{self, DataKeys},
     pair_buffer::Pair,
-    value_cache::{SinceWrite, Stretch},
+    value_cache::{Namespace, Version},
 };
 use crate::{StorageError, record::seal};
 use quorate_replica::ports::{AppliedPoint, StoreChanges};
@@ -29,8 +29,8 @@ pub(super) struct Handle {
     incarnation: Mutex<Option<Incarnation>>,
     /// Of that incarnation. Whoever locks both locks this one last.
     gathered: Mutex<Gathered>,
-    /// Changed only while the incarnation is locked.
-    since_write: Mutex<SinceWrite>,
+    /// Where the value cache has the keys of an incarnation. Used only while the incarnation is locked.
+    cached: Mutex<Option<(Incarnation, Namespace)>>,
     prepared: Mutex<Option<Prepared>>,
 }
 
@@ -54,7 +54,7 @@ impl Handle {
             replica,
             incarnation: Mutex::new(Some(incarnation)),
             gathered: Mutex::default(),
-            since_write: Mutex::default(),
+            cached: Mutex::default(),
             prepared: Mutex::default(),
         }
     }
@@ -103,7 +103,7 @@ impl Handle {
         self.put_keys(&mut writes, current, gathered::keys_of(changes));
         self.put_sessions(&mut writes, current, changes.rows.iter().map(gathered::pair));
         self.put_point(&mut writes, current, &point.encode());
-        self.write(writes, &mut gathered)
+        self.write(writes, &mut gathered, changes)
     }
 
     /// Has the database hold all that was committed. What it does not take stays gathered.
@@ -114,25 +114,42 @@ impl Handle {
         let Some(point) = gathered.point() else { return Ok(()) };
         let mut writes = self.batch_of(&gathered, current, 0);
         self.put_point(&mut writes, current, point);
-        self.write(writes, &mut gathered)
+        self.write(writes, &mut gathered, &StoreChanges::default())
     }
 
-    /// Writes a batch that has all that is gathered.
-    fn write(&self, writes: WriteBatch, gathered: &mut Gathered) -> Result<(), StorageError> {
-        *self.since_write() = SinceWrite::Nothing;
-        self.database.write(writes)?;
+    /// Writes a batch that consists of the buffered commits followed by `changes`.
+    fn write(
+        &self,
+        writes: WriteBatch,
+        gathered: &mut Gathered,
+        changes: &StoreChanges,
+    ) -> Result<(), StorageError> {
+        let mut cached = self.cached();
+        // After a range deletion or a failed write, any cached value may be wrong.
+        let still_valid = cached.take().filter(|_| changes.removed.is_empty());
+        self.database.commit(self.group, writes)?;
+        if let Some((_, namespace)) = still_valid {
+            self.database.values.update(namespace, gathered.keys().iter().chain(gathered::keys_of(changes)));
+        }
+        *cached = still_valid;
         gathered.clear();
         Ok(())
     }
 
-    fn since_write(&self) -> MutexGuard<'_, SinceWrite> {
-        self.since_write.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cached(&self) -> MutexGuard<'_, Option<(Incarnation, Namespace)>> {
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The number under which a view that is taken now, of the incarnation that is locked, keeps what it reads.
-    pub(super) fn stretch_of_view(&self, incarnation: Incarnation) -> Option<Stretch> {
-        // A load writes by itself, into an incarnation that nobody has read.
-        if incarnation.loading { None } else { self.since_write().view(&self.database.values) }
+    /// The version with which a view of the locked incarnation uses the value cache, if it may.
+    pub(super) fn cache_version(&self, incarnation: Incarnation) -> Option<Version> {
+        // A loader's writes bypass the cache.
+        if incarnation.loading {
+            return None;
+        }
+        let (values, mut cached) = (&self.database.values, self.cached());
+        cached.take_if(|(owner, _)| *owner != incarnation);
+        let (_, namespace) = cached.get_or_insert_with(|| (incarnation, values.namespace()));
+        Some(values.version(*namespace))
     }
 
     /// A batch with what is gathered but its point, and room for so many bytes more: one that begins empty is copied

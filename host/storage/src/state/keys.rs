@@ -13,6 +13,7 @@ const DATA: u8 = 1;
 const DATA_END: u8 = 2;
 const SESSIONS: u8 = 3;
 const SESSIONS_END: u8 = 4;
+const SIZE: u8 = 5;
 
 pub(super) fn group(group: GroupId) -> Vec<u8> {
     let mut key = Vec::with_capacity(9);
@@ -41,6 +42,11 @@ pub(super) fn point(group: GroupId, incarnation: u64) -> Vec<u8> {
     state(group, incarnation, &[POINT])
 }
 
+/// The key of an incarnation's recorded size.
+pub(super) fn size(group: GroupId, incarnation: u64) -> Vec<u8> {
+    state(group, incarnation, &[SIZE])
+}
+
 /// The range of the rows of an incarnation's sessions: the part before the key of each, and the key behind
 /// the last.
 pub(super) fn sessions(group: GroupId, incarnation: u64) -> (Vec<u8>, Vec<u8>) {
@@ -59,13 +65,8 @@ impl DataKeys {
         Self { prefix: state(group, incarnation, &[DATA]), end: state(group, incarnation, &[DATA_END]) }
     }
 
-    /// The parts of a key in the database.
-    pub(super) fn parts<'a>(&'a self, key: &'a [u8]) -> [&'a [u8]; 2] {
-        [&self.prefix, key]
-    }
-
     pub(super) fn key(&self, key: &[u8]) -> Vec<u8> {
-        self.parts(key).concat()
+        [&self.prefix, key].concat()
     }
 
     /// The same, written over what was in `buffer`.

@@ -9,6 +9,8 @@ mod incarnation;
 mod keys;
 mod loader;
 mod pair_buffer;
+mod size;
+mod sync;
 mod table_writer;
 mod tables;
 #[cfg(test)]

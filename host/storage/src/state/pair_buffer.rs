@@ -99,10 +99,13 @@ impl PairBuffer {
         Some(place.value(&self.buffer))
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
+        self.places.iter().map(|place| (place.key(&self.buffer), place.value(&self.buffer)))
+    }
+
     /// All of them in order, in which the database finds their places sooner.
     pub(super) fn sorted(&self) -> Vec<Pair<'_>> {
-        let pairs = self.places.iter().map(|place| (place.key(&self.buffer), place.value(&self.buffer)));
-        let mut pairs: Vec<_> = pairs.collect();
+        let mut pairs: Vec<_> = self.iter().collect();
         pairs.sort_unstable_by_key(|(key, _)| *key);
         pairs
     }

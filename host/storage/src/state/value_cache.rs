@@ -1,109 +1,207 @@
-//! Values that queries have read of groups that do not change.
+//! A cache of the values that queries have read, shared by all groups of a node.
 //!
-//! RocksDB looks for a key among all versions of all keys that were written lately, which costs more than the plugin
-//! that asks. Nothing here is ever corrected: each stretch of time in which a group is not written has a number of its
-//! own, and what is not read any more makes room by and by.
+//! A RocksDB lookup costs more than the plugin code that requests it, even if its block is in memory.
+//!
+//! The cache holds only the latest value of a key, but views can be older. A logical clock orders views and writes: a
+//! view uses or adds an entry only if the key has not been written since the view was taken.
 
-use super::pair_buffer::{Pair, PairBuffer};
+use super::pair_buffer::Pair;
 use bytes::Bytes;
+use hashbrown::HashTable;
 use std::{
-    mem,
+    hash::{BuildHasher, RandomState},
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-/// The most that the cache holds, for all groups of a node.
-const CACHE_BYTES_MAX: usize = 4 << 20;
-/// Parts with a lock of their own.
-const SHARDS: usize = 16;
-/// Larger pairs are not kept: to find them costs little beside handing them on.
+/// Partitions with a lock of their own.
+const SHARDS: usize = 64;
+/// Write times that a shard tracks. Keys that share one only delay each other's admission.
+const WRITE_TIMES_PER_SHARD: usize = 64;
+/// Larger pairs are not cached: copying them costs more than finding them.
 const PAIR_BYTES_MAX: usize = 4 << 10;
+/// An entry's share of a half-empty hash table, plus the allocator's overhead.
+const ENTRY_OVERHEAD_BYTES: usize = 2 * size_of::<Entry>() + 16;
+/// Buckets between two eviction candidates. Odd, to reach them all, and large, to keep the table evenly filled.
+const HAND_STRIDE: usize = 0x9E37_79B9;
 
-/// The number of a stretch of time in which a group was not written. No two of a node have the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stretch(u64);
+/// Identifies the cached keys of one group. A group invalidates all of them by switching to a new namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Namespace(u64);
 
-/// What has happened to a group since it was last written.
-#[derive(Default)]
-pub(super) enum SinceWrite {
-    #[default]
-    Nothing,
-    /// One view was taken. A group that is written all the time gets no further, and so displaces nothing.
-    OneView,
-    Views(Stretch),
+/// The state of a namespace that a view shows.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Version {
+    namespace: Namespace,
+    time: u64,
 }
 
-impl SinceWrite {
-    /// A view is taken: the number under which it keeps what it reads, if it does.
-    pub(super) fn view(&mut self, cache: &ValueCache) -> Option<Stretch> {
-        match *self {
-            Self::Nothing => *self = Self::OneView,
-            Self::OneView => *self = Self::Views(Stretch(cache.stretches.fetch_add(1, Ordering::Relaxed))),
-            Self::Views(_) => {}
-        }
-        if let Self::Views(stretch) = *self { Some(stretch) } else { None }
+struct Entry {
+    namespace: Namespace,
+    /// The key, followed by its value.
+    pair: Box<[u8]>,
+    key_bytes: u16,
+    has_value: bool,
+    /// The key has not been written after this time.
+    valid_from: u64,
+    /// Whether it was read since eviction last considered it.
+    is_referenced: bool,
+}
+
+impl Entry {
+    /// `None` if the pair is too large to cache.
+    fn new(namespace: Namespace, (key, value): Pair<'_>, valid_from: u64) -> Option<Self> {
+        let (has_value, value) = (value.is_some(), value.unwrap_or_default());
+        let key_bytes = u16::try_from(key.len()).ok()?;
+        let pair = (key.len() + value.len() <= PAIR_BYTES_MAX).then(|| [key, value].concat().into())?;
+        Some(Self { namespace, pair, key_bytes, has_value, valid_from, is_referenced: false })
+    }
+
+    fn id(&self) -> (Namespace, &[u8]) {
+        (self.namespace, &self.pair[..self.key_bytes.into()])
+    }
+
+    fn value(&self) -> Option<&[u8]> {
+        self.has_value.then(|| &self.pair[self.key_bytes.into()..])
+    }
+
+    fn bytes(&self) -> usize {
+        self.pair.len() + ENTRY_OVERHEAD_BYTES
     }
 }
 
-/// Pairs by the number of a stretch and their key in the database.
-#[derive(Default)]
 struct Shard {
-    recent: PairBuffer,
-    /// Those that were recent before. What is read of them is recent again, the rest goes with them.
-    old: PairBuffer,
+    entries: HashTable<Entry>,
+    bytes: usize,
+    /// The bucket that eviction considered last.
+    hand: usize,
+    /// When keys were last written, cached or not, by their hash.
+    write_times: [u64; WRITE_TIMES_PER_SHARD],
 }
 
 impl Shard {
-    fn get(&mut self, key: &[u8]) -> Option<Option<Bytes>> {
-        let copy = |value: Option<&[u8]>| value.map(Bytes::copy_from_slice);
-        if let Some(value) = self.recent.get(key) {
-            return Some(copy(value));
-        }
-        let value = copy(self.old.get(key)?);
-        self.set((key, value.as_deref()));
-        Some(value)
+    fn new() -> Self {
+        Self { entries: HashTable::new(), bytes: 0, hand: 0, write_times: [0; WRITE_TIMES_PER_SHARD] }
     }
 
-    fn set(&mut self, pair: Pair<'_>) {
-        if self.recent.bytes() + PairBuffer::bytes_of(pair) > CACHE_BYTES_MAX / SHARDS / 2 {
-            self.old = mem::take(&mut self.recent);
+    fn write_time(&mut self, hash: u64) -> &mut u64 {
+        &mut self.write_times[spare_bits(hash) / SHARDS % WRITE_TIMES_PER_SHARD]
+    }
+
+    fn remove(&mut self, hash: u64, id: (Namespace, &[u8])) -> Option<Entry> {
+        let (entry, _) = self.entries.find_entry(hash, |entry| entry.id() == id).ok()?.remove();
+        self.bytes -= entry.bytes();
+        Some(entry)
+    }
+
+    /// Evicts with the CLOCK algorithm.
+    fn shrink_to(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max {
+            self.hand = self.hand.wrapping_add(HAND_STRIDE) % self.entries.num_buckets();
+            let Ok(mut entry) = self.entries.get_bucket_entry(self.hand) else { continue };
+            if !std::mem::take(&mut entry.get_mut().is_referenced) {
+                self.bytes -= entry.remove().0.bytes();
+            }
         }
-        self.recent.set(pair);
     }
 }
 
-#[derive(Default)]
+/// Bits of a hash that the hash table does not use.
+fn spare_bits(hash: u64) -> usize {
+    ((hash >> 32) & 0xFFFF) as usize
+}
+
+/// The caller must hold a group's lock both while it takes a snapshot and its [version](Self::version), and while it
+/// writes to the database and [updates](Self::update) the cache.
 pub(super) struct ValueCache {
-    shards: [Mutex<Shard>; SHARDS],
-    stretches: AtomicU64,
+    shards: Box<[Mutex<Shard>]>,
+    shard_bytes_max: usize,
+    clock: AtomicU64,
+    /// Keyed, because plugins choose the keys.
+    hasher: RandomState,
 }
 
 impl ValueCache {
-    /// The value that a key had in this stretch: the one that is kept, or else the one that `read` finds under the whole
-    /// key, which is given in parts.
+    /// An empty cache, which allocates up to `bytes_max` as it fills.
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self {
+            shards: (0..SHARDS).map(|_| Mutex::new(Shard::new())).collect(),
+            shard_bytes_max: bytes_max / SHARDS,
+            clock: AtomicU64::new(0),
+            hasher: RandomState::new(),
+        }
+    }
+
+    /// A namespace that has never been used.
+    pub(super) fn namespace(&self) -> Namespace {
+        Namespace(self.tick())
+    }
+
+    /// The current state of a namespace.
+    pub(super) fn version(&self, namespace: Namespace) -> Version {
+        Version { namespace, time: self.clock.load(Ordering::Relaxed) }
+    }
+
+    /// The value of a key in this version. On a miss, `read` gets it from the version's snapshot.
     pub(super) fn get<E>(
         &self,
-        stretch: Stretch,
-        [prefix, key]: [&[u8]; 2],
-        read: impl FnOnce(&[u8]) -> Result<Option<Bytes>, E>,
+        Version { namespace, time }: Version,
+        key: &[u8],
+        read: impl FnOnce() -> Result<Option<Bytes>, E>,
     ) -> Result<Option<Bytes>, E> {
-        let number = stretch.0.to_le_bytes();
-        let numbered = [&number, prefix, key].concat();
-        if let Some(value) = self.shard(&numbered).get(&numbered) {
-            return Ok(value);
+        let id = (namespace, key);
+        let hash = self.hasher.hash_one(id);
+        if let Some(entry) = self.shard(hash).entries.find_mut(hash, |entry| entry.id() == id)
+            && entry.valid_from <= time
+        {
+            entry.is_referenced = true;
+            return Ok(entry.value().map(Bytes::copy_from_slice));
         }
-        let value = read(&numbered[number.len()..])?;
-        let pair = (&numbered[..], value.as_deref());
-        if PairBuffer::bytes_of(pair) <= PAIR_BYTES_MAX {
-            self.shard(&numbered).set(pair);
+        let value = read()?;
+        let mut shard = self.shard(hash);
+        let written = *shard.write_time(hash);
+        if written <= time
+            && let Some(entry) = Entry::new(namespace, (key, value.as_deref()), written)
+        {
+            // Another view may have added the key during the read.
+            shard.remove(hash, id);
+            self.insert(&mut shard, hash, entry);
         }
         Ok(value)
     }
 
-    fn shard(&self, key: &[u8]) -> MutexGuard<'_, Shard> {
-        self.shards[crc32c::crc32c(key) as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
+    /// Records a write. Keys that are not cached are not added, so a replica without queries uses no memory.
+    pub(super) fn update<'a>(&self, namespace: Namespace, pairs: impl Iterator<Item = Pair<'a>>) {
+        let time = self.tick();
+        for (key, value) in pairs {
+            let id = (namespace, key);
+            let hash = self.hasher.hash_one(id);
+            let mut shard = self.shard(hash);
+            let written = shard.write_time(hash);
+            *written = time.max(*written);
+            if let Some(Entry { is_referenced, .. }) = shard.remove(hash, id)
+                && let Some(entry) = Entry::new(namespace, (key, value), time)
+            {
+                self.insert(&mut shard, hash, Entry { is_referenced, ..entry });
+            }
+        }
+    }
+
+    fn insert(&self, shard: &mut Shard, hash: u64, entry: Entry) {
+        let Some(others_bytes_max) = self.shard_bytes_max.checked_sub(entry.bytes()) else { return };
+        shard.shrink_to(others_bytes_max);
+        shard.bytes += entry.bytes();
+        shard.entries.insert_unique(hash, entry, |entry| self.hasher.hash_one(entry.id()));
+    }
+
+    fn tick(&self) -> u64 {
+        self.clock.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    fn shard(&self, hash: u64) -> MutexGuard<'_, Shard> {
+        self.shards[spare_bits(hash) % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -112,33 +210,60 @@ mod tests {
     use super::*;
     use std::convert::Infallible;
 
-    /// Whether the database is asked for this key, whose value has so many bytes.
-    fn is_read(cache: &ValueCache, stretch: u64, key: u64, bytes: usize) -> bool {
-        let mut is_read = false;
-        let Ok(_) = cache.get(Stretch(stretch), [b"prefix", &key.to_le_bytes()], |_| {
-            is_read = true;
-            Ok::<_, Infallible>(Some(vec![7; bytes].into()))
+    const CACHE_BYTES: usize = 4 << 20;
+
+    /// Reads a key whose value in this version is `stored`, and returns whether that was a cache hit.
+    fn hits(cache: &ValueCache, version: Version, key: &[u8], stored: Option<&[u8]>) -> bool {
+        let mut is_hit = true;
+        let Ok(value) = cache.get(version, key, || {
+            is_hit = false;
+            Ok::<_, Infallible>(stored.map(Bytes::copy_from_slice))
         });
-        is_read
+        assert_eq!(value.as_deref(), stored);
+        is_hit
     }
 
     #[test]
-    fn a_small_value_is_read_once_in_each_stretch_and_a_large_one_every_time() {
-        let cache = ValueCache::default();
-        assert_eq!([1, 1, 2, 1].map(|stretch| is_read(&cache, stretch, 1, 256)), [true, false, true, false]);
-        assert_eq!([1, 1].map(|stretch| is_read(&cache, stretch, 2, PAIR_BYTES_MAX)), [true, true]);
+    fn writes_update_cached_values_and_leave_the_others() {
+        let cache = ValueCache::new(CACHE_BYTES);
+        let group = cache.namespace();
+        assert_eq!([b"a", b"b"].map(|key| hits(&cache, cache.version(group), key, None)), [false, false]);
+        let large = [7; PAIR_BYTES_MAX];
+        for (value, is_cached) in
+            [(Some(&b"new"[..]), true), (Some(b""), true), (None, true), (Some(&large), false)]
+        {
+            cache.update(group, [(&b"a"[..], value)].into_iter());
+            assert_eq!(hits(&cache, cache.version(group), b"a", value), is_cached);
+            assert!(hits(&cache, cache.version(group), b"b", None));
+        }
     }
 
     #[test]
-    fn what_is_read_again_stays_and_the_rest_makes_room() {
-        let cache = ValueCache::default();
-        assert!(is_read(&cache, 1, 0, 1_024));
-        for key in 1..20_000 {
-            assert!(is_read(&cache, 1, key, 1_024));
-            assert!(!is_read(&cache, 1, 0, 1_024), "behind {key} others");
+    fn an_old_view_neither_adds_its_value_nor_sees_a_newer_one() {
+        let cache = ValueCache::new(CACHE_BYTES);
+        let group = cache.namespace();
+        let old = cache.version(group);
+        let Ok(_) = cache.get(old, b"a", || {
+            // The write overtakes a read that has already missed.
+            cache.update(group, [(&b"a"[..], Some(&b"new"[..]))].into_iter());
+            Ok::<_, Infallible>(None)
+        });
+        assert!(!hits(&cache, cache.version(group), b"a", Some(b"new")));
+        assert!(!hits(&cache, old, b"a", None));
+        assert!(hits(&cache, cache.version(group), b"a", Some(b"new")));
+    }
+
+    #[test]
+    fn eviction_keeps_the_limit_and_spares_a_hot_key() {
+        let (cache, value) = (ValueCache::new(CACHE_BYTES), Some(&[7; 1_024][..]));
+        let version = cache.version(cache.namespace());
+        assert!(!hits(&cache, version, b"hot", value));
+        for key in 0..20_000_u32 {
+            assert!(hits(&cache, version, b"hot", value), "after {key} others");
+            assert!(!hits(&cache, version, &key.to_le_bytes(), value));
         }
         let shards = cache.shards.iter().map(|shard| shard.lock().expect("no panic"));
-        let bytes: usize = shards.map(|shard| shard.recent.bytes() + shard.old.bytes()).sum();
-        assert!(bytes <= CACHE_BYTES_MAX, "{bytes} bytes");
+        let bytes: usize = shards.map(|shard| shard.entries.iter().map(Entry::bytes).sum::<usize>()).sum();
+        assert!((CACHE_BYTES / 2..=CACHE_BYTES).contains(&bytes), "{bytes} bytes");
     }
 }

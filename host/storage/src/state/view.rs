@@ -1,4 +1,4 @@
-use super::{database::OpenDatabase, handle::Handle, keys::DataKeys, value_cache::Stretch};
+use super::{database::OpenDatabase, handle::Handle, keys::DataKeys, value_cache::Version};
 use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{HostFault, ScanRange, StoreView};
@@ -26,30 +26,30 @@ pub(crate) struct View {
     snapshot: Option<OwnedSnapshot>,
     group: GroupId,
     data: DataKeys,
-    /// The number under which values that are read are kept for other views, if they are.
-    stretch: Option<Stretch>,
+    /// `None` if gets bypass the value cache.
+    version: Option<Version>,
 }
 
 impl View {
     /// Shows this moment, for as long as it lives.
     pub(crate) fn of_now(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
         let snapshot = OwnedSnapshot::new(database.clone(), |database| database.db.snapshot());
-        Self { database, get_options: OnceLock::new(), snapshot: Some(snapshot), group, data, stretch: None }
+        Self { database, get_options: OnceLock::new(), snapshot: Some(snapshot), group, data, version: None }
     }
 
     /// Shows what was written last.
     pub(super) fn of_latest(database: Arc<OpenDatabase>, group: GroupId, data: DataKeys) -> Self {
-        Self { database, get_options: OnceLock::new(), snapshot: None, group, data, stretch: None }
+        Self { database, get_options: OnceLock::new(), snapshot: None, group, data, version: None }
     }
 
-    /// The same, which shares what it reads with the other views of this stretch.
-    pub(super) fn keeping_values(self, stretch: Option<Stretch>) -> Self {
-        Self { stretch, ..self }
+    /// Makes gets use the value cache.
+    pub(super) fn with_cache(self, version: Option<Version>) -> Self {
+        Self { version, ..self }
     }
 
-    fn read(&self, whole_key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+    fn read(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         let options = self.get_options.get_or_init(|| self.options());
-        let value = self.database.db.get_opt(whole_key, options);
+        let value = self.database.db.get_opt(self.data.key(key), options);
         Ok(value.map_err(|error| self.failed(error))?.map(Bytes::from))
     }
 
@@ -111,9 +111,9 @@ impl View {
 
 impl StoreView for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        Ok(match self.stretch {
-            Some(stretch) => self.database.values.get(stretch, self.data.parts(key), |key| self.read(key))?,
-            None => self.read(&self.data.key(key))?,
+        Ok(match self.version {
+            Some(version) => self.database.values.get(version, key, || self.read(key))?,
+            None => self.read(key)?,
         })
     }
 

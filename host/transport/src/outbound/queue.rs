@@ -281,6 +281,7 @@ impl Stream for Outgoing {
         // untold.
         let room = if state.phase == Phase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
         let mut envelope = Envelope::default();
+        envelope.messages.reserve_exact(room.min(state.messages.len()));
         let mut total_bytes = 0_usize;
         while envelope.messages.len() < room
             && let Some((message, bytes)) = state.next(limits, total_bytes)

@@ -38,11 +38,12 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
         };
         line(&format!(
             "{nodes} nodes, {cuts} power cuts in {} s: lost {} unsynced pages, {} unsynced directory \
-             entries, and none of {} acknowledged commands",
+             entries, and none of {} acknowledged commands; {} cuts followed a log compaction without a snapshot",
             begun.elapsed().as_secs(),
             done.lost.pages,
             done.lost.names,
-            done.acknowledged
+            done.acknowledged,
+            done.after_state_sync
         ));
     }
     true

@@ -18,3 +18,4 @@ mod plugin_files;
 mod released_nodes;
 mod restored_plugins;
 mod rolling_upgrade;
+mod synced_states;

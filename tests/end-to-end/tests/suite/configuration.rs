@@ -168,3 +168,35 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
         .filter(|record| record["change"].to_string().contains("Reload") && record["outcome"] == "done");
     assert_eq!(reloads.count(), 2, "{audit}");
 }
+
+#[tokio::test]
+async fn consensus_threads_may_differ_between_nodes_and_restarts() {
+    let shards = async |cluster: &Cluster, node, expected: usize| {
+        wait::until("each shard reports its busy time", async || {
+            let page = ask(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
+            let series = page.lines().filter(|line| line.starts_with("quorate_shard_busy_seconds_total{"));
+            let seconds = series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
+            if seconds.filter(|seconds| *seconds > 0.0).count() == expected { Ok(()) } else { Err(page) }
+        })
+        .await;
+    };
+    let mut cluster = Cluster::start().await;
+    shards(&cluster, 1, 4).await;
+    cluster.upload("counter").await;
+    let groups = ["a", "b", "c", "d"];
+    for group in groups {
+        cluster.create(group, "counter").await;
+    }
+    for (node, threads) in [(1, 1), (2, 7)] {
+        let process = cluster.node_mut(node);
+        assert!(process.terminate().success());
+        process.set_environment([("QUORATE_CONFIG_LIMITS__CONSENSUS_THREADS", threads.to_string().into())]);
+        process.start();
+        cluster.ready().await;
+        shards(&cluster, node, threads).await;
+        for group in groups {
+            assert_eq!(cluster.reply(group, "add 1").await, node.to_string());
+            cluster.replicas_are_equal(group).await;
+        }
+    }
+}

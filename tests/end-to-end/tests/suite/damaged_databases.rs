@@ -1,6 +1,6 @@
 //! A disk that gives back other bytes than were written, or none: found, named, and never served.
 
-use quorate_end_to_end::{Cluster, Settings, damage, wait};
+use quorate_end_to_end::{Cluster, Settings, damage, plain_http::ask, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use std::{
     fs,
@@ -84,6 +84,12 @@ fn flip_entry(cluster: &Cluster) {
 
 fn state(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data().join("state")
+}
+
+/// Whether the victim's metrics show this value for a damaged state database.
+async fn reports_damage(cluster: &Cluster, value: u8) -> bool {
+    let metrics = ask(cluster.node(VICTIM).address(), "GET /metrics", "", b"").await.body;
+    metrics.contains(&format!("\nquorate_state_damaged {value}\n"))
 }
 
 /// Every pair, as a node has it itself.
@@ -290,11 +296,13 @@ async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_re
     })
     .await;
     assert!(nothing_wrong_is_served(&cluster, PAIRS).await > 0);
+    assert!(reports_damage(&cluster, 1).await);
     the_others_go_on(&cluster).await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     mended(&mut cluster).await;
     cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
     cluster.has_logged(VICTIM, "state.damaged").await;
+    assert!(reports_damage(&cluster, 0).await);
 }
 
 #[tokio::test]

@@ -66,6 +66,7 @@ mod sessions;
 mod shadow_runs;
 mod snapshots;
 mod stalled_disk;
+mod synced_states;
 mod systemd;
 mod templates;
 mod tenants;

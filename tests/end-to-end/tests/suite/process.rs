@@ -184,8 +184,11 @@ async fn the_memory_that_compiling_a_plugin_took_is_given_back() {
     let process = cluster.node(1).process().expect("it runs");
     let before = memory::anonymous_bytes(process);
     cluster.upload("kv").await;
-    let grown = memory::anonymous_bytes(process).saturating_sub(before);
-    assert!(grown < 6 << 20, "{grown} bytes more");
+    wait::until("the compiler's threads return their memory", async || {
+        let grown = memory::anonymous_bytes(process).saturating_sub(before);
+        if grown < 6 << 20 { Ok(()) } else { Err(format!("{grown} bytes more")) }
+    })
+    .await;
 }
 
 /// The time that a process has used of all cores.

@@ -20,7 +20,7 @@ pub(crate) const VOTERS_MIN: usize = 3;
 
 /// Whether a group with these voters goes on when this replica is gone, and nothing is lost with it: what
 /// only that one and witnesses have would be.
-fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
+pub(super) fn can_spare(members: &[Member], replica: ReplicaId) -> bool {
     let voters = members.iter().filter(|member| member.role.votes()).count();
     let witnesses = members.iter().filter(|member| member.role == MemberRole::Witness).count();
     let Some(member) = members.iter().find(|member| member.replica == replica) else { return false };
@@ -33,13 +33,16 @@ impl Simulation {
     /// Whether a replica of this group is corrupted or damaged, and not replaced yet.
     pub(crate) fn is_hurt(&self, group: GroupId) -> bool {
         // A node that was removed hears of nothing any more, and keeps what is on its disk.
-        let mut holders = self.nodes.values().filter(|node| node.disk.damaged().contains_key(&group));
+        let mut holders = self
+            .nodes
+            .values()
+            .filter(|node| node.disk.damaged().contains_key(&group) || node.disk.has_lost_state(group));
         let is_damaged = holders.any(|node| !self.catalog().was_removed(node.id));
         is_damaged || self.checks.is_any_corrupted(group)
     }
 
     /// The members of a group in which nothing is under way, and which are all as they should be.
-    fn well_members(&self, group: GroupId) -> Option<Configuration> {
+    pub(super) fn well_members(&self, group: GroupId) -> Option<Configuration> {
         let catalog = self.catalog();
         let is_settled = catalog.group(group).is_some_and(|group| group.change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint())?;

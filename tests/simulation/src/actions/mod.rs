@@ -15,6 +15,7 @@ mod retained_watches;
 mod retention;
 mod sessions;
 mod stalls;
+mod states;
 mod stops;
 mod versions;
 mod watches;
@@ -89,6 +90,7 @@ impl Simulation {
         let (what, node, group) = (self.random.actions.below(1_000), self.some_node(), self.some_group());
         self.look_at_quotas(group);
         self.maybe_finalize();
+        self.if_has(FaultKind::Snapshots, |simulation| simulation.maintain_states(node));
         if self.random.watches.chance(WATCHES_PER_MILLE) {
             self.use_watch(group);
         }
@@ -139,6 +141,7 @@ impl Simulation {
         if self.random.giving_way.chance(GIVING_WAY_PER_MILLE) {
             self.give_way();
         }
+        self.if_has(FaultKind::Damage, Self::maybe_damage_states);
         let (what, node) = (self.random.upsets.below(100), self.random.upsets.between(1, self.plan.nodes));
         let (node, group) = (NodeId(node), self.some_group());
         match what {

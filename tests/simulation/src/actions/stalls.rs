@@ -34,7 +34,7 @@ impl Simulation {
         {
             return false;
         }
-        let groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
+        let mut groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let Some(group) = self.random.stalls.pick(&groups) else { return false };
         let Some(leader) = self.leader_of(group) else { return false };
         let lasts = self.plan.disk_patience() + self.plan.election_timeout() * HAND_OVER_ELECTIONS;
@@ -42,9 +42,13 @@ impl Simulation {
         // Only whoever writes finds out.
         self.submit(leader, group);
         let until = self.now + lasts;
-        while self.now < until && self.checks.violation().is_none() && self.next_event() {}
-        for group in groups.into_iter().chain([GroupId::CATALOG]) {
-            if self.leader_of(group) == Some(leader) && self.others_could_lead(leader, group) {
+        groups.push(GroupId::CATALOG);
+        while self.now < until && self.checks.violation().is_none() && self.next_event() {
+            // A successor whose clock is trusted only near the end has had no time to take over.
+            groups.retain(|group| self.others_could_lead(leader, *group));
+        }
+        for group in groups {
+            if self.leader_of(group) == Some(leader) {
                 let what = format!("the disk of node {leader} has stalled, and it still leads group {group}");
                 self.checks.violate(Invariant::Available, what);
             }

@@ -143,6 +143,8 @@ invariants! {
     Patience = "what failed has its pause";
     /// No replica meets what cannot be.
     ReplicasRun = "replicas do not fail";
+    /// A log is compacted only up to a snapshot or the synced state.
+    CompactedIsDurable = "compacted entries are durable";
     /// What is written to a log follows what is there.
     DiskOrder = "logs are written in order";
     /// Without faults a cluster heals and serves.

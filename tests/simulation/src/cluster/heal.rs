@@ -136,7 +136,7 @@ impl Simulation {
         let committed = self.checks.committed_up_to(group);
         for node in &members {
             if self.witness(*node, group).is_some() {
-                let shard = self.running(*node).map(|running| &running.shard);
+                let shard = self.running(*node).map(|running| &running.shards);
                 let known = shard.and_then(|shard| shard.status(group)).map(|status| status.commit);
                 if known != Some(committed) {
                     return Some(format!(
@@ -162,6 +162,9 @@ impl Simulation {
         }
         if group.is_catalog() {
             return None;
+        }
+        if let Some(why) = self.missing_local_snapshot(group) {
+            return Some(why);
         }
         let unresolved = self.ask_for_unresolved(group, recovery.looks % 4 == 1);
         if unresolved > 0 {
@@ -239,7 +242,7 @@ impl Simulation {
 
     fn describe(&self, group: GroupId) -> String {
         let line = |id: NodeId, local: &Local| {
-            let status = self.nodes[&id].running.as_ref().and_then(|running| running.shard.status(group));
+            let status = self.nodes[&id].running.as_ref().and_then(|running| running.shards.status(group));
             let applied = local.applied().index;
             let newest = local.snapshots.latest().map(|info| info.header.point.index);
             format!("  node {id}: applied {applied}, snapshot {newest:?}, {status:?}")

@@ -9,10 +9,10 @@ use crate::{
     disk::{Disk, LogQueue, Remains},
     events::Event,
     faults::FaultKind,
-    node::{ApplyInput, Node, Running},
+    node::{ApplyInput, Node, Running, Shards, draw_snapshot_settings},
     planted::Bug,
 };
-use quorate_consensus::{Input, Shard};
+use quorate_consensus::Input;
 use quorate_node::control::{Controller, HeldReplica, NodeIdentity};
 use quorate_types::{FolderId, GroupId, Level, MachineKind, NodeId, ReplicaId};
 use std::{
@@ -44,6 +44,7 @@ impl Simulation {
                 cluster: None,
                 reads: if is_old { Level::FIRST } else { Level::READ },
                 stored_level: Level::FIRST,
+                snapshot_settings: draw_snapshot_settings(&mut self.random.states),
                 plugins,
                 has_compiled: BTreeSet::new(),
                 running: None,
@@ -77,8 +78,8 @@ impl Simulation {
         if self.settings.bug == Some(Bug::StallUnseen) {
             config.disk_patience = Duration::MAX;
         }
-        let shard = match Shard::new(config) {
-            Ok(shard) => shard,
+        let shards = match Shards::new(config, self.plan.partition(id, life)) {
+            Ok(shards) => shards,
             Err(error) => return self.checks.violate(Invariant::Panic, error.to_string()),
         };
         let identity = NodeIdentity {
@@ -90,16 +91,17 @@ impl Simulation {
             cluster: "simulated".to_owned(),
             listed: self.plan.listed(),
         };
+        let log = LogQueue::new(self.plan.log_write_bytes());
         let controller = Controller::new(identity, self.plan.control.clone(), self.held_replicas(id));
         let node = self.node(id);
         node.clock.begin(now);
         node.disk.remove_strays();
         node.running = Some(Running {
-            shard,
+            shards,
             inbox: Vec::new(),
             twins: None,
             wakes: false,
-            log: LogQueue::default(),
+            log,
             catalog: Default::default(),
             replicas: BTreeMap::new(),
             witnesses: BTreeMap::new(),
@@ -129,7 +131,7 @@ impl Simulation {
         self.push(next, Event::Tick { node: id, life });
         let Some(running) = self.running(id) else { return };
         running.inbox.push(Input::Tick);
-        let asleep = running.shard.work().hibernating;
+        let asleep = running.shards.work().hibernating;
         self.coverage.asleep += u64::try_from(asleep).unwrap_or(0);
         self.step_shard(id);
         self.check_isolated_watches(id);
@@ -151,6 +153,7 @@ impl Simulation {
         let Some(mut running) = node.running.take() else { return };
         node.life += 1;
         node.suspended_until = None;
+        let buffered: usize = running.replicas.values().map(|local| local.state.buffered_commits()).sum();
         let states_torn = node.disk.crash(tears);
         for local in running.replicas.values() {
             let loading = matches!(local.work.front(), Some(ApplyInput::Restore(_)));
@@ -164,6 +167,7 @@ impl Simulation {
             self.coverage.crashes_after_write += 1;
         }
         self.coverage.writes_torn += u64::from(is_writing && remains == Remains::Torn);
+        self.coverage.buffered_commits_lost += buffered as u64;
         self.coverage.states_torn += states_torn;
         self.coverage.crashes += 1;
         self.history.crashed(id);

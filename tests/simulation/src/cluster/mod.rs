@@ -218,6 +218,12 @@ impl Simulation {
             Event::SnapshotWritten { node, life, group } if self.lives(node, life) => {
                 self.snapshot_written(node, group);
             }
+            Event::StateSynced { node, life, group } if self.lives(node, life) => {
+                self.state_synced(node, group);
+            }
+            Event::StateMeasured { node, life, group } if self.lives(node, life) => {
+                self.state_measured(node, group);
+            }
             Event::CheckpointPrepared { node, life, group } if self.lives(node, life) => {
                 self.checkpoint_prepared(node, group);
             }
@@ -226,6 +232,7 @@ impl Simulation {
                 self.fetched(node, plugin, &from);
             }
             Event::HurtAmidChange { group } if !self.healing => self.hurt_amid_change(group),
+            Event::DamageStates { node } if !self.healing && !self.ends_alone => self.damage_states(node),
             Event::MoveLeader { group, to } if !self.healing => self.move_leader(group, to),
             Event::Look { node, life } if self.lives(node, life) => self.look(node),
             Event::Host { node, life, group, replica, work } if self.lives(node, life) => {

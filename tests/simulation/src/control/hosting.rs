@@ -141,6 +141,7 @@ impl Simulation {
 
     /// Nothing is left of a replica on the disk of this node.
     pub(crate) fn retired(&mut self, id: NodeId, group: GroupId) {
+        self.coverage.states_replaced += u64::from(self.nodes[&id].disk.has_lost_state(group));
         self.node(id).disk.remove_folder(group);
         if let Some(running) = self.running(id) {
             running.busy.remove(&group);

@@ -117,6 +117,7 @@ impl Simulation {
             }
             ControlEffect::KeepLevel(level) => {
                 self.node(id).stored_level = level;
+                self.announce_snapshot_policy(id);
                 self.tell_controller(id, ControlInput::ClusterKept { is_kept: true });
             }
             ControlEffect::Create { group, replica } => self.host(id, group, replica, HostWork::Create),
@@ -189,7 +190,7 @@ impl Simulation {
     }
 
     pub(crate) fn status(&mut self, id: NodeId, group: GroupId) -> Option<ReplicaStatus> {
-        let status = self.running(id)?.shard.status(group)?;
+        let status = self.running(id)?.shards.status(group)?;
         status.failure.is_none().then_some(status)
     }
 }

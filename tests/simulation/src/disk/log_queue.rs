@@ -7,7 +7,7 @@
 use super::{Disk, lock};
 use crate::planted::Bug;
 use quorate_consensus::{Input, LogEntry, LogPoint};
-use quorate_node::{LogWriter, RefusedWrite, WriteOutcome};
+use quorate_node::{LogTurns, LogWriter, RefusedWrite, WriteOutcome};
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::VecDeque;
 
@@ -19,6 +19,7 @@ pub(crate) type LogWork = quorate_node::LogWork<()>;
 pub(crate) struct LogQueue {
     writer: LogWriter,
     waiting: VecDeque<LogWork>,
+    turns: LogTurns<()>,
     writing: Vec<LogWork>,
 }
 
@@ -40,17 +41,24 @@ pub(crate) struct Written {
 }
 
 impl LogQueue {
+    pub(crate) fn new(write_bytes: usize) -> Self {
+        Self { turns: LogTurns::new(write_bytes), ..Self::default() }
+    }
+
     /// Takes work; whether a write is to begin.
     pub(crate) fn push(&mut self, work: LogWork) -> bool {
         self.waiting.push_back(work);
         self.writing.is_empty()
     }
 
-    /// Begins to write up to so many pieces. Whether there is anything to write.
+    /// Takes up to `pieces_max` new pieces, and begins a write. Whether there is anything to write.
     pub(crate) fn begin(&mut self, pieces_max: usize) -> bool {
-        while self.writing.is_empty() && !self.waiting.is_empty() {
+        while self.writing.is_empty() && !(self.waiting.is_empty() && self.turns.is_empty()) {
             let pieces = pieces_max.min(self.waiting.len());
-            self.writing = self.writer.begin(self.waiting.drain(..pieces).collect());
+            // A tenant for each group reorders the most.
+            let work =
+                self.turns.next(self.waiting.drain(..pieces).collect(), |group| (group.to_string(), 1));
+            self.writing = self.writer.begin(work);
         }
         !self.writing.is_empty()
     }
@@ -106,6 +114,7 @@ impl LogQueue {
     /// The power fails: what is being written may have got there, what waits has not.
     pub(crate) fn crash(&mut self, disk: &mut Disk, remains: Remains) -> Result<Written, String> {
         self.waiting.clear();
+        self.turns = LogTurns::default();
         match remains {
             Remains::Whole => self.finish(disk, None),
             Remains::Torn if disk.bug == Some(Bug::UseTornWrite) => {

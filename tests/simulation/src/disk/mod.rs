@@ -6,7 +6,7 @@
 //! | | synced | torn |
 //! | --- | --- | --- |
 //! | logs, hard states, plugins | each write, before the next begins | the last write is cut off as a whole |
-//! | states | now and then | a state ends before the first commit that is not whole |
+//! | states | now and then, and before a log is cut without a snapshot | a state ends before the first commit that is not whole |
 //! | snapshots, the cluster's id | before they get their names | what has no name yet is removed |
 
 mod group_log;
@@ -44,6 +44,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[derive(Debug)]
 pub(crate) struct Folder {
     replica: ReplicaId,
+    /// Whether the state was damaged, and the snapshots and the log cannot rebuild it.
+    is_state_lost: bool,
     pub(crate) state: State,
     pub(crate) snapshots: SnapshotIndex,
 }
@@ -121,10 +123,16 @@ impl Disk {
     /// The folder of a replica. What another replica of its group left there is not its own.
     pub(crate) fn folder(&mut self, group: GroupId, replica: ReplicaId) -> &Folder {
         let (kept, bug) = (self.snapshots_kept, self.bug);
-        let new = || Folder { replica, state: State::new(bug), snapshots: SnapshotIndex::new(kept, bug) };
+        let new = || Folder {
+            replica,
+            is_state_lost: false,
+            state: State::new(bug),
+            snapshots: SnapshotIndex::new(kept, bug),
+        };
         let folder = self.folders.entry(group).or_insert_with(new);
         if folder.replica != replica {
             folder.replica = replica;
+            folder.is_state_lost = false;
             folder.state = State::new(bug);
         }
         folder
@@ -162,6 +170,38 @@ impl Disk {
         self.damaged.insert(group, replica);
     }
 
+    /// The index after which a group's log starts.
+    pub(crate) fn log_start(&self, group: GroupId) -> Option<u64> {
+        self.logs.get(&group).map(|log| lock(log).truncated.index)
+    }
+
+    /// The index of the newest snapshot from which the log on disk continues.
+    pub(crate) fn usable_snapshot(&self, group: GroupId) -> Option<u64> {
+        let log = lock(self.logs.get(&group)?);
+        self.folders.get(&group)?.snapshots.newest_where(|point| {
+            point == log.truncated
+                || log.entries.get(&point.index).is_some_and(|entry| entry.point() == point)
+        })
+    }
+
+    /// Whether the snapshots and the log hold everything that the state holds.
+    pub(crate) fn can_rebuild_state(&self, group: GroupId) -> bool {
+        self.log_start(group) <= Some(RaftState::BOOTSTRAP.index) || self.usable_snapshot(group).is_some()
+    }
+
+    /// Empties a state while its node is down, as setting a damaged database aside does.
+    pub(crate) fn damage_state(&mut self, group: GroupId) {
+        let is_lost = !self.can_rebuild_state(group);
+        if let Some(folder) = self.folders.get_mut(&group) {
+            (folder.state, folder.is_state_lost) = (State::new(self.bug), is_lost);
+        }
+    }
+
+    /// Whether only another replica can restore a group's state here.
+    pub(crate) fn has_lost_state(&self, group: GroupId) -> bool {
+        self.folders.get(&group).is_some_and(|folder| folder.is_state_lost)
+    }
+
     /// Whether the disk had this replica, and lost or removed it.
     pub(crate) fn has_lost(&self, group: GroupId, replica: ReplicaId) -> bool {
         self.damaged.get(&group) == Some(&replica) || self.tombstones.contains(&(group, replica))
@@ -195,6 +235,7 @@ impl Disk {
         let mut torn = 0;
         for folder in self.folders.values() {
             torn += u64::from(folder.state.crash(random.as_mut()));
+            folder.snapshots.crash(random.as_mut().is_some_and(|random| random.chance(500)));
         }
         torn
     }

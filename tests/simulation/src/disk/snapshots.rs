@@ -29,13 +29,15 @@ pub(crate) struct SnapshotIndex {
     /// Of those that were received and are nobody's own yet: how many deliveries wait for raft's word on
     /// them.
     deliveries: Arc<Mutex<BTreeMap<u64, u32>>>,
+    /// Snapshots whose deletion a power failure can undo.
+    discarded: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
     kept: usize,
     bug: Option<Bug>,
 }
 
 impl SnapshotIndex {
     pub(crate) fn new(kept: usize, bug: Option<Bug>) -> Self {
-        Self { stored: Arc::default(), deliveries: Arc::default(), kept, bug }
+        Self { stored: Arc::default(), deliveries: Arc::default(), discarded: Arc::default(), kept, bug }
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<WrittenSnapshot> {
@@ -46,12 +48,31 @@ impl SnapshotIndex {
         lock(&self.stored).values().next_back().map(|snapshot| snapshot.info.clone())
     }
 
+    /// The index of the newest snapshot whose last entry satisfies the predicate.
+    pub(super) fn newest_where(&self, belongs: impl Fn(LogPoint) -> bool) -> Option<u64> {
+        let stored = lock(&self.stored);
+        let mut points = stored.values().map(|snapshot| &snapshot.info.header.point);
+        points
+            .rfind(|point| belongs(LogPoint { index: point.index, term: point.term }))
+            .map(|point| point.index)
+    }
+
+    /// The power fails, which may undo the last deletion.
+    pub(super) fn crash(&self, undoes_deletion: bool) {
+        let discarded = std::mem::take(&mut *lock(&self.discarded));
+        if undoes_deletion {
+            lock(&self.stored).extend(discarded);
+        }
+    }
+
     /// Places one, and removes those of the replica's own that it makes superfluous. The one just placed
     /// stays even if it is older; one that was received and is not loaded yet makes none superfluous.
     pub(crate) fn place(&self, snapshot: WrittenSnapshot) {
         let index = snapshot.info.header.point.index;
         let mut stored = lock(&self.stored);
         let mut deliveries = lock(&self.deliveries);
+        // Naming a snapshot syncs the directory.
+        lock(&self.discarded).clear();
         deliveries.remove(&index);
         stored.insert(index, snapshot);
         let own: Vec<u64> = stored.keys().filter(|own| !deliveries.contains_key(own)).copied().collect();
@@ -132,6 +153,12 @@ impl Snapshots for SnapshotIndex {
         let snapshot =
             snapshot.ok_or_else(|| HostFault::because(format!("there is no snapshot at entry {index}")))?;
         Ok((snapshot.info.header, Box::new(Cursor::new(snapshot.content))))
+    }
+
+    fn discard_through(&self, index: u64) -> Result<(), HostFault> {
+        lock(&self.deliveries).retain(|at, _| *at > index);
+        *lock(&self.discarded) = lock(&self.stored).extract_if(..=index, |_, _| true).collect();
+        Ok(())
     }
 
     fn discard(&self, index: u64) -> Result<(), HostFault> {

@@ -5,14 +5,14 @@ use crate::{planted::Bug, random::Random};
 use bytes::Bytes;
 use quorate_replica::{
     in_memory::MemoryStore,
-    ports::{AppliedPoint, HostFault, StateLoader, StateStore, StoreChanges, StoreView},
+    ports::{AppliedPoint, HostFault, StateLoader, StateSize, StateStore, StoreChanges, StoreView},
 };
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -26,6 +26,10 @@ pub(crate) struct State {
     bug: Option<Bug>,
     /// The commits since the last flush, in order.
     unflushed: Arc<Mutex<Vec<(StoreChanges, AppliedPoint)>>>,
+    /// While writes are buffered: how many of the last commits are only in memory. Every crash loses them.
+    buffered: Arc<Mutex<Option<usize>>>,
+    /// The applied index that any crash preserves.
+    durable_index: Arc<AtomicU64>,
     /// The latest points, and the one that a bug has put in the place of the last.
     points: Arc<Mutex<(VecDeque<AppliedPoint>, Option<AppliedPoint>)>>,
     /// The next commit fails, and so do all after it until the node is started again.
@@ -38,18 +42,48 @@ impl State {
             store: MemoryStore::default(),
             bug,
             unflushed: Arc::default(),
+            durable_index: Arc::default(),
+            buffered: Arc::default(),
             points: Arc::default(),
             fails: Arc::default(),
         }
     }
 
+    /// Starts or stops buffering. Either way, the commits so far are written.
+    pub(crate) fn set_buffering(&self, buffers: bool) {
+        *lock(&self.buffered) = buffers.then_some(0);
+    }
+
+    pub(crate) fn buffered_commits(&self) -> usize {
+        lock(&self.buffered).unwrap_or(0)
+    }
+
+    fn write_buffer(&self) {
+        if let Some(commits) = &mut *lock(&self.buffered) {
+            *commits = 0;
+        }
+    }
+
+    /// Makes all commits durable, unless some are still in the buffer.
     pub(crate) fn flush(&self) {
-        lock(&self.unflushed).clear();
+        if self.buffered_commits() > 0 {
+            return;
+        }
+        if let Some((_, point)) = mem::take(&mut *lock(&self.unflushed)).last() {
+            self.durable_index.store(point.index, Ordering::Relaxed);
+        }
         self.store.flush();
+    }
+
+    pub(crate) fn durable_index(&self) -> u64 {
+        self.durable_index.load(Ordering::Relaxed)
     }
 
     fn write(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
         lock(&self.unflushed).push((changes.clone(), point.clone()));
+        if let Some(commits) = &mut *lock(&self.buffered) {
+            *commits += 1;
+        }
         self.store.commit(changes, point)
     }
 
@@ -84,15 +118,17 @@ impl State {
     /// commits build on each other. Gives whether whole commits behind it were left out.
     pub(crate) fn crash(&self, tears: Option<&mut Random>) -> bool {
         self.fails.store(false, Ordering::Relaxed);
-        let unflushed = mem::take(&mut *lock(&self.unflushed));
+        let buffered = lock(&self.buffered).take().unwrap_or(0);
         if self.bug == Some(Bug::ApplyTwice) {
             // The changes were written, and the point that says so was not.
-            self.store.flush();
+            self.flush();
             let mut points = lock(&self.points);
             points.1 = points.0.pop_front();
             points.0.clear();
             return false;
         }
+        let mut unflushed = mem::take(&mut *lock(&self.unflushed));
+        unflushed.truncate(unflushed.len() - buffered);
         self.store.crash();
         let Some(random) = tears else { return false };
         let commits = unflushed.len() as u64;
@@ -102,10 +138,10 @@ impl State {
         for (place, (changes, point)) in (0..).zip(unflushed) {
             if place < torn || (place > torn && skips) {
                 // A store in memory takes whatever it has taken before.
-                let _ = self.store.commit(changes, &point);
+                let _ = self.write(changes, &point);
             }
         }
-        self.store.flush();
+        self.flush();
         torn + 1 < commits
     }
 
@@ -117,13 +153,20 @@ impl State {
 
     /// Another state takes the place of this one.
     fn forget_commits(&self) {
+        self.write_buffer();
         lock(&self.unflushed).clear();
+        self.durable_index.store(0, Ordering::Relaxed);
         *lock(&self.points) = Default::default();
     }
 }
 
 impl StateStore for State {
     fn view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
+        self.write_buffer();
+        self.store.view()
+    }
+
+    fn view_of_writer(&self) -> Result<Arc<dyn StoreView>, HostFault> {
         self.store.view()
     }
 
@@ -149,9 +192,42 @@ impl StateStore for State {
         self.write(changes, point)
     }
 
+    fn sync(&self) -> Result<(), HostFault> {
+        if self.bug != Some(Bug::SyncSkipsBuffer) {
+            self.write_buffer();
+        }
+        self.flush();
+        Ok(())
+    }
+
+    fn recorded_size(&self) -> Result<Option<StateSize>, HostFault> {
+        self.store.recorded_size()
+    }
+
+    fn record_size(&self, size: StateSize) -> Result<(), HostFault> {
+        self.store.record_size(size)
+    }
+
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault> {
         self.forget_commits();
-        self.store.begin_load()
+        Ok(Box::new(Loader { inner: self.store.begin_load()?, durable_index: self.durable_index.clone() }))
+    }
+}
+
+/// Records that a finished load is durable.
+struct Loader {
+    inner: Box<dyn StateLoader>,
+    durable_index: Arc<AtomicU64>,
+}
+
+impl StateLoader for Loader {
+    fn put(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault> {
+        self.inner.put(pairs)
+    }
+
+    fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault> {
+        self.durable_index.store(point.index, Ordering::Relaxed);
+        self.inner.finish(point)
     }
 }
 

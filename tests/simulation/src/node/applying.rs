@@ -62,7 +62,7 @@ impl Simulation {
         loop {
             let fails = self.faults.has(FaultKind::Disk)
                 && self.random.disk.below(20_000) < self.faults.disk_errors_per_mille;
-            let flushes = self.random.work.chance(300);
+            let flushes = self.random.work.chance(self.plan.state_flushes_per_mille);
             let Some(local) = self.local(id, group) else { return };
             if fails && local.kind == MachineKind::Store {
                 local.state.fail_next();
@@ -120,7 +120,6 @@ impl Simulation {
             ApplyEffect::Tell(GroupInput::ProposeEntry(EntryBody::VerifyDigest { .. }))
                 if self.settings.bug == Some(Bug::VerdictUnheard) => {}
             ApplyEffect::Tell(event) => self.tell(id, [Input::group(group, event)]),
-            ApplyEffect::TellAside(event) => self.tell_aside(id, Input::group(group, event)),
             ApplyEffect::Close => self.tell(id, [Input::Close { group }]),
             ApplyEffect::Applied(applied) => self.applied(id, group, applied),
             ApplyEffect::Answered(answers) => {
@@ -150,6 +149,10 @@ impl Simulation {
             ApplyEffect::Renew { observer, .. } => self.observe(id, group, ObserveWork::Renew(observer)),
             ApplyEffect::ReleaseObservers => self.observe(id, group, ObserveWork::Release),
             ApplyEffect::Save(snapshot) => self.save(id, group, snapshot),
+            ApplyEffect::BufferWrites => self.set_buffering(id, group, true),
+            ApplyEffect::FlushWrites => self.set_buffering(id, group, false),
+            ApplyEffect::Sync(sync) => self.begin_sync(id, group, sync),
+            ApplyEffect::Measure(state) => self.begin_measurement(id, group, state),
             ApplyEffect::Saved(info) => self.check_snapshot(id, group, info.header.point.index),
             ApplyEffect::RemoveSnapshot { index } => {
                 let is_gone = self.local(id, group).is_some_and(|local| local.snapshots.remove_unused(index));

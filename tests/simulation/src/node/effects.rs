@@ -26,13 +26,6 @@ impl Simulation {
         }
     }
 
-    /// Hands the shard of a node something that it takes with whatever it wakes for next.
-    pub(crate) fn tell_aside(&mut self, id: NodeId, input: Input) {
-        if let Some(running) = &mut self.node(id).running {
-            running.inbox.push(input);
-        }
-    }
-
     /// The shard takes what is in its inbox, and what it asks for is done.
     pub(crate) fn step_shard(&mut self, id: NodeId) {
         let slept = self.sleeping_leaders(id);
@@ -51,7 +44,7 @@ impl Simulation {
             _ => None,
         };
         let asked: Vec<RequestId> = running.inbox.iter().filter_map(by_lease).collect();
-        running.shard.step(now, &mut running.inbox, &mut effects);
+        running.shards.step(now, &mut running.inbox, &mut effects);
         let retiring = std::mem::take(&mut running.retiring);
         for effect in effects {
             // Nobody else was asked.
@@ -124,6 +117,9 @@ impl Simulation {
             Effect::CutLog { group, truncated, configuration } => {
                 self.coverage.logs_cut += 1;
                 self.check_cut(id, group, truncated.index);
+                if self.check_durable(id, group, truncated.index) {
+                    self.compacted_behind_state(id, group);
+                }
                 self.write(id, LogWork::Cut { group, truncated, configuration });
             }
             Effect::Fetch { group, first, last, bytes_max } => {

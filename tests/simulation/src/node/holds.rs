@@ -103,7 +103,7 @@ impl Simulation {
 
     /// Leaves out replicas that are loading a snapshot, which replaces their log.
     fn held_logs(&mut self, id: NodeId) -> Vec<(GroupId, u64)> {
-        let mut held = self.running(id).map(|running| running.shard.held_logs()).unwrap_or_default();
+        let mut held = self.running(id).map(|running| running.shards.held_logs()).unwrap_or_default();
         held.retain(|(group, _)| {
             self.status(id, *group).is_some_and(|status| status.applied >= status.truncated.index)
         });

@@ -10,7 +10,9 @@ mod log_terms;
 mod logs;
 mod observing;
 mod opening;
+mod shards;
 mod snapshots;
+mod syncing;
 mod transfers;
 mod twins;
 mod witness;
@@ -18,6 +20,8 @@ mod witness;
 pub(crate) use backups::Export;
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
+pub(crate) use shards::Shards;
+pub(crate) use syncing::draw_snapshot_settings;
 pub(crate) use transfers::Transfers;
 pub(crate) use twins::Twins;
 pub(crate) use witness::LocalWitness;
@@ -30,15 +34,15 @@ use crate::{
     machine::{Compiled, HeldPlugin},
 };
 use quorate_catalog::CatalogHandle;
-use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role, Shard};
+use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role};
 use quorate_node::{
     ObserverDriver,
-    applying::{Applier, Wake},
+    applying::{Applier, LocalSnapshotPolicy, Wake},
     control::Controller,
     requests::Freshness,
 };
 use quorate_replica::{
-    BackgroundCheckpoint, Replica, StoreSnapshot,
+    BackgroundCheckpoint, Replica, StateSync, StoreSnapshot,
     ports::{AppliedPoint, LifecycleEvent},
 };
 use quorate_types::{ClusterId, CodeId, GroupId, Level, MachineKind, NodeId, PluginDigest, ReplicaId};
@@ -65,6 +69,8 @@ pub(crate) struct Node {
     pub(crate) reads: Level,
     /// The level that a release must support to open its data directory.
     pub(crate) stored_level: Level,
+    /// Its configuration for local snapshots, without the level.
+    pub(crate) snapshot_settings: LocalSnapshotPolicy,
     /// The plugins whose bytes are on its disk.
     pub(crate) plugins: BTreeSet<PluginDigest>,
     /// The plugins that it has compiled at any time.
@@ -75,7 +81,7 @@ pub(crate) struct Node {
 
 /// What a crash loses.
 pub(crate) struct Running {
-    pub(crate) shard: Shard,
+    pub(crate) shards: Shards,
     pub(crate) inbox: Vec<Input>,
     /// A bug: replicas that were woken a second time.
     pub(crate) twins: Option<Twins>,
@@ -145,6 +151,8 @@ pub(crate) struct Local {
     /// As leader: the time of the group, and when it was that by the monotonic clock.
     pub(crate) time: (u64, Duration),
     pub(crate) writing: Option<StoreSnapshot>,
+    pub(crate) syncing: Option<StateSync>,
+    pub(crate) measuring: Option<StoreSnapshot>,
     pub(crate) preparing: Option<BackgroundCheckpoint>,
     /// The last entry that was handed to apply.
     pub(crate) told: u64,

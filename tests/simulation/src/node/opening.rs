@@ -114,7 +114,10 @@ impl Simulation {
             applier: Applier::new(place, self.plan.applying(), replica),
             observer,
             feed: Default::default(),
-            work: VecDeque::from([ApplyInput::CheckpointMode(checkpoint_mode)]),
+            work: VecDeque::from([
+                ApplyInput::CheckpointMode(checkpoint_mode),
+                ApplyInput::LocalSnapshots(self.nodes[&id].snapshot_policy()),
+            ]),
             observing: VecDeque::new(),
             to_tell: VecDeque::new(),
             wakes: BTreeMap::new(),
@@ -124,6 +127,8 @@ impl Simulation {
             freshness: Default::default(),
             time: (0, Duration::ZERO),
             writing: None,
+            syncing: None,
+            measuring: None,
             preparing: None,
             told: applied.index.max(truncated.index),
             log_terms,
@@ -132,7 +137,10 @@ impl Simulation {
             snapshots,
         };
         let life = self.node(id).life;
-        self.push(Duration::ZERO, Event::Apply { node: id, life, group });
+        for _ in &local.work {
+            self.push(Duration::ZERO, Event::Apply { node: id, life, group });
+        }
+        self.coverage.opened_without_snapshot += u64::from(!self.nodes[&id].disk.can_rebuild_state(group));
         if let Some(running) = self.running(id) {
             running.replicas.insert(group, local);
         }
@@ -145,7 +153,7 @@ impl Simulation {
 
     /// What a replica has on disk cannot be used.
     fn not_opened(&mut self, id: NodeId, group: GroupId, replica: ReplicaId, fault: &ReplicaFault) {
-        if !self.checks.is_corrupted(group, replica) {
+        if !self.checks.is_corrupted(group, replica) && !self.nodes[&id].disk.has_lost_state(group) {
             let what = format!("node {id}, group {group}, opening: {fault}");
             return self.checks.violate(Invariant::ReplicasRun, what);
         }

@@ -21,7 +21,7 @@ impl Simulation {
         let Some(running) = self.running(id) else { return Vec::new() };
         let led = running.replicas.iter().filter(|(_, local)| local.leads()).map(|(group, _)| *group);
         let asleep =
-            led.filter(|group| running.shard.status(*group).is_some_and(|status| status.is_hibernating));
+            led.filter(|group| running.shards.status(*group).is_some_and(|status| status.is_hibernating));
         asleep.collect()
     }
 

@@ -190,6 +190,18 @@ bugs! {
     ImportWithTail = "import-with-tail";
     /// Nodes destroy the replicas of a deleted group during its retention period.
     RemoveDeletedEarly = "remove-deleted-early";
+    /// The log is compacted when a sync of the state begins, instead of when it has succeeded.
+    CutBeforeSync = "cut-before-sync";
+    /// A failed sync of the state is reported as successful.
+    IgnoreFailedSync = "ignore-failed-sync";
+    /// Local snapshots are deleted when a sync of the state begins, instead of when it has succeeded.
+    DiscardBeforeSync = "discard-before-sync";
+    /// A sync of the state leaves out the commits in the write buffer.
+    SyncSkipsBuffer = "sync-skips-buffer";
+    /// Local snapshots are dropped before the upgrade is finalized.
+    SyncBeforeFinalized = "sync-before-finalized";
+    /// The only data replica of a group keeps no local snapshots.
+    SoleReplicaUnsaved = "sole-replica-unsaved";
 }
 
 impl Bug {
@@ -226,6 +238,9 @@ impl Bug {
             Self::EndlessHold => Some(PlantedBug::EndlessHold),
             Self::ImportFoundsEmpty => Some(PlantedBug::ImportFoundsEmpty),
             Self::RemoveDeletedEarly => Some(PlantedBug::RemoveDeletedEarly),
+            Self::CutBeforeSync => Some(PlantedBug::CutBeforeSync),
+            Self::SyncBeforeFinalized => Some(PlantedBug::SyncBeforeFinalized),
+            Self::SoleReplicaUnsaved => Some(PlantedBug::SoleReplicaUnsaved),
             _ => None,
         }
     }

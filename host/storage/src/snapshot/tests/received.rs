@@ -15,6 +15,17 @@ fn receive(store: &SnapshotStore, index: u64) -> Result<SnapshotInfo, StorageErr
 }
 
 #[test]
+fn discarding_redundant_snapshots_spares_a_newer_received_one() {
+    let disk = Disk::new();
+    let (_folder, store) = snapshots(&disk);
+    take(&store, 3, b"three");
+    take(&store, 5, b"five");
+    receive(&store, 9).unwrap();
+    store.discard_through(5).unwrap();
+    assert_eq!((indexes(&store), names(&disk).len()), (vec![9], 1));
+}
+
+#[test]
 fn one_that_raft_has_no_use_for_leaves_nothing() {
     let disk = Disk::new();
     let (_folder, store) = snapshots(&disk);

@@ -24,7 +24,8 @@ fn each_view_shows_its_moment_of_its_group_whatever_others_have_read() {
         match random.below(40) {
             0..6 => {
                 let keys = [(name, (random.below(4) > 0).then_some(value))].into();
-                let changes = StoreChanges { keys, ..StoreChanges::default() };
+                let removed = Vec::from_iter((random.below(8) == 0).then(|| range("b", Some("d"))));
+                let changes = StoreChanges { keys, removed, ..StoreChanges::default() };
                 state.commit(changes.clone(), &point(index)).unwrap();
                 model.commit(changes, &point(index)).unwrap();
             }

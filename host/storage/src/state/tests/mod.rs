@@ -6,6 +6,7 @@ mod missing_writes;
 mod points;
 mod removals;
 mod sessions;
+mod syncs;
 
 use super::*;
 use crate::testing::{Disk, G, R, point};

@@ -1,33 +1,38 @@
-//! What waits for the log's disk, in turns by tenant once it is more than one write should take.
+//! Chooses the work for each write to the log. When more is pending than fits one write, tenants take turns.
 
-use super::log_writer::LogWork;
+use crate::LogWork;
 use quorate_types::{GroupId, shares::FairQueue};
 use std::collections::BTreeMap;
 
-/// A write takes no further piece of work from so many bytes on: the next one, with what a client waits for, stands
-/// behind them.
+/// The default size at which a write takes no further work. It bounds how long the next write has to wait.
 const WRITE_BYTES: usize = 1 << 20;
-/// What a piece of work counts beside the entries in it.
+/// The cost of a piece of work in addition to its entries.
 const WORK_FRAME_BYTES: usize = 256;
 
-/// Work that the last writes have left over.
-#[derive(Default)]
-pub(super) struct LogTurns {
-    waiting: FairQueue<LogWork>,
+/// The work that earlier writes have left over. The work of one group stays in order.
+#[derive(Debug)]
+pub struct LogTurns<W> {
+    write_bytes: usize,
+    waiting: FairQueue<LogWork<W>>,
     tenants: BTreeMap<String, usize>,
-    /// Whose the groups are of which something waits. All work of a group stays in one line, also when its replica
-    /// goes meanwhile.
+    /// The tenant of each group with pending work, so that the work stays in one queue if the replica is removed.
     groups: BTreeMap<GroupId, usize>,
 }
 
-fn group(work: &LogWork) -> GroupId {
+impl<W> Default for LogTurns<W> {
+    fn default() -> Self {
+        Self::new(WRITE_BYTES)
+    }
+}
+
+fn group<W>(work: &LogWork<W>) -> GroupId {
     match work {
         LogWork::Persist(persist) => persist.group,
         LogWork::Cut { group, .. } | LogWork::Remove { group, .. } => *group,
     }
 }
 
-fn bytes(work: &LogWork) -> usize {
+fn bytes<W>(work: &LogWork<W>) -> usize {
     let entries = match work {
         LogWork::Persist(persist) => persist.entries.iter().map(|entry| entry.data.len()).sum(),
         LogWork::Cut { .. } | LogWork::Remove { .. } => 0,
@@ -35,20 +40,31 @@ fn bytes(work: &LogWork) -> usize {
     WORK_FRAME_BYTES + entries
 }
 
-impl LogTurns {
+impl<W> LogTurns<W> {
+    /// A write takes no further work once it has `write_bytes`, but always takes one piece.
+    #[must_use]
+    pub fn new(write_bytes: usize) -> Self {
+        Self {
+            write_bytes: write_bytes.max(1),
+            waiting: FairQueue::default(),
+            tenants: BTreeMap::new(),
+            groups: BTreeMap::new(),
+        }
+    }
+
     /// Whether the last write has left nothing over.
-    pub(super) fn is_empty(&self) -> bool {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// What the next write takes, now that this has come: all of it, unless that is much. `owner` tells the tenant of
-    /// a group and its weight.
-    pub(super) fn next(
+    /// Adds the work that `came`, and returns the work for the next write. `owner` returns a group's tenant and weight.
+    pub fn next(
         &mut self,
-        came: Vec<LogWork>,
+        came: Vec<LogWork<W>>,
         owner: impl Fn(GroupId) -> (String, u32),
-    ) -> Vec<LogWork> {
-        if self.is_empty() && came.iter().map(bytes).sum::<usize>() <= WRITE_BYTES {
+    ) -> Vec<LogWork<W>> {
+        if self.is_empty() && came.iter().map(bytes).sum::<usize>() <= self.write_bytes {
             return came;
         }
         for work in came {
@@ -56,7 +72,7 @@ impl LogTurns {
             self.waiting.push(tenant, work);
         }
         let (mut taken, mut taken_bytes) = (Vec::new(), 0);
-        while taken_bytes < WRITE_BYTES
+        while taken_bytes < self.write_bytes
             && let Some((tenant, work)) = self.waiting.pop(|_| true)
         {
             let bytes = bytes(&work);
@@ -66,7 +82,7 @@ impl LogTurns {
         }
         if self.is_empty() {
             // What was written while there was room enough for all is held against nobody later.
-            *self = Self::default();
+            *self = Self::new(self.write_bytes);
         }
         taken
     }
@@ -87,6 +103,8 @@ impl LogTurns {
 mod tests {
     use super::*;
     use quorate_consensus::{LogEntry, Persist};
+
+    type LogWork = crate::LogWork<()>;
 
     const BUSY: GroupId = GroupId(1);
     const OTHER: GroupId = GroupId(2);

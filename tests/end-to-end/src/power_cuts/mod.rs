@@ -1,5 +1,7 @@
 //! Nodes whose power is cut, all at once, while clients submit.
 
+mod state;
+
 use crate::{Cluster, Settings, wait};
 use quorate_client::{Client, ClientConfig, Outcome, Session};
 use quorate_proto::reason;
@@ -15,9 +17,9 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Snapshots and cuts of the log so often that the power goes amid them, too.
-const CONFIGURATION: &str =
-    "[timeouts]\nelection_ms = 300\nheartbeat_ms = 50\n[snapshots]\nentries = 200\nlog_margin_entries = 20\n";
+/// Logs are compacted so often that the power also fails during compaction. Replacing a replica would hide its data loss.
+const CONFIGURATION: &str = "[timeouts]\nelection_ms = 300\nheartbeat_ms = 50\n[replicas]\nrebuild = false\n\
+     [snapshots]\nentries = 50\nlog_margin_entries = 10\n";
 /// A store machine, and a memory machine.
 const PAIRS: &str = "pairs";
 const COUNT: &str = "count";
@@ -35,6 +37,9 @@ const KEYS_ASKED: usize = 200;
 const STARTING_MS_MAX: u64 = 400;
 /// A node that runs is cut off after at most so many further commands of each client.
 const STEPS_BETWEEN_MAX: u64 = 30;
+/// Once in this many cuts, the state database first fills a memtable, so that it switches and deletes files.
+const CUTS_PER_CHURN: u64 = 15;
+const CHURN_BYTES_MIN: u64 = 8 << 20;
 
 /// What came of many cuts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -43,6 +48,8 @@ pub struct PowerCuts {
     pub acknowledged: u64,
     /// What the disk took back, of all cuts.
     pub lost: Lost,
+    /// Cuts that waited until a node had recent commands in neither its log nor a snapshot, only in its state database.
+    pub after_state_sync: u64,
 }
 
 /// A client that submits numbered commands, each once it knows what became of the one before.
@@ -104,6 +111,7 @@ pub struct PoweredCluster {
     disk: VolatileDisk,
     writers: Vec<Arc<Writer>>,
     writing: JoinSet<()>,
+    cuts: u64,
 }
 
 impl PoweredCluster {
@@ -119,6 +127,7 @@ impl PoweredCluster {
             let folder = disk.path().join(format!("node-{}", node.id()));
             node.reconfigure(&format!("folder = {:?}", node.data()), &format!("folder = {folder:?}"));
         }
+        (1..=nodes).for_each(|node| cluster.node_mut(node).set_environment(state::environment(node, 0)));
         cluster.start_founders().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await;
         for (group, plugin) in [(PAIRS, "kv"), (COUNT, "counter")] {
@@ -135,7 +144,7 @@ impl PoweredCluster {
             writing.spawn(writer.clone().write(session.expect("room for one")));
             writers.push(writer);
         }
-        let started = Self { cluster, disk, writers, writing };
+        let started = Self { cluster, disk, writers, writing, cuts: 0 };
         // What was compiled is on disk then, as it is of every node that has run for a minute. It is not
         // synced, and compiling takes longer than all else between two cuts.
         started.progress(1).await;
@@ -175,7 +184,12 @@ impl PoweredCluster {
         let nodes = self.cluster.nodes().len() as u64;
         (1..=nodes).for_each(|node| self.cluster.node_mut(node).kill());
         let lost = self.disk.restore_power(loss).expect("it was mounted before");
-        (1..=nodes).for_each(|node| self.cluster.node_mut(node).start());
+        self.cuts += 1;
+        for id in 1..=nodes {
+            let node = self.cluster.node_mut(id);
+            node.set_environment(state::environment(id, self.cuts));
+            node.start();
+        }
         lost
     }
 
@@ -236,7 +250,7 @@ impl PoweredCluster {
 /// When no file system can be mounted here.
 ///
 /// # Panics
-/// When a node does not start again, or a command that was acknowledged is lost or applied twice.
+/// When a node or a replica does not start again, or a command that was acknowledged is lost or applied twice.
 pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)) -> io::Result<PowerCuts> {
     let mut cluster = PoweredCluster::start(nodes).await?;
     let mut done = PowerCuts::default();
@@ -248,6 +262,16 @@ pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)
             tokio::time::sleep(Duration::from_millis(drawn / 4 % STARTING_MS_MAX)).await;
         } else {
             cluster.ready().await;
+            cluster
+                .check_replicas()
+                .await
+                .unwrap_or_else(|why| panic!("seed {seed}, before cut {cut}: {why}"));
+            if cut.is_multiple_of(CUTS_PER_CHURN) {
+                cluster.churn(CHURN_BYTES_MIN + drawn % CHURN_BYTES_MIN).await;
+            }
+            if cut % 2 == 1 {
+                done.after_state_sync += u64::from(cluster.compact_behind_state().await);
+            }
             cluster.progress(1 + drawn / 4 % STEPS_BETWEEN_MAX).await;
             let checked = cluster.check(false).await;
             checked.unwrap_or_else(|why| panic!("seed {seed}, before cut {cut}: {why}"));
@@ -258,6 +282,7 @@ pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)
         heard(cut);
     }
     cluster.ready().await;
+    cluster.check_replicas().await.unwrap_or_else(|why| panic!("seed {seed}, after {cuts} cuts: {why}"));
     cluster.progress(1).await;
     cluster.check(true).await.unwrap_or_else(|why| panic!("seed {seed}, after {cuts} cuts: {why}"));
     cluster.writing.shutdown().await;

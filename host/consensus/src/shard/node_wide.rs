@@ -1,0 +1,190 @@
+//! A shard's part in what concerns the whole node: its liveness, its wall clock and its disk.
+
+use super::Shard;
+use crate::{
+    ClockReport, Effect, Now, Partition, RaftMessage,
+    clocks::Clocks,
+    coalesced_heartbeats,
+    node_state::{ShardReport, SharedNodeState},
+    replica::{Replica, saturated},
+    slot::Slot,
+};
+use quorate_types::{GroupId, NodeId};
+use std::{mem, sync::Arc, time::Duration};
+
+/// A shard's copy of the node's state, and what the shard has yet to report.
+pub(super) struct NodeView {
+    shared: SharedNodeState,
+    /// Used only by the primary shard.
+    comparison: Clocks,
+    pub(super) clocks: Arc<ClockReport>,
+    pub(super) is_disk_stalled: bool,
+    has_stuck_shard: bool,
+    /// Whether a write has completed since the last report.
+    pub(super) has_persisted: bool,
+    /// [`ShardReport::unwritten_ticks`] at the last tick.
+    pub(super) unwritten_ticks: usize,
+    idle_until: Option<Duration>,
+}
+
+impl NodeView {
+    pub(super) fn new(shared: SharedNodeState) -> Self {
+        Self {
+            shared,
+            comparison: Clocks::default(),
+            clocks: Arc::default(),
+            is_disk_stalled: false,
+            has_stuck_shard: false,
+            has_persisted: false,
+            unwritten_ticks: 0,
+            idle_until: None,
+        }
+    }
+}
+
+impl Shard {
+    /// The monotonic time until which this shard needs no step unless it has input, at most an election timeout after
+    /// its last step. `None` if it needs every tick: it is the primary shard, or not all of its replicas hibernate.
+    #[must_use]
+    pub fn idle_until(&self) -> Option<Duration> {
+        self.node.idle_until
+    }
+
+    /// Whether another shard of the node was more than an election timeout late at this shard's last tick.
+    #[must_use]
+    pub fn sees_stuck_shard(&self) -> bool {
+        self.node.has_stuck_shard
+    }
+
+    fn is_primary(&self) -> bool {
+        self.index == Partition::PRIMARY
+    }
+
+    fn is_idle(&self) -> bool {
+        !self.is_primary() && self.awake.len() == 0 && !self.peers.is_waking()
+    }
+
+    /// Records a peer's beat for all shards.
+    pub(super) fn note_beat(&mut self, beat: &RaftMessage, now: Duration) {
+        let node = NodeId(beat.from_node);
+        self.peers.heartbeat(node, beat.run, now);
+        self.peers.note_wall_clock(node, beat.wall_ms, now);
+        self.node.shared.lock().contacts.entry(node).or_default().merge(self.peers.contact(node));
+    }
+
+    /// Learns of the beats that other shards have received.
+    pub(super) fn read_contacts(&mut self) {
+        let contacts = self.node.shared.lock().contacts.clone();
+        for (node, contact) in contacts {
+            self.peers.merge(node, contact);
+        }
+    }
+
+    /// Finds the nodes whose wall clocks are wrong. Only the primary shard knows the catalog's nodes.
+    pub(super) fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if !self.is_primary() || !self.node.comparison.are_due(now.monotonic) {
+            return;
+        }
+        if let Some(Slot::Running(catalog)) = self.slots.get(&GroupId::CATALOG) {
+            self.peers.share_catalog(&catalog.nodes());
+        }
+        let mut shown = self.peers.wall_clocks(now.monotonic);
+        shown.insert(self.config.node, Duration::from_millis(now.wall_ms));
+        if self.node.comparison.compare(&shown, now.monotonic) {
+            let report = self.node.comparison.told().clone();
+            self.node.shared.lock().clocks = report.clone();
+            effects.push(Effect::ClocksJudged(report.as_ref().clone()));
+            self.set_clocks(report);
+        }
+    }
+
+    /// Exchanges state with the other shards after a tick, or when this shard becomes idle or active.
+    pub(super) fn report(&mut self, now: Duration, ticks: u32, effects: &mut Vec<Effect>) {
+        if ticks == 0 && self.is_idle() == self.node.idle_until.is_some() {
+            return;
+        }
+        let (interval, timeout) = (self.config.heartbeat_interval, self.config.election_timeout);
+        let next_tick = now + interval;
+        // Waking when a peer could time out keeps failover as fast as with a step in every tick.
+        let idle_until = self.peers.next_timeout().unwrap_or(Duration::MAX).clamp(next_tick, now + timeout);
+        let report = ShardReport {
+            due: Some(if self.is_idle() { idle_until } else { next_tick }),
+            unwritten_ticks: if self.is_idle() { 0 } else { self.node.unwritten_ticks },
+            beats_to: self.peers.heartbeats_due().collect(),
+        };
+
+        let mut shared = self.node.shared.lock();
+        shared.reports[self.index] = report;
+        if mem::take(&mut self.node.has_persisted) {
+            shared.unfinished_ticks = 0;
+        }
+        if self.is_primary() {
+            shared.unfinished_ticks = shared.unfinished_ticks.saturating_add(ticks as usize);
+            let is_stalled =
+                interval.saturating_mul(saturated(shared.stalled_ticks())) >= self.config.disk_patience;
+            if mem::replace(&mut shared.is_disk_stalled, is_stalled) != is_stalled {
+                effects.push(Effect::DiskStalled(is_stalled));
+            }
+        }
+        self.node.has_stuck_shard = shared.has_stuck_shard(now, timeout);
+        let (clocks, is_disk_stalled) = (shared.clocks.clone(), shared.is_disk_stalled);
+        drop(shared);
+
+        self.set_clocks(clocks);
+        self.set_disk_stalled(is_disk_stalled);
+        self.node.idle_until = self.is_idle().then_some(idle_until);
+    }
+
+    /// Coalesces the heartbeats in `effects[first..]` into beats. In a tick, the primary shard also sends empty beats
+    /// on behalf of all shards.
+    pub(super) fn send_beats(&self, now: Now, ticks: u32, first: usize, effects: &mut Vec<Effect>) {
+        // A beat vouches for every hibernated leader on this node. Without beats, the followers of a stuck shard wake
+        // and elect new leaders, while active groups continue with individual heartbeats.
+        if self.node.has_stuck_shard {
+            return;
+        }
+        let mut due: Vec<NodeId> = Vec::new();
+        if ticks > 0 && self.is_primary() {
+            due.extend(self.node.shared.lock().reports.iter().flat_map(|report| &report.beats_to));
+        }
+        coalesced_heartbeats::coalesce(
+            self.config.node,
+            self.peers.run(),
+            now,
+            due.into_iter(),
+            first,
+            effects,
+        );
+    }
+
+    /// No replica leads on a node with a wrong clock if another one can.
+    fn set_clocks(&mut self, report: Arc<ClockReport>) {
+        if self.node.clocks == report {
+            return;
+        }
+        self.running().for_each(|replica| replica.set_clocks(report.clone()));
+        // Leaders whose disk has stalled may have a successor now.
+        if report.is_wrong(self.config.node) || self.node.is_disk_stalled {
+            self.peers.wake_led();
+        }
+        self.node.clocks = report;
+    }
+
+    /// No replica leads on a node with a stalled disk if another one can.
+    fn set_disk_stalled(&mut self, is_stalled: bool) {
+        if mem::replace(&mut self.node.is_disk_stalled, is_stalled) == is_stalled {
+            return;
+        }
+        self.running().for_each(|replica| replica.set_disk_stalled(is_stalled));
+        if is_stalled {
+            self.peers.wake_led();
+        }
+    }
+
+    fn running(&mut self) -> impl Iterator<Item = &mut Replica> {
+        self.slots.values_mut().filter_map(|slot| match slot {
+            Slot::Running(replica) => Some(replica.as_mut()),
+            Slot::Failed(_) => None,
+        })
+    }
+}

@@ -1,0 +1,42 @@
+//! The number of entries in flight follows the distance to the quorum.
+
+use super::cluster::{Cluster, GROUP, voters};
+use std::time::Duration;
+
+const COMMANDS: usize = 300;
+
+/// Proposes one command per millisecond. Returns the highest latency in milliseconds and the number of entries, both
+/// after a warm-up.
+fn steady_load(cluster: &mut Cluster, leader: u64) -> (usize, usize) {
+    let (mut pending, mut slowest, mut entries) = (Vec::new(), 0, 0);
+    for ms in 0..2 * COMMANDS {
+        if ms == COMMANDS {
+            (slowest, entries) = (0, cluster.command_counts().len());
+        }
+        pending.push((ms, cluster.propose(leader, &ms.to_le_bytes())));
+        cluster.run_ms(1);
+        slowest = slowest.max(ms + 1 - pending[0].0);
+        pending.retain(|(_, request)| cluster.checks.is_waiting(*request));
+    }
+    (slowest, cluster.command_counts().len() - entries)
+}
+
+#[test]
+fn commands_wait_for_one_round_trip_to_a_distant_quorum() {
+    let mut cluster = Cluster::empty(3, 1);
+    cluster.one_way_delay = Duration::from_millis(15);
+    cluster.create(GROUP, &voters(1..=3));
+    let leader = cluster.leader();
+    let (slowest_ms, _) = steady_load(&mut cluster, leader);
+    assert!(slowest_ms <= 42, "{slowest_ms} ms");
+}
+
+#[test]
+fn the_same_delay_caused_by_queues_leads_to_large_entries() {
+    let mut cluster = Cluster::new(3, 1);
+    let leader = cluster.leader();
+    cluster.run_ms(500);
+    cluster.one_way_delay = Duration::from_millis(15);
+    let (_, entries) = steady_load(&mut cluster, leader);
+    assert!(entries <= COMMANDS / 8, "{entries} entries");
+}

@@ -1,0 +1,151 @@
+//! Nodes with several shards.
+
+use super::{
+    checks::Answer,
+    cluster::{Cluster, voters},
+};
+use crate::{Effect, Input, Partition, Request};
+use quorate_types::{GroupId, NodeId, ReplicaId};
+use std::time::Duration;
+
+/// The leader of all groups.
+const LEADER: NodeId = NodeId(1);
+
+/// Enough groups for each of four shards to have some.
+fn groups() -> impl Iterator<Item = GroupId> {
+    (1..=8).map(GroupId)
+}
+
+fn groups_of(shard: usize) -> impl Iterator<Item = GroupId> {
+    groups().filter(move |group| Partition::new(4).shard_of(*group) == shard)
+}
+
+fn all_hibernate(cluster: &Cluster) -> bool {
+    cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.work().awake == 0)
+}
+
+fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
+    cluster.leader_of(group).is_some_and(|leader| leader != LEADER)
+}
+
+/// Three nodes with these numbers of shards, whose groups hibernate.
+fn hibernating(shards: [usize; 3], seed: u64) -> Cluster {
+    let mut cluster = Cluster::empty(3, seed);
+    cluster.config.hibernate_after = Some(Duration::from_secs(2));
+    for (node, shards) in (1..).map(NodeId).zip(shards) {
+        cluster.shards.insert(node, shards);
+        cluster.crash(node);
+        cluster.start(node);
+    }
+    groups().for_each(|group| cluster.create(group, &voters(1..=3)));
+    cluster.run_ms(4_000);
+    for group in groups() {
+        let leader = cluster.leader_of(group).expect("a leader");
+        let (id, transfer) =
+            (cluster.request(leader, group), Request::TransferLeader { to: Some(ReplicaId(1)) });
+        cluster.input(leader, Input::request(group, id, transfer));
+    }
+    cluster.run_ms(5_000);
+    assert!(all_hibernate(&cluster) && groups().all(|group| cluster.leader_of(group) == Some(LEADER)));
+    cluster.records = true;
+    cluster
+}
+
+#[test]
+fn every_nth_group_is_spread_evenly_and_the_catalog_is_on_the_primary_shard() {
+    for shards in 1..=8 {
+        let partition = Partition::new(shards);
+        assert_eq!(partition.shard_of(GroupId::CATALOG), Partition::PRIMARY);
+        for stride in 1..=8 {
+            let mut counts = vec![0; shards];
+            (1..)
+                .step_by(stride)
+                .take(50 * shards)
+                .for_each(|id| counts[partition.shard_of(GroupId(id))] += 1);
+            assert!(counts.iter().all(|count| (44..=56).contains(count)), "stride {stride}: {counts:?}");
+        }
+    }
+}
+
+#[test]
+fn idle_shards_send_nothing_and_step_about_once_per_election_timeout() {
+    let mut cluster = hibernating([4, 4, 4], 1);
+    cluster.secondary_steps = 0;
+    cluster.run_ms(60_000);
+    assert!(
+        cluster.effects.len().abs_diff(3 * 2 * 600) <= 6,
+        "one beat per peer and tick: {}",
+        cluster.effects.len()
+    );
+    assert!(cluster.secondary_steps <= 3 * 3 * 70, "{}", cluster.secondary_steps);
+    assert!(all_hibernate(&cluster));
+}
+
+#[test]
+fn a_replica_that_wakes_is_not_given_the_ticks_that_its_shard_skipped() {
+    let mut cluster = hibernating([4, 1, 1], 2);
+    let ticks = |cluster: &Cluster| cluster.nodes[&LEADER].shards[1].work().replica_ticks;
+    cluster.until("the shard has slept for long", |cluster| {
+        cluster.nodes[&LEADER].shards[1].idle_until() < Some(cluster.now + Duration::from_millis(200))
+    });
+    let before = ticks(&cluster);
+    cluster.propose_to(LEADER, groups_of(1).next().expect("a group"), b"wake");
+    assert_eq!(ticks(&cluster), before + 1);
+}
+
+#[test]
+fn idle_shards_notice_a_dead_leader_after_one_election_timeout() {
+    for seed in 0..5 {
+        let mut cluster = hibernating([1, 4, 3], seed);
+        cluster.run_ms(seed * 200);
+        cluster.crash(LEADER);
+        cluster.run_ms(850);
+        assert!(all_hibernate(&cluster));
+        cluster.run_ms(350);
+        assert!(
+            cluster.nodes.values().flat_map(|node| &node.shards).all(|shard| shard.work().hibernating == 0)
+        );
+        cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+    }
+}
+
+#[test]
+fn a_stuck_shard_loses_its_leaders_while_the_other_shards_keep_serving() {
+    for stuck in [Partition::PRIMARY, 2] {
+        let mut cluster = hibernating([4, 1, 3], 3);
+        let busy = groups_of(1).next().expect("a group");
+        cluster.stuck_shards.insert((LEADER, stuck), Vec::new());
+        for _ in 0..60 {
+            let request = cluster.propose_to(LEADER, busy, b"busy");
+            assert!(matches!(cluster.answer(request), Answer::Applied { .. }));
+            cluster.run_ms(100);
+        }
+        assert!(groups_of(stuck).all(|group| has_moved(&cluster, group)), "shard {stuck}");
+
+        let waiting = cluster.stuck_shards.remove(&(LEADER, stuck)).expect("it was stuck");
+        cluster.step(LEADER, waiting);
+        cluster.run_ms(10_000);
+        assert!(all_hibernate(&cluster), "shard {stuck} has recovered");
+    }
+}
+
+#[test]
+fn a_disk_stall_that_one_shard_notices_moves_the_leaders_of_all() {
+    let mut cluster = hibernating([4, 2, 1], 4);
+    cluster.stuck_disks.insert(LEADER);
+    cluster.propose_to(LEADER, groups_of(3).next().expect("a group"), b"write");
+    cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+    cluster.stuck_disks.clear();
+    cluster.run_ms(1_000);
+    cluster.effects.retain(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
+    assert_eq!(cluster.effects, [true, false].map(|is_stalled| (LEADER, Effect::DiskStalled(is_stalled))));
+}
+
+#[test]
+fn a_wrong_clock_is_reported_once_and_moves_the_leaders_of_all_shards() {
+    let mut cluster = hibernating([4, 2, 1], 5);
+    cluster.wall_offset_ms.insert(LEADER, 3_600_000);
+    cluster.until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
+    cluster.effects.retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClocksJudged(_)));
+    assert_eq!(cluster.effects.len(), 1);
+}

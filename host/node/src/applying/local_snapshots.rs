@@ -1,0 +1,79 @@
+//! Decides whether a replica of a store machine keeps snapshots on its own disk.
+//!
+//! A local snapshot lets a node rebuild a damaged state by itself. It is dropped only where it is expensive, and where
+//! the group can replace the replica without losing a committed entry.
+
+use crate::planted::planted;
+use quorate_consensus::Configuration;
+use quorate_types::{Level, MemberRole};
+
+/// The operator's choice of which store machines keep local snapshots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LocalSnapshots {
+    /// Those with a small state, or whose group could not safely replace the replica.
+    #[default]
+    Auto,
+    /// All of them.
+    Always,
+    /// None, even if no other replica has the data.
+    Never,
+}
+
+/// A node's settings for local snapshots. The default has the first level, and so keeps them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LocalSnapshotPolicy {
+    /// The operator's choice.
+    pub mode: LocalSnapshots,
+    /// The largest state that [`LocalSnapshots::Auto`] treats as small.
+    pub bytes_max: u64,
+    /// The level of the data directory. Earlier releases rely on local snapshots, and must already refuse to open it.
+    pub level: Level,
+}
+
+/// How much a replica needs a local snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The synced state is enough.
+    None,
+    /// A missing snapshot is written when the next one is due.
+    Periodic,
+    /// A missing snapshot is written at once.
+    Immediate,
+}
+
+impl LocalSnapshotPolicy {
+    pub(super) fn need(&self, configuration: &Configuration, state_bytes: u64, lacks_snapshot: bool) -> Need {
+        if self.level < Level::SYNCED_STATE && !planted!(SyncBeforeFinalized) {
+            return Need::Periodic;
+        }
+        let count = |role| configuration.members.iter().filter(|member| member.role == role).count();
+        let (voters, witnesses) = (count(MemberRole::Voter), count(MemberRole::Witness));
+        match self.mode {
+            LocalSnapshots::Always => Need::Immediate,
+            LocalSnapshots::Never => Need::None,
+            LocalSnapshots::Auto if voters <= 1 && planted!(SoleReplicaUnsaved) => Need::None,
+            LocalSnapshots::Auto if voters <= 1 => Need::Immediate,
+            LocalSnapshots::Auto => {
+                let is_replaceable = if lacks_snapshot {
+                    // A learner may be replacing a voter. Snapshots would double the disk usage of the survivors.
+                    // With a witness, however, one of them could commit alone until the learner is promoted.
+                    let learners = if witnesses == 0 { count(MemberRole::Learner) } else { 0 };
+                    survives_state_loss(voters + learners, witnesses)
+                } else {
+                    !configuration.is_joint() && survives_state_loss(voters, witnesses)
+                };
+                if is_replaceable && state_bytes > self.bytes_max { Need::None } else { Need::Periodic }
+            }
+        }
+    }
+}
+
+/// Whether a quorum remains without one data voter, and every quorum stores its entries on two data voters.
+fn survives_state_loss(data_voters: usize, witnesses: usize) -> bool {
+    let votes = data_voters + witnesses;
+    let quorum = votes / 2 + 1;
+    votes > quorum && quorum >= witnesses + 2
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,291 @@
+use super::*;
+use crate::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, ReplicaPlace};
+use quorate_consensus::{Command, EntryBody, GroupInput, LogPoint, Now, Order};
+use quorate_replica::{
+    CheckpointPolicy, Replica, ReplicaFault, ReplicaStart,
+    in_memory::{MemoryDisk, MemoryStore},
+    ports::{AppliedPoint, GroupLimits},
+};
+use quorate_replica_testing::NativePlugin;
+use quorate_types::{GroupId, MachineKind, Member, NodeId, PluginDigest, ReplicaId};
+use std::{collections::VecDeque, sync::Arc};
+
+const AUTO: LocalSnapshotPolicy =
+    LocalSnapshotPolicy { mode: LocalSnapshots::Auto, bytes_max: 0, level: Level::SYNCED_STATE };
+const PLACE: ReplicaPlace = ReplicaPlace { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+/// Entries between syncs. Any state stretches the interval between measurements to `STRETCH` times as many.
+const ENTRIES: u64 = 10;
+const STRETCH: u64 = 4;
+
+/// One letter per member: `v` for a data voter, `w` for a witness, `l` for a learner.
+fn members(roles: &str) -> Configuration {
+    let member = |(id, letter)| {
+        let role = match letter {
+            'v' => MemberRole::Voter,
+            'w' => MemberRole::Witness,
+            _ => MemberRole::Learner,
+        };
+        Member { replica: ReplicaId(id), node: NodeId(id), role }
+    };
+    Configuration::new((1..).zip(roles.chars()).map(member).collect())
+}
+
+/// An applier whose background work runs only when the test says so.
+struct Host {
+    disk: MemoryDisk,
+    start: ReplicaStart,
+    applier: Applier<()>,
+    background: VecDeque<ApplyEffect<()>>,
+    compacted: u64,
+    saves: usize,
+    answers: usize,
+}
+
+impl Host {
+    fn new() -> Self {
+        let (disk, plugin) = (MemoryDisk::default(), Arc::new(NativePlugin::new(MachineKind::Store)));
+        let start = ReplicaStart {
+            initial: AppliedPoint::initial(members("vvv")),
+            checkpoints: CheckpointPolicy {
+                entries_max: ENTRIES,
+                stretch_max: STRETCH,
+                bytes_percent_of_state: u64::MAX,
+                ..CheckpointPolicy::default()
+            },
+            ..disk.start(plugin, PluginDigest::of(b""), GroupLimits::default())
+        };
+        Self::open(disk, start)
+    }
+
+    fn open(disk: MemoryDisk, start: ReplicaStart) -> Self {
+        let applier =
+            Applier::new(PLACE, ApplyPolicy::default(), Replica::open(start.clone()).expect("opens"));
+        let mut host =
+            Self { disk, start, applier, background: VecDeque::new(), compacted: 0, saves: 0, answers: 0 };
+        host.take(ApplyInput::LocalSnapshots(AUTO));
+        host
+    }
+
+    /// A replica whose first snapshot has shown that its state is large.
+    fn large() -> Self {
+        let mut host = Self::new();
+        host.write(ENTRIES).finish();
+        assert_eq!((host.saves, host.snapshots()), (1, vec![]));
+        host
+    }
+
+    fn after_power_failure(self) -> Self {
+        self.disk.state.crash();
+        Self::open(self.disk, self.start)
+    }
+
+    fn replica(&self) -> &Replica {
+        self.applier.replica().expect("runs")
+    }
+
+    fn applied(&self) -> u64 {
+        self.replica().applied().index
+    }
+
+    fn snapshots(&self) -> Vec<u64> {
+        self.disk.snapshots.indexes()
+    }
+
+    fn take(&mut self, input: ApplyInput<()>) -> &mut Self {
+        let mut effects = Vec::new();
+        self.applier.take(Now::default(), input, &mut effects);
+        while self.applier.advance(Now::default(), &mut effects) {}
+        for effect in effects {
+            match effect {
+                ApplyEffect::Save(_) | ApplyEffect::Sync(_) | ApplyEffect::Measure(_) => {
+                    self.background.push_back(effect);
+                }
+                ApplyEffect::Tell(GroupInput::SnapshotTaken(point)) => {
+                    self.compacted = point.index;
+                    self.disk.history.cut_through(point.index);
+                }
+                ApplyEffect::SnapshotTaken { .. } => self.answers += 1,
+                _ => {}
+            }
+        }
+        self
+    }
+
+    fn append(&mut self, body: EntryBody) -> &mut Self {
+        self.take(ApplyInput::Entries(vec![(self.disk.history.push(1, body), Vec::new())]))
+    }
+
+    fn write(&mut self, entries: u64) -> &mut Self {
+        for _ in 0..entries {
+            self.append(EntryBody::commands(1, [Command::new(format!("add k{} 1", self.applied()))]));
+        }
+        self
+    }
+
+    fn finish_one(&mut self) -> bool {
+        let input = match self.background.pop_front() {
+            Some(ApplyEffect::Save(snapshot)) => {
+                self.saves += 1;
+                ApplyInput::SnapshotWritten(Ok(Box::new(snapshot.write().expect("writes"))))
+            }
+            Some(ApplyEffect::Sync(sync)) => {
+                ApplyInput::StateSynced(sync.run().map_err(|fault| fault.to_string()))
+            }
+            Some(ApplyEffect::Measure(state)) => {
+                ApplyInput::StateMeasured(Ok(state.measure(|_| {}).expect("reads")))
+            }
+            _ => return false,
+        };
+        self.take(input);
+        true
+    }
+
+    fn finish(&mut self) {
+        assert!((0..10).any(|_| !self.finish_one()), "the background work never ends");
+    }
+}
+
+#[test]
+fn only_a_large_state_that_its_group_can_replace_needs_no_snapshot() {
+    for (roles, need) in [
+        ("v", Need::Immediate),
+        ("vll", Need::Immediate),
+        ("vv", Need::Periodic),
+        ("vvl", Need::Periodic),
+        ("vvw", Need::Periodic),
+        ("vvvww", Need::Periodic),
+        ("vvv", Need::None),
+        ("vvvvw", Need::None),
+    ] {
+        assert_eq!(AUTO.need(&members(roles), 1, false), need, "{roles}");
+    }
+    assert_eq!(AUTO.need(&members("vvv"), 0, false), Need::Periodic, "small");
+    assert_eq!(
+        ["vvl", "vvwl"].map(|roles| AUTO.need(&members(roles), 1, true)),
+        [Need::None, Need::Periodic]
+    );
+    let growing = Configuration { outgoing: members("v").members, ..members("vvv") };
+    assert_eq!(AUTO.need(&growing, 1, false), Need::Periodic);
+}
+
+#[test]
+fn the_mode_overrides_size_and_members_but_not_the_level() {
+    let [always, never] =
+        [LocalSnapshots::Always, LocalSnapshots::Never].map(|mode| LocalSnapshotPolicy { mode, ..AUTO });
+    assert_eq!(always.need(&members("vvv"), 1, false), Need::Immediate);
+    assert_eq!(never.need(&members("v"), 0, false), Need::None);
+    let unfinalized = LocalSnapshotPolicy { level: Level::CALLERS, ..never };
+    assert_eq!(unfinalized.need(&members("vvv"), 1, false), Need::Periodic);
+}
+
+#[test]
+fn the_log_is_compacted_only_up_to_a_finished_sync() {
+    let mut host = Host::large();
+    let before = host.compacted;
+    assert_eq!(host.write(ENTRIES + 3).compacted, before);
+    host.finish();
+    assert_eq!((host.compacted, host.saves), (before + ENTRIES, 1));
+    let (durable, size) = (host.applied(), host.replica().state_size().expect("known"));
+    host.write(2);
+    let host = host.after_power_failure();
+    assert_eq!((host.applied(), host.replica().state_size().expect("known")), (durable, size));
+    assert!(host.background.is_empty(), "a restart neither saves nor scans the state");
+}
+
+#[test]
+fn a_failed_sync_keeps_the_log_until_a_later_one_succeeds() {
+    let mut host = Host::large();
+    let before = host.compacted;
+    host.write(ENTRIES).background.clear();
+    host.take(ApplyInput::StateSynced(Err("disk error".to_owned()))).finish();
+    assert_eq!(host.compacted, before);
+    host.write(ENTRIES).finish();
+    assert_eq!(host.compacted, host.applied());
+}
+
+#[test]
+fn an_idle_group_retries_a_failed_sync_after_the_interval() {
+    let mut host = Host::large();
+    host.write(ENTRIES).background.clear();
+    host.take(ApplyInput::StateSynced(Err("disk error".to_owned())));
+    host.take(ApplyInput::SnapshotDue).finish();
+    assert_eq!(host.compacted, host.applied());
+    assert!(host.take(ApplyInput::SnapshotDue).background.is_empty());
+}
+
+#[test]
+fn the_reserve_of_a_full_group_follows_its_measured_size() {
+    let (host, mut effects) = (Host::large(), Vec::<ApplyEffect<()>>::new());
+    crate::applying::fullness::propose(true, host.replica(), true, &mut effects).expect("runs");
+    let [ApplyEffect::Tell(GroupInput::ProposeEntry(body))] = &effects[..] else { panic!("no proposal") };
+    assert!(matches!(body, EntryBody::Order { order: Order::Full { bytes: 1.. }, .. }), "{body:?}");
+}
+
+#[test]
+fn a_slow_measurement_does_not_delay_compaction() {
+    let mut host = Host::large();
+    host.write(ENTRIES * STRETCH);
+    assert!(matches!(host.background.pop_back(), Some(ApplyEffect::Measure(_))));
+    for _ in 0..=STRETCH {
+        host.write(ENTRIES).finish();
+        assert_eq!(host.compacted, host.applied());
+    }
+}
+
+#[test]
+fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
+    let mut host = Host::large();
+    host.write(3).take(ApplyInput::MeasurementDue).finish();
+    assert_eq!(host.saves, 1);
+    let measured = host.replica().state_size().expect("known");
+    let written = host.replica().state_now().expect("runs").expect("a store").write().expect("writes");
+    assert_eq!(measured, Some((&written).into()));
+}
+
+#[test]
+fn a_requested_snapshot_survives_a_sync_in_flight_but_not_the_next_one() {
+    let mut host = Host::new();
+    host.write(ENTRIES).finish_one();
+    host.take(ApplyInput::SnapshotAsked(())).finish();
+    assert_eq!((host.answers, host.snapshots()), (1, vec![host.applied()]));
+    host.write(ENTRIES).finish();
+    assert!(host.snapshots().is_empty());
+}
+
+#[test]
+fn a_received_snapshot_is_deleted_although_the_group_is_idle() {
+    let (mut sender, mut host) = (Host::large(), Host::new());
+    sender.take(ApplyInput::SnapshotAsked(())).finish();
+    let index = host.disk.snapshots.receive_newest(&sender.disk.snapshots).expect("a snapshot");
+    host.take(ApplyInput::Restore(LogPoint { index, term: 1 })).finish();
+    assert!(host.snapshots().is_empty());
+    assert_eq!(host.after_power_failure().disk.state.pairs(), sender.disk.state.pairs());
+}
+
+#[test]
+fn the_last_data_voter_saves_a_snapshot_at_once_and_again_if_it_was_interrupted() {
+    let mut host = Host::large();
+    host.append(EntryBody::Configuration(members("v")));
+    assert!(matches!(host.background.front(), Some(ApplyEffect::Save(_))));
+    host.disk.state.flush();
+    let mut host = host.after_power_failure();
+    host.finish();
+    assert_eq!(host.snapshots(), [host.applied()]);
+}
+
+#[test]
+fn two_voters_save_a_snapshot_unless_a_third_is_joining() {
+    let mut host = Host::large();
+    host.append(EntryBody::Configuration(members("vv"))).append(EntryBody::Configuration(members("vvl")));
+    host.write(ENTRIES * STRETCH).take(ApplyInput::SnapshotDue).finish();
+    assert_eq!(host.saves, 1);
+    host.append(EntryBody::Configuration(members("vv"))).take(ApplyInput::SnapshotDue).finish();
+    assert_eq!(host.snapshots(), [host.applied()]);
+}
+
+#[test]
+fn a_lost_state_is_reported_even_if_the_first_plugin_is_gone() {
+    let state = Arc::new(MemoryStore::default());
+    let start = ReplicaStart { state, initial_plugin: PluginDigest::of(b"deleted"), ..Host::large().start };
+    assert!(matches!(Replica::open(start), Err(ReplicaFault::StateBehindLog { .. })));
+}

@@ -1,0 +1,101 @@
+//! Syncs and measurements, which replace the periodic snapshots of a store machine that keeps none.
+
+use super::{ApplyEffect, Notice, effect::Effects};
+use crate::planted::planted;
+use quorate_consensus::{GroupInput, LogPoint};
+use quorate_replica::{Replica, ReplicaFault, ports::StateSize};
+
+/// The work in flight. A sync never waits for a measurement, which can take minutes.
+#[derive(Default)]
+pub(super) struct Syncing {
+    /// The last entry that the sync in flight covers.
+    in_flight: Option<LogPoint>,
+    /// Whether a sync was requested and has not begun yet.
+    is_requested: bool,
+    is_measuring: bool,
+    /// The last entry that a sync has covered since the replica was opened.
+    succeeded_at: u64,
+}
+
+impl Syncing {
+    /// Makes a sync due, however little the log has grown.
+    pub(super) fn request(&mut self) {
+        self.is_requested = true;
+    }
+
+    /// Makes a sync due unless a successful one covers `index`.
+    pub(super) fn request_through(&mut self, index: u64) {
+        self.is_requested |= self.succeeded_at < index;
+    }
+
+    pub(super) fn is_in_flight(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
+    pub(super) fn sync_if_due<W>(
+        &mut self,
+        replica: &mut Replica,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if self.in_flight.is_some() || !(self.is_requested || replica.sync_due()) {
+            return Ok(());
+        }
+        let Some(sync) = replica.begin_sync()? else { return Ok(()) };
+        let point = LogPoint { index: sync.index(), term: replica.applied().term };
+        (self.in_flight, self.is_requested) = (Some(point), false);
+        effects.push(ApplyEffect::Sync(sync));
+        if planted!(CutBeforeSync) {
+            allow_compaction(point, effects);
+        }
+        Ok(())
+    }
+
+    pub(super) fn synced<W>(&mut self, outcome: Result<(), String>, effects: &mut Effects<W>) {
+        let Some(point) = self.in_flight.take() else { return };
+        match outcome {
+            Ok(()) => {
+                self.succeeded_at = point.index;
+                effects.push(ApplyEffect::Notice(Notice::Synced { index: point.index }));
+                allow_compaction(point, effects);
+            }
+            Err(why) => effects.push(ApplyEffect::Notice(Notice::NotSaved { why })),
+        }
+    }
+
+    /// Begins a measurement, unless one is in flight. It restarts the count of the log's growth, so it includes a sync.
+    pub(super) fn measure<W>(
+        &mut self,
+        replica: &mut Replica,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if !self.is_measuring
+            && let Some(state) = replica.begin_measurement()?
+        {
+            (self.is_measuring, self.is_requested) = (true, true);
+            effects.extend([ApplyEffect::Changed, ApplyEffect::Measure(state)]);
+        }
+        self.sync_if_due(replica, effects)
+    }
+
+    pub(super) fn measured<W>(
+        &mut self,
+        outcome: Result<StateSize, String>,
+        replica: &mut Replica,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        self.is_measuring = false;
+        let notice = match outcome {
+            Ok(size) => replica.record_size(size)?.then_some(Notice::Measured(size)),
+            Err(why) => Some(Notice::NotMeasured { why }),
+        };
+        effects.extend(notice.map(ApplyEffect::Notice));
+        Ok(())
+    }
+}
+
+/// Tells Raft that the entries up to this point are durable outside the log.
+pub(super) fn allow_compaction<W>(point: LogPoint, effects: &mut Effects<W>) {
+    // Raft ignores a point beyond the applied index that it knows.
+    effects.push(ApplyEffect::Tell(GroupInput::Applied { index: point.index }));
+    effects.push(ApplyEffect::Tell(GroupInput::SnapshotTaken(point)));
+}

@@ -1,0 +1,95 @@
+//! A store machine without local snapshots: a sync of its state allows log compaction, and a scan measures its size.
+
+use super::Replica;
+use crate::{
+    ReplicaFault, StoreSnapshot,
+    checkpoint_policy::Growth,
+    ports::{Snapshots, StateSize, StateStore},
+};
+use std::sync::Arc;
+
+/// A pending sync of a store machine's state. It can run on another thread while the replica applies entries.
+pub struct StateSync {
+    index: u64,
+    state: Arc<dyn StateStore>,
+    snapshots: Arc<dyn Snapshots>,
+    /// The newest snapshot that the sync makes redundant, or 0.
+    redundant: u64,
+}
+
+impl StateSync {
+    /// The log can be compacted up to this index once [`run`](Self::run) has succeeded.
+    #[must_use]
+    pub fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// Makes the state durable, and then deletes the snapshots that existed when the sync began. Blocks.
+    pub fn run(self) -> Result<(), ReplicaFault> {
+        self.state.sync().map_err(ReplicaFault::while_doing("syncing the state"))?;
+        let deleted = self.snapshots.discard_through(self.redundant);
+        deleted.map_err(ReplicaFault::while_doing("deleting redundant snapshots"))
+    }
+}
+
+impl Replica {
+    /// Whether the log has grown enough for another [sync](Self::begin_sync).
+    #[must_use]
+    pub fn sync_due(&self) -> bool {
+        self.checkpoint_policy.is_sync_due(&self.growth)
+    }
+
+    /// Prepares a sync of all applied entries. `None` while a received snapshot is about to replace the state.
+    pub fn begin_sync(&mut self) -> Result<Option<StateSync>, ReplicaFault> {
+        self.check_running()?;
+        let index = self.applied.index;
+        let newest = self.newest_snapshot()?.as_ref().map(StateSize::from);
+        if let Some(newest) = newest {
+            if newest.index > index {
+                return Ok(None);
+            }
+            self.record_size(newest)?;
+        }
+        self.synced_index = index;
+        (self.growth.synced_entries, self.growth.synced_bytes) = (self.growth.entries, self.growth.bytes);
+        let (state, snapshots) = (self.start.state.clone(), self.start.snapshots.clone());
+        Ok(Some(StateSync { index, state, snapshots, redundant: newest.map_or(0, |newest| newest.index) }))
+    }
+
+    /// The index of the last sync that began, or else the start of the log when the replica was opened.
+    #[must_use]
+    pub fn synced_index(&self) -> u64 {
+        self.synced_index
+    }
+
+    /// Whether the local snapshots and the log may be insufficient to rebuild the state.
+    pub fn lacks_local_snapshot(&self) -> Result<bool, ReplicaFault> {
+        let newest = self.newest_snapshot()?.map(|newest| newest.header.point.index);
+        Ok(newest.unwrap_or(self.start.initial.index) < self.synced_index)
+    }
+
+    /// The state to [measure](StoreSnapshot::measure) in place of a snapshot that is due.
+    pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
+        self.growth = Growth::default();
+        self.state_now()
+    }
+
+    /// The state's size at its newest snapshot or measurement.
+    pub fn state_size(&self) -> Result<Option<StateSize>, ReplicaFault> {
+        let newest = self.newest_snapshot()?.as_ref().map(StateSize::from);
+        Ok(self.recorded_size.into_iter().chain(newest).max_by_key(|size| size.index))
+    }
+
+    /// Stores a size with the state. Returns false, and stores nothing, if a newer size is known.
+    pub fn record_size(&mut self, size: StateSize) -> Result<bool, ReplicaFault> {
+        if self.state_size()?.is_some_and(|known| known.index > size.index) {
+            return Ok(false);
+        }
+        self.start
+            .state
+            .record_size(size)
+            .map_err(ReplicaFault::while_doing("recording the state's size"))?;
+        self.recorded_size = Some(size);
+        Ok(true)
+    }
+}

@@ -1,0 +1,180 @@
+//! Admits every command to its shard's inbox: limits, metering and tracing.
+
+use super::{BatchedCommand, BatchedOutcome, Requests, inbox_error, rate_exceeded};
+use crate::{
+    Deadline, RequestError, clock,
+    replicas::{LocalReplica, ReplicaShared},
+    traces::{Followed, Span, current_trace},
+    view::Submitted,
+    waiters::{Waiter, Waiting, answered},
+};
+use quorate_consensus::{Command, GroupInput, Input, RequestId};
+use quorate_proto::entry::ConsumerChange;
+use quorate_types::{GroupId, Level, TraceContext};
+use std::{sync::atomic::Ordering, time::Duration};
+use tokio::{sync::oneshot, time::Instant};
+
+/// Longer timeouts are shortened to this, so that adding one to the current time cannot overflow.
+const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Commands of one group that were queued together.
+pub(super) struct Batch {
+    pub(super) group: GroupId,
+    /// In the order of their requests; none once answered.
+    pub(super) commands: Vec<Option<Pending>>,
+    pub(super) unanswered: usize,
+    /// When they came, if it is measured how long they take.
+    pub(super) begun: Option<std::time::Instant>,
+    /// Unregisters the waiters when dropped.
+    pub(super) waiting: Waiting,
+}
+
+pub(super) struct Pending {
+    pub(super) sequence: u64,
+    pub(super) bytes: usize,
+    pub(super) deadline: Instant,
+    pub(super) span: Option<Span>,
+    /// Dropped once the command is answered, or given up.
+    followed: Option<Followed>,
+}
+
+impl Requests {
+    /// Replicates one command, which is queued before this first waits. The group may be the catalog.
+    pub(crate) async fn propose(
+        &self,
+        group: GroupId,
+        command: Command,
+        call: Deadline,
+    ) -> Result<Submitted, RequestError> {
+        let (bytes, deadline) = (command.size(), Instant::now() + call.remaining().min(TIMEOUT_MAX));
+        let commands = vec![BatchedCommand { sequence: 0, command, deadline, span: None }];
+        let (reply, answer) = oneshot::channel();
+        let wait = |_| self.waiters.wait(Waiter::Answer(reply));
+        let (queued, mut refused) = self.enqueue(group, commands, Some(call), current_trace().as_ref(), wait);
+        if let Some((_, refusal)) = refused.pop() {
+            return refusal;
+        }
+        let submitted = self.submitted(group, bytes, answered(call, answer).await)?;
+        self.metrics.commands_took.end(queued.and_then(|batch| batch.begun));
+        Ok(submitted)
+    }
+
+    /// Admits, meters and traces commands, and queues them for the shard. Returns the queued and the refused ones.
+    /// `wait` registers a waiter for the given number of requests.
+    ///
+    /// `call` is the deadline of a unary call, which may already have spent time resolving its group. That time counts
+    /// towards the command's latency, and an expired call is refused while its outcome is still certain.
+    pub(super) fn enqueue(
+        &self,
+        group: GroupId,
+        commands: Vec<BatchedCommand>,
+        call: Option<Deadline>,
+        trace: Option<&TraceContext>,
+        wait: impl FnOnce(usize) -> Waiting,
+    ) -> (Option<Batch>, Vec<BatchedOutcome>) {
+        let Self { router, inbox, metrics, traces, .. } = self;
+        let replica = match router.replica(group) {
+            Ok(replica) => replica,
+            Err(error) => return (None, refuse_all(&commands, &error)),
+        };
+        let is_timed = metrics.of_requests && !group.is_catalog();
+        let begun = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
+        let (mut taken, mut pending, mut refused) = admit_each(&replica, commands, call);
+        if taken.is_empty() {
+            return (None, refused);
+        }
+        if router.cluster.catalog_state().level() < Level::CALLERS {
+            // Nodes of an earlier release would drop the callers. No plugin can read them yet.
+            taken.iter_mut().for_each(|command| command.set_caller(None));
+        }
+        let waiting = wait(taken.len());
+        let first = waiting.request();
+        for (request, command) in (first.0..).map(RequestId).zip(&mut pending) {
+            let context = command.span.as_ref().map(Span::context).or(trace).cloned();
+            command.followed = traces.follow(request, context);
+        }
+        // Session keep-alives arrive singly, and have their own capacity in the inbox.
+        let is_keep_alive = matches!(&taken[..], [command] if command.is_sign_of_life());
+        let together = Input::group(group, GroupInput::Commands { first, commands: taken });
+        let tenant = replica.shared.info.name.tenant();
+        let queued =
+            if is_keep_alive { inbox.sign_of_life(together) } else { inbox.request(tenant, together) };
+        if let Err(error) = queued {
+            let error = inbox_error(error);
+            refused.extend(pending.iter().map(|command| (command.sequence, Err(error.clone()))));
+            return (None, refused);
+        }
+        let unanswered = pending.len();
+        let commands = pending.into_iter().map(Some).collect();
+        (Some(Batch { group, commands, unanswered, begun, waiting }), refused)
+    }
+}
+
+/// The commands that the group takes, what is known of each of them, and those that are refused.
+fn admit_each(
+    replica: &LocalReplica,
+    commands: Vec<BatchedCommand>,
+    call: Option<Deadline>,
+) -> (Vec<Command>, Vec<Pending>, Vec<BatchedOutcome>) {
+    let (mut taken, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
+    let (mut refused, mut rate) = (Vec::new(), Ok(()));
+    for BatchedCommand { sequence, command, deadline, span } in commands {
+        let admitted = admit(&replica.shared, &command).and_then(|()| {
+            if rate.is_ok() {
+                rate = meter(&replica.shared, &command);
+            }
+            rate.clone()
+        });
+        match admitted.and_then(|()| call.map_or(Ok(()), refuse_expired)) {
+            Ok(()) => {
+                let bytes = command.size();
+                pending.push(Pending { sequence, bytes, deadline, span, followed: None });
+                taken.push(command);
+            }
+            Err(error) => refused.push((sequence, Err(error))),
+        }
+    }
+    (taken, pending, refused)
+}
+
+/// Refuses what the group would not take.
+fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
+    let (group, bytes) = (replica.group, command.size());
+    let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
+    if bytes > bytes_max {
+        return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
+    }
+    // What is on its way already is refused where it stands in the log. A command with a ticket or a key may have
+    // been applied before, and consumers keep working in a frozen group.
+    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.leads() {
+        return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
+    }
+    Ok(())
+}
+
+/// Counts a command for its tenant, or refuses it when that has used what it may in a second. Signs of life
+/// of sessions are never refused. Nor is releasing events, which producers that retry on a full stream would starve.
+/// What a replica that does not lead is given goes no further.
+fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
+    if !replica.leads() {
+        return Ok(());
+    }
+    let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));
+    if command.is_sign_of_life() || frees_events {
+        replica.meter.charge_commands(1);
+        return Ok(());
+    }
+    replica.meter.take_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
+}
+
+fn refuse_expired(call: Deadline) -> Result<(), RequestError> {
+    if call.remaining().is_zero() {
+        let what = "the command to be admitted".to_owned();
+        return Err(RequestError::DeadlineExceeded { what, waited: call.waited() });
+    }
+    Ok(())
+}
+
+pub(super) fn refuse_all(commands: &[BatchedCommand], error: &RequestError) -> Vec<BatchedOutcome> {
+    commands.iter().map(|command| (command.sequence, Err(error.clone()))).collect()
+}

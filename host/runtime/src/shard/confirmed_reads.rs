@@ -1,0 +1,31 @@
+//! Hands the reads that a quorum confirmed together to their replica at once, so that its threads are woken only once.
+
+use crate::{replicas::Registry, waiters::ReadTicket};
+use quorate_consensus::Refusal;
+use quorate_types::GroupId;
+use std::{collections::BTreeMap, sync::atomic::Ordering};
+
+/// The reads that one step has confirmed, by group and read index.
+#[derive(Default)]
+pub(super) struct ConfirmedReads(BTreeMap<(GroupId, u64), Vec<ReadTicket>>);
+
+impl ConfirmedReads {
+    pub(super) fn push(&mut self, group: GroupId, index: u64, ticket: ReadTicket) {
+        ticket.is_confirmed.store(true, Ordering::Relaxed);
+        self.0.entry((group, index)).or_default().push(ticket);
+    }
+
+    /// Has each read served once its replica has applied the read index.
+    pub(super) fn serve(self, registry: &Registry) {
+        for ((group, index), tickets) in self.0 {
+            let Some(replica) = registry.get(group) else {
+                tickets.into_iter().for_each(|ticket| ticket.refuse(Refusal::NotHere));
+                continue;
+            };
+            if let Some(asked) = tickets.iter().filter_map(|ticket| ticket.asked).max() {
+                replica.shared.note_confirmed(asked, index);
+            }
+            replica.read(index, tickets);
+        }
+    }
+}

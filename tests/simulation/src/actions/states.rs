@@ -1,0 +1,86 @@
+//! Operator actions and faults that concern the state databases.
+
+use super::corruption::can_spare;
+use crate::{
+    cluster::Simulation,
+    events::Event,
+    faults::FaultKind,
+    node::{ApplyInput, draw_snapshot_settings},
+};
+use quorate_types::{GroupId, NodeId};
+use std::time::Duration;
+
+/// The share of upsets that also damage a state database.
+const DAMAGES_PER_MILLE: u64 = 80;
+const DOWNTIME_MS_MAX: u64 = 1_000;
+
+impl Simulation {
+    /// Occasionally reloads a node's snapshot settings, ends its snapshot interval, or measures its stores for a quota.
+    pub(super) fn maintain_states(&mut self, id: NodeId) {
+        let input: fn() -> ApplyInput = match self.random.states.below(1_000) {
+            0..10 => {
+                self.node(id).snapshot_settings = draw_snapshot_settings(&mut self.random.states);
+                return self.announce_snapshot_policy(id);
+            }
+            10..20 => || ApplyInput::SnapshotDue,
+            20..40 => || ApplyInput::MeasurementDue,
+            _ => return,
+        };
+        for group in self.stores_on(id) {
+            self.work(id, group, input());
+        }
+    }
+
+    pub(super) fn maybe_damage_states(&mut self) {
+        if self.random.states.chance(DAMAGES_PER_MILLE) {
+            let id = NodeId(self.random.states.between(1, self.plan.nodes));
+            self.damage_states(id);
+        }
+    }
+
+    /// A node compacts a log without a snapshot. Faults at random times would rarely follow that, so one may now.
+    pub(crate) fn compacted_behind_state(&mut self, id: NodeId, group: GroupId) {
+        self.coverage.logs_cut_behind_state += 1;
+        let life = self.node(id).life;
+        let after = Duration::from_micros(self.random.states.below(self.faults.disk_delay_us_max * 4));
+        if self.faults.has(FaultKind::Damage)
+            && self.is_replaceable(id, group)
+            && self.random.states.chance(500)
+        {
+            self.push(after, Event::DamageStates { node: id });
+        } else if self.faults.has(FaultKind::Crash) && self.random.states.chance(200) {
+            self.push(after, Event::Crash { node: id, life });
+        }
+    }
+
+    /// Restarts a node with an empty state database. Its logs and snapshots are intact.
+    ///
+    /// States whose loss would need an operator are spared.
+    pub(crate) fn damage_states(&mut self, id: NodeId) {
+        let groups = self.stores_on(id);
+        if groups.is_empty() {
+            return;
+        }
+        // Decided first, because this node may be the only one that knows the newest catalog.
+        let groups: Vec<_> =
+            groups.into_iter().map(|group| (group, self.is_replaceable(id, group))).collect();
+        self.crash(id);
+        for (group, is_replaceable) in groups {
+            let disk = &mut self.node(id).disk;
+            let rebuilds = disk.can_rebuild_state(group);
+            if rebuilds || is_replaceable {
+                disk.damage_state(group);
+                self.coverage.states_rebuilt += u64::from(rebuilds);
+            }
+        }
+        let (life, downtime_ms) = (self.node(id).life, self.random.states.below(DOWNTIME_MS_MAX));
+        self.push(Duration::from_millis(downtime_ms), Event::Start { node: id, life });
+    }
+
+    fn is_replaceable(&mut self, id: NodeId, group: GroupId) -> bool {
+        let replica = self.local(id, group).map(|local| local.replica_id);
+        replica
+            .zip(self.well_members(group))
+            .is_some_and(|(replica, current)| can_spare(&current.members, replica))
+    }
+}

@@ -1,0 +1,45 @@
+//! The shards of a simulated node.
+
+use quorate_consensus::{
+    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, Shard, ShardConfig, ShardWork,
+};
+use quorate_types::GroupId;
+use std::mem;
+
+pub(crate) struct Shards {
+    partition: Partition,
+    shards: Vec<Shard>,
+    /// The shard that steps first. It rotates, because real threads run in any order.
+    first: usize,
+}
+
+impl Shards {
+    pub(crate) fn new(config: ShardConfig, partition: Partition) -> Result<Self, ConfigError> {
+        Ok(Self { partition, shards: Shard::for_node(config, partition)?, first: 0 })
+    }
+
+    /// Steps the shards whose threads would wake: those with input and, in a tick, those that are not idle.
+    pub(crate) fn step(&mut self, now: Now, inputs: &mut Vec<Input>, effects: &mut Vec<Effect>) {
+        let mut parts = self.partition.split(mem::take(inputs));
+        self.first = (self.first + 1) % parts.len();
+        for index in (self.first..parts.len()).chain(0..self.first) {
+            let (shard, inputs) = (&mut self.shards[index], &mut parts[index]);
+            let is_idle = shard.idle_until().is_some_and(|until| now.monotonic < until);
+            if inputs.iter().any(|input| !is_idle || !matches!(input, Input::Tick)) {
+                shard.step(now, inputs, effects);
+            }
+        }
+    }
+
+    pub(crate) fn status(&self, group: GroupId) -> Option<ReplicaStatus> {
+        self.shards[self.partition.shard_of(group)].status(group)
+    }
+
+    pub(crate) fn work(&self) -> ShardWork {
+        self.shards.iter().map(Shard::work).sum()
+    }
+
+    pub(crate) fn held_logs(&self) -> Vec<(GroupId, u64)> {
+        self.shards.iter().flat_map(Shard::held_logs).collect()
+    }
+}
