@@ -334,3 +334,51 @@ tests:
             exp_annotations:
               summary: "The state database of one is corrupt"
               runbook: docs/operate/alerts.md#quoratestatedamaged
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_placement_nodes{health="dead",instance="one"}', values: "0x10 2x15" }
+    alert_rule_test:
+      - { alertname: QuorateNodeDead, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateNodeDead
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The placement driver considers 2 node(s) dead"
+              runbook: docs/operate/alerts.md#quoratenodedead
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_placement_groups{problem="under_replicated",instance="one"}', values: "0x10 2x40" }
+    alert_rule_test:
+      - { alertname: QuorateGroupsUnderReplicated, eval_time: 39m, exp_alerts: [] }
+      - alertname: QuorateGroupsUnderReplicated
+        eval_time: 43m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "2 group(s) still have a replica on a dead node"
+              runbook: docs/operate/alerts.md#quorategroupsunderreplicated
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_placement_groups{problem="badly_spread",instance="one"}', values: "0x10 2x130" }
+    alert_rule_test:
+      - { alertname: QuorateGroupsBadlySpread, eval_time: 129m, exp_alerts: [] }
+      - alertname: QuorateGroupsBadlySpread
+        eval_time: 133m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "2 group(s) could be spread over more zones or racks"
+              runbook: docs/operate/alerts.md#quorategroupsbadlyspread
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_placement_moves_cancelled_total{instance="one"}', values: "0x10 1+1x70" }
+    alert_rule_test:
+      - { alertname: QuorateMovesFail, eval_time: 69m, exp_alerts: [] }
+      - alertname: QuorateMovesFail
+        eval_time: 73m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Replica moves have been failing for an hour"
+              runbook: docs/operate/alerts.md#quoratemovesfail

@@ -195,3 +195,36 @@ groups:
         annotations:
           summary: "Operations of the backup service {{ $labels.instance }} have been failing for 30 minutes"
           runbook: docs/operate/alerts.md#quoratebackupfails
+      - alert: QuorateNodeDead
+        # These windows bridge a change of the catalog leader, which alone exports the gauges.
+        expr: max(max_over_time(quorate_placement_nodes{health="dead"}[1m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The placement driver considers {{ $value }} node(s) dead"
+          runbook: docs/operate/alerts.md#quoratenodedead
+      - alert: QuorateGroupsUnderReplicated
+        expr: max(max_over_time(quorate_placement_groups{problem="under_replicated"}[1m])) > 0
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} group(s) still have a replica on a dead node"
+          runbook: docs/operate/alerts.md#quorategroupsunderreplicated
+      - alert: QuorateGroupsBadlySpread
+        expr: max(max_over_time(quorate_placement_groups{problem="badly_spread"}[1m])) > 0
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} group(s) could be spread over more zones or racks"
+          runbook: docs/operate/alerts.md#quorategroupsbadlyspread
+      - alert: QuorateMovesFail
+        expr: sum(increase(quorate_placement_moves_cancelled_total[30m])) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replica moves have been failing for an hour"
+          runbook: docs/operate/alerts.md#quoratemovesfail

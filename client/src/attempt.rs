@@ -12,7 +12,7 @@ use futures::future::select_all;
 use quorate_proto::v1::{
     access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
     consumers_client::ConsumersClient, groups_client::GroupsClient, nodes_client::NodesClient,
-    plugins_client::PluginsClient,
+    placement_client::PlacementClient, plugins_client::PluginsClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -124,6 +124,11 @@ impl Attempt {
 
     pub(crate) fn nodes(&self) -> NodesClient<Authorized> {
         NodesClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
+    }
+
+    pub(crate) fn placement(&self) -> PlacementClient<Authorized> {
+        PlacementClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 

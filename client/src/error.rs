@@ -178,6 +178,10 @@ impl ClientError {
         Self::new(errors::DEADLINE_EXCEEDED, format!("no response within {waited:.1?}"))
     }
 
+    pub(crate) fn no_placement_driver() -> Self {
+        Self::new(errors::NOT_FINALIZED, "the cluster does not support placement preferences yet")
+    }
+
     pub(crate) fn unexpected(what: &str) -> Self {
         Self::new(errors::INTERNAL, what).explain(
             "the server is not a Quorate node of this version, or has a bug",

@@ -1,12 +1,13 @@
 use crate::{
     ChangeMembersRequest, Client, ClientError, CreateGroupRequest, DescribeGroupResponse, Group,
-    SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normal, retry::Repeat,
+    PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normal,
+    retry::Repeat,
 };
 use quorate_proto::v1::{
-    CancelUpgradeRequest, CheckpointMode, DescribeGroupRequest, ListGroupsRequest, ReconfigureGroupRequest,
-    ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest, SetPoisonPolicyRequest,
-    SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest, UnfreezeGroupRequest,
-    UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
+    CancelUpgradeRequest, CheckpointMode, CreateGroupResponse, DescribeGroupRequest, ListGroupsRequest,
+    ReconfigureGroupRequest, ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest,
+    SetPoisonPolicyRequest, SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest,
+    UnfreezeGroupRequest, UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
 };
 
 /// How many groups or plugins are asked for at a time.
@@ -21,12 +22,28 @@ impl Client {
     /// Fails if the group could not be created. If the response is lost, the call returns `OUTCOME_UNKNOWN` and is not
     /// retried.
     pub async fn create_group(&self, request: CreateGroupRequest) -> Result<Group, ClientError> {
+        Ok(self.create_group_with_warnings(request).await?.0)
+    }
+
+    /// Like [`Client::create_group`], but also returns the placement preferences that the nodes cannot satisfy.
+    ///
+    /// # Errors
+    /// Fails like [`Client::create_group`]. Setting `spread` or `lead` requires a finalized cluster.
+    pub async fn create_group_with_warnings(
+        &self,
+        request: CreateGroupRequest,
+    ) -> Result<(Group, Vec<PlacementNote>), ClientError> {
+        // An older node would silently ignore the preferences.
+        if request.spread.is_some() || !request.lead.is_empty() {
+            self.require_placement_driver(&request.name).await?;
+        }
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move { attempt.groups().create(request).await }
         };
-        let response = self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
-        response.group.ok_or_else(|| ClientError::lost("the node's response contains no group"))
+        let CreateGroupResponse { group, warnings } =
+            self.call(self.anywhere(Repeat::Once), run).await?.into_inner();
+        Ok((group.ok_or_else(|| ClientError::lost("the node's response contains no group"))?, warnings))
     }
 
     /// Lists all groups, or only those of `tenant`, sorted by name.

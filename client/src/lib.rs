@@ -69,6 +69,7 @@ mod key_support;
 mod leaders;
 mod nodes;
 mod pipeline;
+mod placement;
 mod plugins;
 mod recovery;
 mod retry;
@@ -111,6 +112,14 @@ pub use quorate_proto::v1::{
     ExportRequest, ExportedEntry, ExportedToken, FinishImportResponse, FollowCursor, FollowGap,
     FollowRequest, FollowResponse, ImportedTimer, LogEntries, LogPosition, PluginIdentity, UploadStateHeader,
     follow_response,
+};
+/// A type of the placement calls, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{
+    ClusterPlan, DrainMove, DrainPlan, DrainState, ExplainPlacementResponse, GroupPlacement, LeaderCount,
+    LeaderTransfer, NodeHealth, NodeVerdict, PlacementAction, PlacementDecision, PlacementMode,
+    PlacementMove, PlacementNode, PlacementNote, PlacementSettings, PlacementStatus, RebalancePlan,
+    RebalanceScope, SetGroupPlacementRequest, SetGroupPlacementResponse, SetNodeLabelsRequest,
+    SetNodeLabelsResponse, Spread,
 };
 pub use quorate_proto::v1::{
     ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,

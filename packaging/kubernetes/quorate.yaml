@@ -86,6 +86,13 @@ spec:
                 labelSelector:
                   matchLabels:
                     app.kubernetes.io/name: quorate
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: quorate
       containers:
         - name: quorate
           # Build it from the Dockerfile, and name your registry here.
@@ -102,6 +109,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # Empty if Kubernetes does not copy the machine's zone to the pod. The node then has no zone label.
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: PEER_DOMAIN
               value: quorate-nodes.$(POD_NAMESPACE).svc
             - name: QUORATE_CONFIG_CLUSTER
@@ -120,6 +132,8 @@ spec:
                 1=quorate-0.$(PEER_DOMAIN):7300,
                 2=quorate-1.$(PEER_DOMAIN):7300,
                 3=quorate-2.$(PEER_DOMAIN):7300
+            - name: QUORATE_CONFIG_PLACEMENT__LABELS
+              value: zone=$(POD_ZONE)
             # The names of the client Service, which HTTP requests carry.
             - name: QUORATE_CONFIG_HTTP__HOSTS
               value: >-

@@ -12,6 +12,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         [subject] if subject == "nacos" => clients_of_nacos(),
         [subject] if subject == "upgrade" => released::demo(),
         [subject] if subject == "restore" => restore(),
+        [subject] if subject == "heal" => heal(),
         _ => cargo::run(Command::new(place::binary()?).arg("demo").args(arguments)),
     }
 }
@@ -25,11 +26,22 @@ fn clients_of_nacos() -> Result<()> {
 
 /// Runs the end-to-end test of a disaster recovery, with its output.
 fn restore() -> Result<()> {
+    let mut test = end_to_end_test("backups::demo::")?;
+    seaweedfs::provide_or_skip(&mut test);
+    cargo::run(&mut test)
+}
+
+/// Runs the end-to-end test in which a cluster repairs and balances itself, with its output.
+fn heal() -> Result<()> {
+    cargo::run(&mut end_to_end_test("placement::demo::")?)
+}
+
+fn end_to_end_test(filter: &str) -> Result<Command> {
     setup::ready()?;
     plugins::build_only("counter")?;
     let components = plugins::build_only("kv")?;
     let mut test = cargo::cargo("test", &["--locked", "--package", "quorate-end-to-end", "--test", "suite"])?;
-    test.args(["backups::demo::", "--", "--nocapture"]);
-    seaweedfs::provide_or_skip(&mut test);
-    cargo::run(test.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components))
+    test.args([filter, "--", "--nocapture"]);
+    test.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components);
+    Ok(test)
 }

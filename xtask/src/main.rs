@@ -54,8 +54,8 @@ enum Command {
     },
     /// Build everything and run the demo on three nodes
     Demo {
-        /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, and
-        /// `nacos` Nacos clients; anything else is passed to `quorate demo`
+        /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, `heal`
+        /// automatic repair and balancing, and `nacos` Nacos clients; anything else is passed to `quorate demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -77,7 +77,7 @@ enum Command {
     Fuzz(fuzz::Arguments),
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
-        /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, snapshot, metrics,
+        /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
         /// backup, clients, protection, nacos, machine or peers; add --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,

@@ -17,6 +17,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 pub(crate) fn test() -> Result<()> {
     build()?;
     cargo::run(Command::new(place::simulation()?).args(["--seeds", "500", "--everywhere"]))?;
+    let placement = ["--scenario", "placement", "--seeds", "30", "--everywhere"];
+    cargo::run(Command::new(place::simulation()?).args(placement))?;
     cargo::run(Command::new(place::simulation()?).arg("--planted"))
 }
 

@@ -144,6 +144,7 @@ impl Restorer {
         }
         let original = state.description.group.clone().unwrap_or_default();
         let voters = self.voters(&original, warnings);
+        let preferences = original.placement.unwrap_or_default();
         let group = CreateGroupRequest {
             name: plan.name.to_string(),
             plugin: self.provide_plugin(plugins, archive, plan, &state, warnings).await?,
@@ -154,6 +155,8 @@ impl Restorer {
             limits: Some((&settings.limits).into()),
             checkpoints: original.checkpoints,
             freeze_after_traps: summary.freeze_after,
+            spread: preferences.spread,
+            lead: preferences.lead,
         };
         let source = GroupSource {
             cluster: history.id.cluster.to_string(),

@@ -18,7 +18,7 @@ async fn a_group_is_created_as_asked_for() {
     node.create.answers(|request| {
         let group =
             Group { name: request.name, plugin: request.plugin, limits: request.limits, ..Group::default() };
-        Ok(CreateGroupResponse { group: Some(group) })
+        Ok(CreateGroupResponse { group: Some(group), warnings: Vec::new() })
     });
     let limits = GroupLimits { fuel_per_command: Some(5), ..GroupLimits::default() };
     let request = CreateGroupRequest {
@@ -30,6 +30,15 @@ async fn a_group_is_created_as_asked_for() {
     let created = client([&node]).create_group(request).await.expect("created");
     assert_eq!((created.name.as_str(), created.plugin.as_str()), (GROUP, "acme/counter@1"));
     assert_eq!(created.limits, Some(limits));
+}
+
+#[tokio::test]
+async fn preferences_are_not_sent_to_a_node_that_would_ignore_them() {
+    let node = FakeNode::start().await;
+    node.list_nodes.answers(|_| Ok(ListNodesResponse::default()));
+    let request = CreateGroupRequest { lead: "zone=a".to_owned(), ..CreateGroupRequest::default() };
+    let error = client([&node]).create_group(request).await.expect_err("no driver");
+    assert_eq!((error.reason.as_str(), node.create.calls()), (reason::NOT_FINALIZED, 0));
 }
 
 #[tokio::test]

@@ -141,7 +141,7 @@ async fn a_group_is_created_at_another_node_when_the_first_certainly_did_nothing
     one.create.answers(|_| Err(told(Code::Unavailable, reason::NO_QUORUM, &[])));
     two.create.answers(|request| {
         let group = Group { name: request.name, id: 3, ..Group::default() };
-        Ok(quorate_proto::v1::CreateGroupResponse { group: Some(group) })
+        Ok(quorate_proto::v1::CreateGroupResponse { group: Some(group), warnings: Vec::new() })
     });
     let request = CreateGroupRequest { name: GROUP.to_owned(), ..Default::default() };
     let group = client([&one, &two]).create_group(request).await.expect("created");

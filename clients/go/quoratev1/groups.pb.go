@@ -330,8 +330,12 @@ type CreateGroupRequest struct {
 	Checkpoints CheckpointMode `protobuf:"varint,8,opt,name=checkpoints,proto3,enum=quorate.v1.CheckpointMode" json:"checkpoints,omitempty"`
 	// The number of consecutive traps after which the group freezes and refuses commands; 0 disables freezing.
 	FreezeAfterTraps uint32 `protobuf:"varint,9,opt,name=freeze_after_traps,json=freezeAfterTraps,proto3" json:"freeze_after_traps,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The labels over which voters are spread; absent for `zone`, then `rack`. Requires a finalized cluster.
+	Spread *Spread `protobuf:"bytes,10,opt,name=spread,proto3" json:"spread,omitempty"`
+	// The label that the leader's node should have, as `key=value`; empty for any node. Requires a finalized cluster.
+	Lead          string `protobuf:"bytes,11,opt,name=lead,proto3" json:"lead,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateGroupRequest) Reset() {
@@ -427,11 +431,27 @@ func (x *CreateGroupRequest) GetFreezeAfterTraps() uint32 {
 	return 0
 }
 
+func (x *CreateGroupRequest) GetSpread() *Spread {
+	if x != nil {
+		return x.Spread
+	}
+	return nil
+}
+
+func (x *CreateGroupRequest) GetLead() string {
+	if x != nil {
+		return x.Lead
+	}
+	return ""
+}
+
 // The result of creating a group.
 type CreateGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group's catalog record, with all limits set.
-	Group         *Group `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Group *Group `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The placement preferences and disk limits that the nodes cannot satisfy.
+	Warnings      []*PlacementNote `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,6 +489,13 @@ func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
 func (x *CreateGroupResponse) GetGroup() *Group {
 	if x != nil {
 		return x.Group
+	}
+	return nil
+}
+
+func (x *CreateGroupResponse) GetWarnings() []*PlacementNote {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2831,6 +2858,299 @@ func (x *SetCheckpointsResponse) GetGroup() *Group {
 	return nil
 }
 
+// The failure domains over which a group's voters are spread.
+type Spread struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The label keys, widest domain first. An empty list disables spreading.
+	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Spread) Reset() {
+	*x = Spread{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Spread) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Spread) ProtoMessage() {}
+
+func (x *Spread) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Spread.ProtoReflect.Descriptor instead.
+func (*Spread) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Spread) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// A group's placement preferences.
+type GroupPlacement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The labels over which voters are spread; absent for `zone`, then `rack`.
+	Spread *Spread `protobuf:"bytes,1,opt,name=spread,proto3" json:"spread,omitempty"`
+	// The label that the leader's node should have, as `key=value`; empty for any node.
+	Lead string `protobuf:"bytes,2,opt,name=lead,proto3" json:"lead,omitempty"`
+	// Whether replicas move only for repair or a drain. Naming nodes at creation or changing members pins a group.
+	Pinned        bool `protobuf:"varint,3,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupPlacement) Reset() {
+	*x = GroupPlacement{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupPlacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupPlacement) ProtoMessage() {}
+
+func (x *GroupPlacement) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupPlacement.ProtoReflect.Descriptor instead.
+func (*GroupPlacement) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *GroupPlacement) GetSpread() *Spread {
+	if x != nil {
+		return x.Spread
+	}
+	return nil
+}
+
+func (x *GroupPlacement) GetLead() string {
+	if x != nil {
+		return x.Lead
+	}
+	return ""
+}
+
+func (x *GroupPlacement) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
+// A finding about placement, such as an unmet preference or a reason to wait.
+type PlacementNote struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A stable name for the kind of finding, such as `paused`. Later releases may add names.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A human-readable description.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementNote) Reset() {
+	*x = PlacementNote{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementNote) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementNote) ProtoMessage() {}
+
+func (x *PlacementNote) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementNote.ProtoReflect.Descriptor instead.
+func (*PlacementNote) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *PlacementNote) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PlacementNote) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+// A request to change a group's placement preferences. Absent fields keep their values.
+type SetGroupPlacementRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group name, as `tenant/name`. For `quorate/catalog`, only `pinned` may be set.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The labels over which voters are spread.
+	Spread *Spread `protobuf:"bytes,2,opt,name=spread,proto3" json:"spread,omitempty"`
+	// The label that the leader's node should have, as `key=value`; empty removes the preference.
+	Lead *string `protobuf:"bytes,3,opt,name=lead,proto3,oneof" json:"lead,omitempty"`
+	// Whether replicas move only for repair or a drain. Requires the cluster operator role.
+	Pinned        *bool `protobuf:"varint,4,opt,name=pinned,proto3,oneof" json:"pinned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupPlacementRequest) Reset() {
+	*x = SetGroupPlacementRequest{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupPlacementRequest) ProtoMessage() {}
+
+func (x *SetGroupPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupPlacementRequest.ProtoReflect.Descriptor instead.
+func (*SetGroupPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *SetGroupPlacementRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetGroupPlacementRequest) GetSpread() *Spread {
+	if x != nil {
+		return x.Spread
+	}
+	return nil
+}
+
+func (x *SetGroupPlacementRequest) GetLead() string {
+	if x != nil && x.Lead != nil {
+		return *x.Lead
+	}
+	return ""
+}
+
+func (x *SetGroupPlacementRequest) GetPinned() bool {
+	if x != nil && x.Pinned != nil {
+		return *x.Pinned
+	}
+	return false
+}
+
+// Confirms that the preferences are recorded in the catalog.
+type SetGroupPlacementResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The preferences after the change.
+	Placement *GroupPlacement `protobuf:"bytes,1,opt,name=placement,proto3" json:"placement,omitempty"`
+	// The preferences that the nodes cannot satisfy.
+	Warnings      []*PlacementNote `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetGroupPlacementResponse) Reset() {
+	*x = SetGroupPlacementResponse{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetGroupPlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetGroupPlacementResponse) ProtoMessage() {}
+
+func (x *SetGroupPlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetGroupPlacementResponse.ProtoReflect.Descriptor instead.
+func (*SetGroupPlacementResponse) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *SetGroupPlacementResponse) GetPlacement() *GroupPlacement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+func (x *SetGroupPlacementResponse) GetWarnings() []*PlacementNote {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // A group's catalog record.
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2879,14 +3199,16 @@ type Group struct {
 	// The number of times that the group has been recovered from quorum loss.
 	Epoch uint64 `protobuf:"varint,22,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The time at which the group was created or its import finished, in milliseconds since the Unix epoch.
-	CreatedMs     uint64 `protobuf:"varint,23,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	CreatedMs uint64 `protobuf:"varint,23,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	// The placement preferences; absent if all have their defaults.
+	Placement     *GroupPlacement `protobuf:"bytes,24,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3220,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3233,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Group) GetName() string {
@@ -3075,6 +3397,13 @@ func (x *Group) GetCreatedMs() uint64 {
 	return 0
 }
 
+func (x *Group) GetPlacement() *GroupPlacement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
 // The point in another group's history from which a group was restored or forked, as stated by the importing client.
 type GroupSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3098,7 +3427,7 @@ type GroupSource struct {
 
 func (x *GroupSource) Reset() {
 	*x = GroupSource{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3439,7 @@ func (x *GroupSource) String() string {
 func (*GroupSource) ProtoMessage() {}
 
 func (x *GroupSource) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3452,7 @@ func (x *GroupSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSource.ProtoReflect.Descriptor instead.
 func (*GroupSource) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GroupSource) GetCluster() string {
@@ -3188,7 +3517,7 @@ type NodeAlarm struct {
 
 func (x *NodeAlarm) Reset() {
 	*x = NodeAlarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3529,7 @@ func (x *NodeAlarm) String() string {
 func (*NodeAlarm) ProtoMessage() {}
 
 func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3542,7 @@ func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAlarm.ProtoReflect.Descriptor instead.
 func (*NodeAlarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeAlarm) GetNode() uint64 {
@@ -3252,7 +3581,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3593,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3606,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Alarm) GetNode() uint64 {
@@ -3335,7 +3664,7 @@ type MembersChange struct {
 
 func (x *MembersChange) Reset() {
 	*x = MembersChange{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3676,7 @@ func (x *MembersChange) String() string {
 func (*MembersChange) ProtoMessage() {}
 
 func (x *MembersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3689,7 @@ func (x *MembersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersChange.ProtoReflect.Descriptor instead.
 func (*MembersChange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *MembersChange) GetWanted() []*Member {
@@ -3392,7 +3721,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3733,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3746,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Member) GetReplica() uint64 {
@@ -3523,7 +3852,7 @@ type GroupLimits struct {
 
 func (x *GroupLimits) Reset() {
 	*x = GroupLimits{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3864,7 @@ func (x *GroupLimits) String() string {
 func (*GroupLimits) ProtoMessage() {}
 
 func (x *GroupLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3877,7 @@ func (x *GroupLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLimits.ProtoReflect.Descriptor instead.
 func (*GroupLimits) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GroupLimits) GetFuelPerCommand() uint64 {
@@ -3818,9 +4147,11 @@ type ReplicaStatus struct {
 	LogFirst uint64 `protobuf:"varint,12,opt,name=log_first,json=logFirst,proto3" json:"log_first,omitempty"`
 	// The last index in the replica's log.
 	LogLast uint64 `protobuf:"varint,13,opt,name=log_last,json=logLast,proto3" json:"log_last,omitempty"`
-	// The index of the latest snapshot; 0 if there is none.
+	// The index of the latest snapshot; 0 if there is none. For a replica that keeps no local snapshots, this is the last
+	// index at which its state is known to be synced to disk.
 	SnapshotIndex uint64 `protobuf:"varint,14,opt,name=snapshot_index,json=snapshotIndex,proto3" json:"snapshot_index,omitempty"`
-	// The size of the latest snapshot, in bytes.
+	// The size of the latest snapshot, in bytes. For a replica that keeps no local snapshots, this is the last measured
+	// size of its state.
 	SnapshotBytes uint64 `protobuf:"varint,15,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`
 	// A rolling digest of all applied entries. Replicas with the same applied index have the same digest.
 	Digest []byte `protobuf:"bytes,16,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -3878,7 +4209,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4221,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4234,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReplicaStatus) GetGroup() uint64 {
@@ -4191,7 +4522,7 @@ type RetainedEvents struct {
 
 func (x *RetainedEvents) Reset() {
 	*x = RetainedEvents{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4534,7 @@ func (x *RetainedEvents) String() string {
 func (*RetainedEvents) ProtoMessage() {}
 
 func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4547,7 @@ func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedEvents.ProtoReflect.Descriptor instead.
 func (*RetainedEvents) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RetainedEvents) GetEvents() uint64 {
@@ -4272,7 +4603,7 @@ type TrappedTimer struct {
 
 func (x *TrappedTimer) Reset() {
 	*x = TrappedTimer{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4615,7 @@ func (x *TrappedTimer) String() string {
 func (*TrappedTimer) ProtoMessage() {}
 
 func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4628,7 @@ func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrappedTimer.ProtoReflect.Descriptor instead.
 func (*TrappedTimer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TrappedTimer) GetId() uint64 {
@@ -4349,7 +4680,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4692,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4705,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -4432,7 +4763,7 @@ type LeaderSeen struct {
 
 func (x *LeaderSeen) Reset() {
 	*x = LeaderSeen{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4775,7 @@ func (x *LeaderSeen) String() string {
 func (*LeaderSeen) ProtoMessage() {}
 
 func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4788,7 @@ func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderSeen.ProtoReflect.Descriptor instead.
 func (*LeaderSeen) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LeaderSeen) GetTerm() uint64 {
@@ -4479,7 +4810,7 @@ var File_quorate_v1_groups_proto protoreflect.FileDescriptor
 const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x17quorate/v1/groups.proto\x12\n" +
-	"quorate.v1\x1a\x18quorate/v1/quorate.proto\"\xd2\x02\n" +
+	"quorate.v1\x1a\x18quorate/v1/quorate.proto\"\x92\x03\n" +
 	"\x12CreateGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06plugin\x18\x02 \x01(\tR\x06plugin\x12\x1a\n" +
@@ -4489,9 +4820,13 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\twitnesses\x18\x06 \x01(\rR\twitnesses\x12#\n" +
 	"\rwitness_nodes\x18\a \x03(\x04R\fwitnessNodes\x12<\n" +
 	"\vcheckpoints\x18\b \x01(\x0e2\x1a.quorate.v1.CheckpointModeR\vcheckpoints\x12,\n" +
-	"\x12freeze_after_traps\x18\t \x01(\rR\x10freezeAfterTraps\">\n" +
+	"\x12freeze_after_traps\x18\t \x01(\rR\x10freezeAfterTraps\x12*\n" +
+	"\x06spread\x18\n" +
+	" \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x12\n" +
+	"\x04lead\x18\v \x01(\tR\x04lead\"u\n" +
 	"\x13CreateGroupResponse\x12'\n" +
-	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\"\x92\x01\n" +
+	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\x125\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\x92\x01\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -4638,7 +4973,26 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
 	"\vcheckpoints\x18\x02 \x01(\x0e2\x1a.quorate.v1.CheckpointModeR\vcheckpoints\"A\n" +
 	"\x16SetCheckpointsResponse\x12'\n" +
-	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\"\xcc\x06\n" +
+	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\"\x1c\n" +
+	"\x06Spread\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\"h\n" +
+	"\x0eGroupPlacement\x12*\n" +
+	"\x06spread\x18\x01 \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x12\n" +
+	"\x04lead\x18\x02 \x01(\tR\x04lead\x12\x16\n" +
+	"\x06pinned\x18\x03 \x01(\bR\x06pinned\"7\n" +
+	"\rPlacementNote\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\xa4\x01\n" +
+	"\x18SetGroupPlacementRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
+	"\x06spread\x18\x02 \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x17\n" +
+	"\x04lead\x18\x03 \x01(\tH\x00R\x04lead\x88\x01\x01\x12\x1b\n" +
+	"\x06pinned\x18\x04 \x01(\bH\x01R\x06pinned\x88\x01\x01B\a\n" +
+	"\x05_leadB\t\n" +
+	"\a_pinned\"\x8c\x01\n" +
+	"\x19SetGroupPlacementResponse\x128\n" +
+	"\tplacement\x18\x01 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\x125\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\x86\a\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x16\n" +
@@ -4668,7 +5022,8 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"expires_ms\x18\x15 \x01(\x04R\texpiresMs\x12\x14\n" +
 	"\x05epoch\x18\x16 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\x17 \x01(\x04R\tcreatedMs\"\xac\x01\n" +
+	"created_ms\x18\x17 \x01(\x04R\tcreatedMs\x128\n" +
+	"\tplacement\x18\x18 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\"\xac\x01\n" +
 	"\vGroupSource\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -4862,7 +5217,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x15REPLICA_ROLE_FOLLOWER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_CANDIDATE\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_LEARNER\x10\x04\x12\x18\n" +
-	"\x14REPLICA_ROLE_WITNESS\x10\x052\xa4\f\n" +
+	"\x14REPLICA_ROLE_WITNESS\x10\x052\x81\r\n" +
 	"\x06Groups\x12I\n" +
 	"\x06Create\x12\x1e.quorate.v1.CreateGroupRequest\x1a\x1f.quorate.v1.CreateGroupResponse\x12E\n" +
 	"\x04List\x12\x1d.quorate.v1.ListGroupsRequest\x1a\x1e.quorate.v1.ListGroupsResponse\x12O\n" +
@@ -4882,7 +5237,8 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\bUnfreeze\x12 .quorate.v1.UnfreezeGroupRequest\x1a!.quorate.v1.UnfreezeGroupResponse\x12Z\n" +
 	"\x0fSetPoisonPolicy\x12\".quorate.v1.SetPoisonPolicyRequest\x1a#.quorate.v1.SetPoisonPolicyResponse\x12W\n" +
 	"\x0eSetCheckpoints\x12!.quorate.v1.SetCheckpointsRequest\x1a\".quorate.v1.SetCheckpointsResponse\x12X\n" +
-	"\vReconfigure\x12#.quorate.v1.ReconfigureGroupRequest\x1a$.quorate.v1.ReconfigureGroupResponseB8\n" +
+	"\vReconfigure\x12#.quorate.v1.ReconfigureGroupRequest\x1a$.quorate.v1.ReconfigureGroupResponse\x12[\n" +
+	"\fSetPlacement\x12$.quorate.v1.SetGroupPlacementRequest\x1a%.quorate.v1.SetGroupPlacementResponseB8\n" +
 	"\rio.quorate.v1B\vGroupsProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3"
 
 var (
@@ -4898,159 +5254,173 @@ func file_quorate_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_quorate_v1_groups_proto_goTypes = []any{
-	(GroupPhase)(0),                  // 0: quorate.v1.GroupPhase
-	(AlarmKind)(0),                   // 1: quorate.v1.AlarmKind
-	(MemberRole)(0),                  // 2: quorate.v1.MemberRole
-	(ReplicaState)(0),                // 3: quorate.v1.ReplicaState
-	(ReplicaRole)(0),                 // 4: quorate.v1.ReplicaRole
-	(*CreateGroupRequest)(nil),       // 5: quorate.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),      // 6: quorate.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),        // 7: quorate.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),       // 8: quorate.v1.ListGroupsResponse
-	(*DescribeGroupRequest)(nil),     // 9: quorate.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),    // 10: quorate.v1.DescribeGroupResponse
-	(*Upgrade)(nil),                  // 11: quorate.v1.Upgrade
-	(*SettingsChange)(nil),           // 12: quorate.v1.SettingsChange
-	(*ReconfigureGroupRequest)(nil),  // 13: quorate.v1.ReconfigureGroupRequest
-	(*ReconfigureGroupResponse)(nil), // 14: quorate.v1.ReconfigureGroupResponse
-	(*UpgradeOutcome)(nil),           // 15: quorate.v1.UpgradeOutcome
-	(*DeleteGroupRequest)(nil),       // 16: quorate.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),      // 17: quorate.v1.DeleteGroupResponse
-	(*UndeleteGroupRequest)(nil),     // 18: quorate.v1.UndeleteGroupRequest
-	(*UndeleteGroupResponse)(nil),    // 19: quorate.v1.UndeleteGroupResponse
-	(*DeleteRetentionRequest)(nil),   // 20: quorate.v1.DeleteRetentionRequest
-	(*DeleteRetentionResponse)(nil),  // 21: quorate.v1.DeleteRetentionResponse
-	(*SnapshotGroupRequest)(nil),     // 22: quorate.v1.SnapshotGroupRequest
-	(*SnapshotGroupResponse)(nil),    // 23: quorate.v1.SnapshotGroupResponse
-	(*ChangeMembersRequest)(nil),     // 24: quorate.v1.ChangeMembersRequest
-	(*MemberSet)(nil),                // 25: quorate.v1.MemberSet
-	(*ChangeMembersResponse)(nil),    // 26: quorate.v1.ChangeMembersResponse
-	(*TransferGroupRequest)(nil),     // 27: quorate.v1.TransferGroupRequest
-	(*TransferGroupResponse)(nil),    // 28: quorate.v1.TransferGroupResponse
-	(*SetPriorityRequest)(nil),       // 29: quorate.v1.SetPriorityRequest
-	(*SetPriorityResponse)(nil),      // 30: quorate.v1.SetPriorityResponse
-	(*RecoverGroupRequest)(nil),      // 31: quorate.v1.RecoverGroupRequest
-	(*RecoverGroupResponse)(nil),     // 32: quorate.v1.RecoverGroupResponse
-	(*UpgradeGroupRequest)(nil),      // 33: quorate.v1.UpgradeGroupRequest
-	(*UpgradeGroupResponse)(nil),     // 34: quorate.v1.UpgradeGroupResponse
-	(*VerifyUpgradeRequest)(nil),     // 35: quorate.v1.VerifyUpgradeRequest
-	(*VerifyUpgradeResponse)(nil),    // 36: quorate.v1.VerifyUpgradeResponse
-	(*UpgradeDifference)(nil),        // 37: quorate.v1.UpgradeDifference
-	(*RollbackGroupRequest)(nil),     // 38: quorate.v1.RollbackGroupRequest
-	(*RollbackGroupResponse)(nil),    // 39: quorate.v1.RollbackGroupResponse
-	(*CancelUpgradeRequest)(nil),     // 40: quorate.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil),    // 41: quorate.v1.CancelUpgradeResponse
-	(*UnfreezeGroupRequest)(nil),     // 42: quorate.v1.UnfreezeGroupRequest
-	(*UnfreezeGroupResponse)(nil),    // 43: quorate.v1.UnfreezeGroupResponse
-	(*SetPoisonPolicyRequest)(nil),   // 44: quorate.v1.SetPoisonPolicyRequest
-	(*SetPoisonPolicyResponse)(nil),  // 45: quorate.v1.SetPoisonPolicyResponse
-	(*SetCheckpointsRequest)(nil),    // 46: quorate.v1.SetCheckpointsRequest
-	(*SetCheckpointsResponse)(nil),   // 47: quorate.v1.SetCheckpointsResponse
-	(*Group)(nil),                    // 48: quorate.v1.Group
-	(*GroupSource)(nil),              // 49: quorate.v1.GroupSource
-	(*NodeAlarm)(nil),                // 50: quorate.v1.NodeAlarm
-	(*Alarm)(nil),                    // 51: quorate.v1.Alarm
-	(*MembersChange)(nil),            // 52: quorate.v1.MembersChange
-	(*Member)(nil),                   // 53: quorate.v1.Member
-	(*GroupLimits)(nil),              // 54: quorate.v1.GroupLimits
-	(*ReplicaStatus)(nil),            // 55: quorate.v1.ReplicaStatus
-	(*RetainedEvents)(nil),           // 56: quorate.v1.RetainedEvents
-	(*TrappedTimer)(nil),             // 57: quorate.v1.TrappedTimer
-	(*MemberStatus)(nil),             // 58: quorate.v1.MemberStatus
-	(*LeaderSeen)(nil),               // 59: quorate.v1.LeaderSeen
-	(CheckpointMode)(0),              // 60: quorate.v1.CheckpointMode
-	(*Outcome)(nil),                  // 61: quorate.v1.Outcome
-	(MachineKind)(0),                 // 62: quorate.v1.MachineKind
+	(GroupPhase)(0),                   // 0: quorate.v1.GroupPhase
+	(AlarmKind)(0),                    // 1: quorate.v1.AlarmKind
+	(MemberRole)(0),                   // 2: quorate.v1.MemberRole
+	(ReplicaState)(0),                 // 3: quorate.v1.ReplicaState
+	(ReplicaRole)(0),                  // 4: quorate.v1.ReplicaRole
+	(*CreateGroupRequest)(nil),        // 5: quorate.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),       // 6: quorate.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),         // 7: quorate.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 8: quorate.v1.ListGroupsResponse
+	(*DescribeGroupRequest)(nil),      // 9: quorate.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),     // 10: quorate.v1.DescribeGroupResponse
+	(*Upgrade)(nil),                   // 11: quorate.v1.Upgrade
+	(*SettingsChange)(nil),            // 12: quorate.v1.SettingsChange
+	(*ReconfigureGroupRequest)(nil),   // 13: quorate.v1.ReconfigureGroupRequest
+	(*ReconfigureGroupResponse)(nil),  // 14: quorate.v1.ReconfigureGroupResponse
+	(*UpgradeOutcome)(nil),            // 15: quorate.v1.UpgradeOutcome
+	(*DeleteGroupRequest)(nil),        // 16: quorate.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 17: quorate.v1.DeleteGroupResponse
+	(*UndeleteGroupRequest)(nil),      // 18: quorate.v1.UndeleteGroupRequest
+	(*UndeleteGroupResponse)(nil),     // 19: quorate.v1.UndeleteGroupResponse
+	(*DeleteRetentionRequest)(nil),    // 20: quorate.v1.DeleteRetentionRequest
+	(*DeleteRetentionResponse)(nil),   // 21: quorate.v1.DeleteRetentionResponse
+	(*SnapshotGroupRequest)(nil),      // 22: quorate.v1.SnapshotGroupRequest
+	(*SnapshotGroupResponse)(nil),     // 23: quorate.v1.SnapshotGroupResponse
+	(*ChangeMembersRequest)(nil),      // 24: quorate.v1.ChangeMembersRequest
+	(*MemberSet)(nil),                 // 25: quorate.v1.MemberSet
+	(*ChangeMembersResponse)(nil),     // 26: quorate.v1.ChangeMembersResponse
+	(*TransferGroupRequest)(nil),      // 27: quorate.v1.TransferGroupRequest
+	(*TransferGroupResponse)(nil),     // 28: quorate.v1.TransferGroupResponse
+	(*SetPriorityRequest)(nil),        // 29: quorate.v1.SetPriorityRequest
+	(*SetPriorityResponse)(nil),       // 30: quorate.v1.SetPriorityResponse
+	(*RecoverGroupRequest)(nil),       // 31: quorate.v1.RecoverGroupRequest
+	(*RecoverGroupResponse)(nil),      // 32: quorate.v1.RecoverGroupResponse
+	(*UpgradeGroupRequest)(nil),       // 33: quorate.v1.UpgradeGroupRequest
+	(*UpgradeGroupResponse)(nil),      // 34: quorate.v1.UpgradeGroupResponse
+	(*VerifyUpgradeRequest)(nil),      // 35: quorate.v1.VerifyUpgradeRequest
+	(*VerifyUpgradeResponse)(nil),     // 36: quorate.v1.VerifyUpgradeResponse
+	(*UpgradeDifference)(nil),         // 37: quorate.v1.UpgradeDifference
+	(*RollbackGroupRequest)(nil),      // 38: quorate.v1.RollbackGroupRequest
+	(*RollbackGroupResponse)(nil),     // 39: quorate.v1.RollbackGroupResponse
+	(*CancelUpgradeRequest)(nil),      // 40: quorate.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil),     // 41: quorate.v1.CancelUpgradeResponse
+	(*UnfreezeGroupRequest)(nil),      // 42: quorate.v1.UnfreezeGroupRequest
+	(*UnfreezeGroupResponse)(nil),     // 43: quorate.v1.UnfreezeGroupResponse
+	(*SetPoisonPolicyRequest)(nil),    // 44: quorate.v1.SetPoisonPolicyRequest
+	(*SetPoisonPolicyResponse)(nil),   // 45: quorate.v1.SetPoisonPolicyResponse
+	(*SetCheckpointsRequest)(nil),     // 46: quorate.v1.SetCheckpointsRequest
+	(*SetCheckpointsResponse)(nil),    // 47: quorate.v1.SetCheckpointsResponse
+	(*Spread)(nil),                    // 48: quorate.v1.Spread
+	(*GroupPlacement)(nil),            // 49: quorate.v1.GroupPlacement
+	(*PlacementNote)(nil),             // 50: quorate.v1.PlacementNote
+	(*SetGroupPlacementRequest)(nil),  // 51: quorate.v1.SetGroupPlacementRequest
+	(*SetGroupPlacementResponse)(nil), // 52: quorate.v1.SetGroupPlacementResponse
+	(*Group)(nil),                     // 53: quorate.v1.Group
+	(*GroupSource)(nil),               // 54: quorate.v1.GroupSource
+	(*NodeAlarm)(nil),                 // 55: quorate.v1.NodeAlarm
+	(*Alarm)(nil),                     // 56: quorate.v1.Alarm
+	(*MembersChange)(nil),             // 57: quorate.v1.MembersChange
+	(*Member)(nil),                    // 58: quorate.v1.Member
+	(*GroupLimits)(nil),               // 59: quorate.v1.GroupLimits
+	(*ReplicaStatus)(nil),             // 60: quorate.v1.ReplicaStatus
+	(*RetainedEvents)(nil),            // 61: quorate.v1.RetainedEvents
+	(*TrappedTimer)(nil),              // 62: quorate.v1.TrappedTimer
+	(*MemberStatus)(nil),              // 63: quorate.v1.MemberStatus
+	(*LeaderSeen)(nil),                // 64: quorate.v1.LeaderSeen
+	(CheckpointMode)(0),               // 65: quorate.v1.CheckpointMode
+	(*Outcome)(nil),                   // 66: quorate.v1.Outcome
+	(MachineKind)(0),                  // 67: quorate.v1.MachineKind
 }
 var file_quorate_v1_groups_proto_depIdxs = []int32{
-	54, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	60, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	48, // 2: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
-	48, // 3: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
-	48, // 4: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
-	55, // 5: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
-	11, // 6: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
-	15, // 7: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
-	12, // 8: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
-	54, // 9: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
-	54, // 10: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	48, // 11: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
-	48, // 12: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
-	25, // 13: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
-	48, // 14: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
-	53, // 15: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
-	48, // 16: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
-	37, // 17: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
-	61, // 18: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
-	61, // 19: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
-	48, // 20: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
-	48, // 21: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
-	60, // 22: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	48, // 23: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
-	62, // 24: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
-	53, // 25: quorate.v1.Group.members:type_name -> quorate.v1.Member
-	54, // 26: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
-	52, // 27: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
-	60, // 28: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
-	51, // 29: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
-	50, // 30: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
-	49, // 31: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
-	0,  // 32: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
-	1,  // 33: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
-	53, // 34: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
-	2,  // 35: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
-	3,  // 36: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
-	4,  // 37: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
-	59, // 38: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
-	58, // 39: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
-	57, // 40: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
-	56, // 41: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
-	53, // 42: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
-	5,  // 43: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
-	7,  // 44: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
-	9,  // 45: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
-	16, // 46: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
-	18, // 47: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
-	20, // 48: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
-	22, // 49: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
-	24, // 50: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
-	27, // 51: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
-	29, // 52: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
-	31, // 53: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
-	33, // 54: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
-	35, // 55: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
-	38, // 56: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
-	40, // 57: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
-	42, // 58: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
-	44, // 59: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
-	46, // 60: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
-	13, // 61: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
-	6,  // 62: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
-	8,  // 63: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
-	10, // 64: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
-	17, // 65: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
-	19, // 66: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
-	21, // 67: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
-	23, // 68: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
-	26, // 69: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
-	28, // 70: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
-	30, // 71: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
-	32, // 72: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
-	34, // 73: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
-	36, // 74: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
-	39, // 75: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
-	41, // 76: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
-	43, // 77: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
-	45, // 78: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
-	47, // 79: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
-	14, // 80: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
-	62, // [62:81] is the sub-list for method output_type
-	43, // [43:62] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	59, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	65, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	48, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
+	53, // 3: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
+	50, // 4: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
+	53, // 5: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
+	53, // 6: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
+	60, // 7: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
+	11, // 8: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
+	15, // 9: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
+	12, // 10: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
+	59, // 11: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
+	59, // 12: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	53, // 13: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
+	53, // 14: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
+	25, // 15: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
+	53, // 16: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
+	58, // 17: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
+	53, // 18: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
+	37, // 19: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
+	66, // 20: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
+	66, // 21: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
+	53, // 22: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
+	53, // 23: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
+	65, // 24: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	53, // 25: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
+	48, // 26: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
+	48, // 27: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
+	49, // 28: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
+	50, // 29: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
+	67, // 30: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
+	58, // 31: quorate.v1.Group.members:type_name -> quorate.v1.Member
+	59, // 32: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
+	57, // 33: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
+	65, // 34: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
+	56, // 35: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
+	55, // 36: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
+	54, // 37: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
+	0,  // 38: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
+	49, // 39: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
+	1,  // 40: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
+	58, // 41: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
+	2,  // 42: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
+	3,  // 43: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
+	4,  // 44: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
+	64, // 45: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
+	63, // 46: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
+	62, // 47: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
+	61, // 48: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
+	58, // 49: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
+	5,  // 50: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
+	7,  // 51: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
+	9,  // 52: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
+	16, // 53: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
+	18, // 54: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
+	20, // 55: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
+	22, // 56: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
+	24, // 57: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
+	27, // 58: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
+	29, // 59: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
+	31, // 60: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
+	33, // 61: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
+	35, // 62: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
+	38, // 63: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
+	40, // 64: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
+	42, // 65: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
+	44, // 66: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
+	46, // 67: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
+	13, // 68: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
+	51, // 69: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
+	6,  // 70: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
+	8,  // 71: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
+	10, // 72: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
+	17, // 73: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
+	19, // 74: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
+	21, // 75: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
+	23, // 76: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
+	26, // 77: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
+	28, // 78: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
+	30, // 79: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
+	32, // 80: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
+	34, // 81: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
+	36, // 82: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
+	39, // 83: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
+	41, // 84: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
+	43, // 85: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
+	45, // 86: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
+	47, // 87: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
+	14, // 88: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
+	52, // 89: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
+	70, // [70:90] is the sub-list for method output_type
+	50, // [50:70] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_groups_proto_init() }
@@ -5062,17 +5432,18 @@ func file_quorate_v1_groups_proto_init() {
 	file_quorate_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[31].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[32].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[49].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[50].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[51].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[52].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[46].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[54].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[55].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[56].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_groups_proto_rawDesc), len(file_quorate_v1_groups_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   55,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -38,6 +38,7 @@ const (
 	Groups_SetPoisonPolicy_FullMethodName = "/quorate.v1.Groups/SetPoisonPolicy"
 	Groups_SetCheckpoints_FullMethodName  = "/quorate.v1.Groups/SetCheckpoints"
 	Groups_Reconfigure_FullMethodName     = "/quorate.v1.Groups/Reconfigure"
+	Groups_SetPlacement_FullMethodName    = "/quorate.v1.Groups/SetPlacement"
 )
 
 // GroupsClient is the client API for Groups service.
@@ -68,6 +69,8 @@ type GroupsClient interface {
 	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as learners, then
 	// the voter set changes atomically, and finally the removed replicas are deleted. Requesting the current target
 	// membership succeeds without effect. A different request replaces a change that is in progress.
+	//
+	// The change pins the group; see `GroupPlacement.pinned`.
 	ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error)
 	// Transfers leadership to another voter. Returns once another node is the leader, or succeeds without effect if the
 	// target is already the leader. Fails with `TRANSFER_FAILED` if the transfer cannot complete. Must be called on the
@@ -110,6 +113,9 @@ type GroupsClient interface {
 	// applies it with a log entry. `Describe` lists it among the upgrades, with its outcome, and `CancelUpgrade` cancels
 	// it. Requires a finalized cluster. Repeating a request is safe.
 	Reconfigure(ctx context.Context, in *ReconfigureGroupRequest, opts ...grpc.CallOption) (*ReconfigureGroupResponse, error)
+	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
+	// a finalized cluster.
+	SetPlacement(ctx context.Context, in *SetGroupPlacementRequest, opts ...grpc.CallOption) (*SetGroupPlacementResponse, error)
 }
 
 type groupsClient struct {
@@ -310,6 +316,16 @@ func (c *groupsClient) Reconfigure(ctx context.Context, in *ReconfigureGroupRequ
 	return out, nil
 }
 
+func (c *groupsClient) SetPlacement(ctx context.Context, in *SetGroupPlacementRequest, opts ...grpc.CallOption) (*SetGroupPlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetGroupPlacementResponse)
+	err := c.cc.Invoke(ctx, Groups_SetPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GroupsServer is the server API for Groups service.
 // All implementations must embed UnimplementedGroupsServer
 // for forward compatibility.
@@ -338,6 +354,8 @@ type GroupsServer interface {
 	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as learners, then
 	// the voter set changes atomically, and finally the removed replicas are deleted. Requesting the current target
 	// membership succeeds without effect. A different request replaces a change that is in progress.
+	//
+	// The change pins the group; see `GroupPlacement.pinned`.
 	ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error)
 	// Transfers leadership to another voter. Returns once another node is the leader, or succeeds without effect if the
 	// target is already the leader. Fails with `TRANSFER_FAILED` if the transfer cannot complete. Must be called on the
@@ -380,6 +398,9 @@ type GroupsServer interface {
 	// applies it with a log entry. `Describe` lists it among the upgrades, with its outcome, and `CancelUpgrade` cancels
 	// it. Requires a finalized cluster. Repeating a request is safe.
 	Reconfigure(context.Context, *ReconfigureGroupRequest) (*ReconfigureGroupResponse, error)
+	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
+	// a finalized cluster.
+	SetPlacement(context.Context, *SetGroupPlacementRequest) (*SetGroupPlacementResponse, error)
 	mustEmbedUnimplementedGroupsServer()
 }
 
@@ -446,6 +467,9 @@ func (UnimplementedGroupsServer) SetCheckpoints(context.Context, *SetCheckpoints
 }
 func (UnimplementedGroupsServer) Reconfigure(context.Context, *ReconfigureGroupRequest) (*ReconfigureGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Reconfigure not implemented")
+}
+func (UnimplementedGroupsServer) SetPlacement(context.Context, *SetGroupPlacementRequest) (*SetGroupPlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetPlacement not implemented")
 }
 func (UnimplementedGroupsServer) mustEmbedUnimplementedGroupsServer() {}
 func (UnimplementedGroupsServer) testEmbeddedByValue()                {}
@@ -810,6 +834,24 @@ func _Groups_Reconfigure_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Groups_SetPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetGroupPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).SetPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_SetPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).SetPlacement(ctx, req.(*SetGroupPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Groups_ServiceDesc is the grpc.ServiceDesc for Groups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -892,6 +934,10 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Reconfigure",
 			Handler:    _Groups_Reconfigure_Handler,
+		},
+		{
+			MethodName: "SetPlacement",
+			Handler:    _Groups_SetPlacement_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -150,6 +150,14 @@ impl Asker {
         Ok(())
     }
 
+    /// Pinning and unpinning override the choice of nodes, so they need the permission to change members.
+    pub(super) fn may_pin(&self, _field: &'static str, pinned: &Option<bool>) -> Result<(), ApiError> {
+        if pinned.is_some() {
+            self.may_do(Act::ChangeMembers, Anything)?;
+        }
+        Ok(())
+    }
+
     /// Has it written down that what it asks for is done to something.
     pub(super) fn note_act(&self, on: &impl Named) -> ActNote {
         self.node.rights.note_act(&self.caller, self.act, on)

@@ -1,6 +1,6 @@
 //! The host's own words, as the wire has them.
 
-use super::ApiError;
+use super::{ApiError, placement::messages};
 use bytes::Bytes;
 use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, Source};
 use quorate_proto::v1;
@@ -14,8 +14,8 @@ use quorate_runtime::{
     ReplicaView, RequestError, RetainedEventsView, Submitted, Upgrade, WatchMessage,
 };
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, MachineKind, Member, MemberRole, NodeId, Position, SessionId,
-    SettingsEdit,
+    CheckpointMode, ExecutionVersion, GroupPlacement, MachineKind, Member, MemberRole, NodeId, Position,
+    SessionId, SettingsEdit,
 };
 
 /// What is shown of a command, and of what came of it, where versions differ.
@@ -157,14 +157,17 @@ pub(super) fn plugin(plugin: &PublishedPlugin) -> v1::Plugin {
     }
 }
 
-pub(super) fn member(member: &Member) -> v1::Member {
-    let role = match member.role {
+pub(super) fn member_role(role: MemberRole) -> v1::MemberRole {
+    match role {
         MemberRole::Voter => v1::MemberRole::Voter,
         MemberRole::Learner => v1::MemberRole::Learner,
         MemberRole::Witness => v1::MemberRole::Witness,
         MemberRole::WitnessLearner => v1::MemberRole::WitnessLearner,
-    };
-    v1::Member { replica: member.replica.0, node: member.node.0, role: role.into() }
+    }
+}
+
+pub(super) fn member(member: &Member) -> v1::Member {
+    v1::Member { replica: member.replica.0, node: member.node.0, role: member_role(member.role).into() }
 }
 
 fn member_status(view: &MemberView) -> v1::MemberStatus {
@@ -244,6 +247,8 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
         expires_ms: group.phase.expires_ms().unwrap_or_default(),
         epoch: group.epoch,
         created_ms: group.created_ms,
+        placement: (group.placement != GroupPlacement::default())
+            .then(|| messages::preferences(&group.placement)),
     }
 }
 
@@ -321,6 +326,8 @@ pub(super) fn node(node: NodeView) -> v1::Node {
         failure: failure(node.failure),
         alarms: node.alarms,
         clock_wrong: node.is_clock_wrong,
+        labels: messages::labels(&node.labels),
+        drain_requested: node.is_drain_requested,
         r#use: match node.status {
             NodeStatus::Active => v1::NodeUse::Active,
             NodeStatus::Draining => v1::NodeUse::Draining,

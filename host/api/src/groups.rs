@@ -3,7 +3,9 @@
 use super::{
     api::Api,
     asks::{asks, lists},
-    convert, validate,
+    convert,
+    placement::messages,
+    validate,
 };
 use quorate_catalog::{Phase, limits::DELETE_RETENTION_MS_MAX};
 use quorate_consensus::Order;
@@ -31,6 +33,7 @@ asks! {
     v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by may_group;
     v1::SetCheckpointsRequest => SetCheckpoints told of name, name by may_group;
     v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by may_group;
+    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by may_group, pinned by may_pin;
 }
 
 lists! {
@@ -46,7 +49,8 @@ impl v1::groups_server::Groups for Api {
         self.answer(request, |request, deadline| async move {
             let create = validate::create_group(&request)?;
             let group = self.node.groups.create(create, deadline).await?;
-            Ok(v1::CreateGroupResponse { group: Some(convert::group(&group)) })
+            let warnings = messages::problems(&self.node.placement.warnings(&group));
+            Ok(v1::CreateGroupResponse { group: Some(convert::group(&group)), warnings })
         })
         .await
     }
@@ -180,6 +184,13 @@ impl v1::groups_server::Groups for Api {
             Ok(v1::SetPriorityResponse {})
         })
         .await
+    }
+
+    async fn set_placement(
+        &self,
+        request: Request<v1::SetGroupPlacementRequest>,
+    ) -> Result<Response<v1::SetGroupPlacementResponse>, Status> {
+        self.answer(request, |request, deadline| self.edit_group_placement(request, deadline)).await
     }
 
     async fn recover(

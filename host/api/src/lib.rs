@@ -23,6 +23,7 @@ mod idempotency;
 mod imports;
 mod local_socket;
 mod nodes;
+mod placement;
 mod plugins;
 mod proxies;
 mod redact;
@@ -42,6 +43,7 @@ pub use error::ApiError;
 #[cfg(any(test, fuzzing))]
 pub use http::fuzz;
 pub use local_socket::{LOCAL_RELOAD, LOCAL_SOCKET};
+pub use placement::{drain_move, rebalance_plan};
 pub use serve::{ApiServer, ServeError, bind};
 
 /// A chunk of an upload may not be larger.

@@ -1,6 +1,13 @@
 //! `quorate.v1.Nodes`.
 
-use super::{api::Api, asks::asks, convert, reload::reload, validate};
+use super::{
+    api::Api,
+    asks::asks,
+    convert,
+    placement::{messages, requests},
+    reload::reload,
+    validate,
+};
 use quorate_proto::v1;
 use quorate_runtime::{FOLDER_FORMAT, NodeHandle, WASMTIME_VERSION};
 use quorate_types::{Level, NodeId};
@@ -15,6 +22,8 @@ asks! {
     v1::CatchUpRequest => CatchUp;
     v1::SetNodeUseRequest => SetNodeUse told in cluster;
     v1::RemoveNodeRequest => RemoveNode told in cluster;
+    v1::DrainNodeRequest => DrainNode told in cluster;
+    v1::SetNodeLabelsRequest => SetNodeLabels told in cluster;
 }
 
 /// The longest wait for the catalog when nodes are listed: whoever looks for what is wrong with a cluster does so.
@@ -42,6 +51,7 @@ impl v1::nodes_server::Nodes for Api {
                 cluster: self.node.config.current().cluster.clone(),
                 nodes,
                 cluster_id,
+                placement: self.node.placement.state().map(|catalog| messages::status(&catalog)),
             })
         })
         .await
@@ -101,6 +111,24 @@ impl v1::nodes_server::Nodes for Api {
             Ok(v1::SetNodeUseResponse {})
         })
         .await
+    }
+
+    async fn drain(
+        &self,
+        request: Request<v1::DrainNodeRequest>,
+    ) -> Result<Response<v1::DrainNodeResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            self.node.placement.change(requests::drain(&request), deadline).await?;
+            Ok(v1::DrainNodeResponse {})
+        })
+        .await
+    }
+
+    async fn set_labels(
+        &self,
+        request: Request<v1::SetNodeLabelsRequest>,
+    ) -> Result<Response<v1::SetNodeLabelsResponse>, Status> {
+        self.answer(request, |request, deadline| self.edit_labels(request, deadline)).await
     }
 
     async fn remove(

@@ -66,8 +66,9 @@ impl Asker {
         if self.only().is_none() {
             return node;
         }
-        let v1::Node { id, address, reachable, r#use, .. } = node;
-        v1::Node { id, address, reachable, r#use, ..v1::Node::default() }
+        // Tenants need the labels for their placement preferences.
+        let v1::Node { id, address, reachable, r#use, labels, .. } = node;
+        v1::Node { id, address, reachable, r#use, labels, ..v1::Node::default() }
     }
 
     /// Hides the name of another tenant's group that uses a shared plugin.

@@ -101,6 +101,7 @@ impl ApiServer {
             .add_service(sized!(v1::access_server::AccessServer::new(api.clone())))
             .add_service(sized!(v1::backups_server::BackupsServer::new(api.clone())))
             .add_service(sized!(v1::imports_server::ImportsServer::new(api.clone())))
+            .add_service(sized!(v1::placement_server::PlacementServer::new(api.clone())))
             .add_service(sized!(v1::nodes_server::NodesServer::new(api.clone())));
         let reflection = || {
             tonic_reflection::server::Builder::configure()
@@ -199,6 +200,7 @@ async fn hand_over_if(mut refused: watch::Receiver<bool>, node: &NodeHandle) {
         if refused.wait_for(|refused| !*refused).await.is_err() {
             break;
         }
+        node.leadership.resume();
     }
     future::pending::<()>().await;
 }

@@ -1,6 +1,6 @@
 //! What comes in, checked and made into the host's own words.
 
-use super::{ApiError, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
+use super::{ApiError, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, placement};
 use bytes::Bytes;
 use quorate_catalog::{MembersEdit, NodeStatus};
 use quorate_consensus::{Command, Ticket};
@@ -208,6 +208,7 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
         plugin_chooses_timer_retries: request.limits.is_none_or(|limits| limits.timer_retry_ms_max.is_none()),
         checkpoints,
         freeze_after_traps,
+        placement: placement::requests::preferences(request)?,
     })
 }
 

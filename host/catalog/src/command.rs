@@ -1,15 +1,15 @@
 use crate::{
-    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PublishedPlugin,
-    Requester, Tenant, Token, Tombstone, wire,
+    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PlacementChange,
+    PublishedPlugin, Requester, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupName, GroupSettings, Level,
-    MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, ReplicaId, Security,
-    SettingsEdit, TenantName, TokenId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
+    Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, PluginReference, ReplicaId,
+    Security, SettingsEdit, TenantName, TokenId,
 };
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ pub enum Change {
     CancelUpgrade { name: GroupName },
     /// Other nodes are to hold replicas of a group. The group's leader carries it out; until then the
     /// group's record has the [`MembersChange`](crate::MembersChange). Asking for what is wanted already is
-    /// no change.
+    /// no change. From [`Level::PLACEMENT`] on, a change pins the group.
     ChangeMembers {
         name: GroupName,
         /// What is to be different.
@@ -102,6 +102,7 @@ pub enum Change {
         survivors: Vec<Member>,
     },
     /// Other nodes are to vote in the catalog's own group. Its leader carries it out.
+    /// From [`Level::PLACEMENT`] on, a change pins the voters.
     ChangeOwnVoters {
         /// The nodes that vote from then on.
         voters: Vec<NodeId>,
@@ -136,11 +137,15 @@ pub enum Change {
         readers: Vec<NodeId>,
         /// Whether the cluster was just bootstrapped, and so starts with the current defaults.
         is_new: bool,
+        /// The placement driver's initial mode, if the cluster is new. An upgraded cluster starts in advise mode.
+        placement_mode: PlacementMode,
     },
     /// Others may do something, or more or less of it.
     Access(AccessChange),
     /// A step in the import or the deletion of a group.
     Lifecycle(LifecycleChange),
+    /// A change of the placement driver's inputs, or its decisions.
+    Placement(PlacementChange),
 }
 
 impl Change {
@@ -152,13 +157,11 @@ impl Change {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::NAMED,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
-            Self::Lifecycle(LifecycleChange::BeginImport(import)) => {
-                import.group.limits.level().max(Level::BACKUPS)
-            }
+            Self::Lifecycle(LifecycleChange::BeginImport(import)) => import.group.level().max(Level::BACKUPS),
             Self::Lifecycle(_) => Level::BACKUPS,
-            Self::CreateGroup(new) if new.limits.level() > Level::EXECUTION => new.limits.level(),
-            Self::CreateGroup(NewGroup { execution: ExecutionVersion::V2, .. })
-            | Self::NoteActivation { settings: Some(_), .. }
+            Self::Placement(_) => Level::PLACEMENT,
+            Self::CreateGroup(new) => new.level(),
+            Self::NoteActivation { settings: Some(_), .. }
             | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
             Self::Access(change) => change.level(),
             _ => Level::FIRST,
@@ -176,6 +179,8 @@ pub struct NewGroup {
     pub nodes: Vec<NodeId>,
     /// The nodes that hold its witnesses.
     pub witnesses: Vec<NodeId>,
+    /// Anything but the default requires [`Level::PLACEMENT`].
+    pub placement: GroupPlacement,
     /// The rules under which the plugin runs.
     pub execution: ExecutionVersion,
     /// What the plugin may use in it.
@@ -184,6 +189,20 @@ pub struct NewGroup {
     pub checkpoints: CheckpointMode,
     /// It freezes once so many commands have trapped in a row; 0: never.
     pub freeze_after_traps: u32,
+}
+
+impl NewGroup {
+    fn level(&self) -> Level {
+        if self.placement != GroupPlacement::default() {
+            Level::PLACEMENT
+        } else if self.limits.level() > Level::EXECUTION {
+            self.limits.level()
+        } else if self.execution == ExecutionVersion::V2 {
+            Level::EXECUTION
+        } else {
+            Level::FIRST
+        }
+    }
 }
 
 /// What is to be different about the members of a group.
@@ -260,6 +279,8 @@ pub enum CatalogReply {
     Security(Security),
     /// The change was made, and has no result.
     Acknowledged,
+    /// Whether each placement decision was accepted, in order.
+    Decided { accepted: Vec<bool> },
 }
 
 impl CatalogCommand {

@@ -138,6 +138,9 @@ pub enum CatalogError {
     /// The ID of an imported token is not available.
     #[error("token ID {token} is not available: restore tokens before any token is created in the cluster")]
     TokenConflict { token: TokenId },
+    /// Placement settings, preferences or labels are invalid.
+    #[error("invalid placement request: {cause}")]
+    InvalidPlacement { cause: String },
     /// The catalog holds as many of something as it may.
     #[error("the catalog holds {max} {what}, which is as many as it may: remove some first")]
     Full {

@@ -8,6 +8,7 @@ mod command;
 mod error;
 mod lifecycle;
 pub mod limits;
+mod placement;
 mod plugin;
 mod reconcile;
 mod record;
@@ -24,6 +25,7 @@ pub use access::{
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;
 pub use lifecycle::{Import, LifecycleChange, NewImport, Origin, Phase, Source};
+pub use placement::{Drain, DrivenMove, PlacementChange, PlacementRecord};
 pub use plugin::{CatalogHandle, CatalogPlugin, catalog_digest, catalog_group};
 pub use reconcile::{Hosted, Instruction, holders, reconcile, unneeded};
 pub use record::{

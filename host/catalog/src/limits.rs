@@ -59,3 +59,9 @@ pub const TENANT_IMPORTS_MAX: usize = 16;
 pub const SOURCE_AHEAD_MS_MAX: u64 = 24 * 3_600 * 1_000;
 /// The text of a source's cluster ID, in bytes.
 pub const SOURCE_CLUSTER_BYTES_MAX: usize = 64;
+/// Placement decisions that the history retains.
+pub const PLACEMENT_HISTORY_MAX: usize = 4_096;
+/// Placement decisions in one change. This exceeds what the largest settings allow in one plan.
+pub const DECISIONS_PER_CHANGE_MAX: usize = 2_048;
+/// The reason for a placement decision, in bytes. A longer one is truncated.
+pub const DECISION_REASON_BYTES_MAX: usize = 512;

@@ -52,13 +52,18 @@ pub enum Instruction {
     },
 }
 
-/// What a node should do to become what the catalog says. Empty when it is that already.
+/// What a node should do about these groups to match the catalog. `hosted` must list its replicas of them.
 ///
 /// A state that is older than what the node holds (a catalog replica that is still applying its log after a
 /// restart) never removes a replica it has not heard of: group and replica numbers ascend, so it is known
 /// which are from later.
 #[must_use]
-pub fn reconcile(state: &CatalogState, node: NodeId, hosted: &Hosted) -> Vec<Instruction> {
+pub fn reconcile(
+    state: &CatalogState,
+    node: NodeId,
+    hosted: &Hosted,
+    groups: impl IntoIterator<Item = GroupId>,
+) -> Vec<Instruction> {
     let mut instructions = Vec::new();
     for (&group, &replica) in &hosted.replicas {
         if is_gone(state, node, group, replica) {
@@ -66,7 +71,7 @@ pub fn reconcile(state: &CatalogState, node: NodeId, hosted: &Hosted) -> Vec<Ins
         }
     }
     let mut fetched = BTreeSet::new();
-    for group in state.groups() {
+    for group in groups.into_iter().filter_map(|id| state.group(id)) {
         let Some(replica) = group.replica_on(node) else { continue };
         // A witness runs nothing: any engine will do, and it needs no plugin.
         let is_witness = group.is_witness(replica);

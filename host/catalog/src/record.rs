@@ -1,8 +1,9 @@
-use crate::{Origin, Phase, Requester};
+use crate::{Drain, DrivenMove, Origin, Phase, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
-    CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupSettings, MachineKind,
-    Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, ReplicaId, SettingsEdit,
+    CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
+    Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, ReplicaId,
+    SettingsEdit,
 };
 use std::sync::Arc;
 
@@ -18,6 +19,20 @@ pub struct Node {
     pub status: NodeStatus,
     /// The data folder it lives in.
     pub folder: FolderId,
+    /// The labels in its configuration.
+    pub configured_labels: Labels,
+    /// The labels that an operator set.
+    pub assigned_labels: Labels,
+    /// Set while an operator wants the node emptied. The status is then [`NodeStatus::Draining`].
+    pub drain: Option<Drain>,
+}
+
+impl Node {
+    /// The labels in effect. An assigned label overrides a configured one with the same key.
+    #[must_use]
+    pub fn labels(&self) -> Labels {
+        self.configured_labels.overridden_by(&self.assigned_labels)
+    }
 }
 
 /// What a node is to be used for. Whether it lives is not the catalog's to say.
@@ -25,7 +40,7 @@ pub struct Node {
 pub enum NodeStatus {
     /// New replicas may be placed on it.
     Active,
-    /// It keeps its replicas and is given no new ones.
+    /// It is given no new replicas, and keeps its own unless [`Node::drain`] is set.
     Draining,
 }
 
@@ -99,6 +114,9 @@ pub struct Group {
     pub phase: Phase,
     /// Set if the group was restored or forked.
     pub origin: Option<Arc<Origin>>,
+    pub placement: GroupPlacement,
+    /// When a move by the placement driver last started or finished, in milliseconds since the Unix epoch; 0 if never.
+    pub moved_ms: u64,
 }
 
 impl Group {
@@ -106,6 +124,12 @@ impl Group {
     #[must_use]
     pub fn wanted(&self) -> &[Member] {
         self.change.as_ref().map_or(&self.members, |change| &change.wanted)
+    }
+
+    /// The membership change in flight, if it is a move by the placement driver.
+    #[must_use]
+    pub fn driven_move(&self) -> Option<DrivenMove> {
+        self.change.as_ref()?.driven
     }
 
     /// Every replica that has to be on a node now: its members, those that are to become members, and those
@@ -230,6 +254,8 @@ pub struct MembersChange {
     pub began_ms: u64,
     /// What is to be added, as a new replica, when this is carried out: in place of one that was broken.
     pub renews: Option<(NodeId, MemberRole)>,
+    /// Set if this is a move by the placement driver. A change that supersedes the move does not inherit it.
+    pub driven: Option<DrivenMove>,
 }
 
 /// A replica was found to be broken.
@@ -255,6 +281,8 @@ pub struct OwnMembers {
     pub changes: u64,
     /// Nodes that the catalog was recovered without: what they hold of it is void.
     pub lost: Vec<NodeId>,
+    /// An operator chose the voters, so the placement driver changes them only for repair or a drain.
+    pub is_pinned: bool,
 }
 
 /// One change of a group's plugin version or settings, requested or done.
@@ -337,7 +365,8 @@ pub struct Tombstone {
 /// One line of the audit trail: a change that was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// Where its command stands in the log of the catalog.
+    /// Where its command stands in the log of the catalog. Unique: each placement decision takes an ordinal, which
+    /// shifts the later records of its entry.
     pub position: Position,
     /// Who asked for it.
     pub actor: String,
@@ -345,6 +374,6 @@ pub struct AuditRecord {
     pub change: String,
     /// By whose right; none: a node did it by itself, or somebody without a token.
     pub requester: Option<Requester>,
-    /// The tenant that it is about; empty: none, or nobody asked with a token.
+    /// The tenant that it is about; empty: none, or neither a token nor the placement driver asked.
     pub tenant: String,
 }

@@ -4,14 +4,15 @@ mod access;
 mod errors;
 mod lifecycle;
 mod members;
+pub(crate) mod placement;
 mod records;
 mod upgrades;
 
 use crate::{CatalogCommand, CatalogError, CatalogReply, Change, NodeStatus, PluginToPublish};
 use quorate_proto::catalog::v1;
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, NodeId, PluginDigest,
-    ReplicaId, TokenId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, NodeId,
+    PlacementMode, PluginDigest, ReplicaId, TokenId,
 };
 use std::{fmt::Display, str::FromStr};
 
@@ -215,13 +216,17 @@ impl From<&Change> for v1::command::Change {
             }
             Change::DeleteGroup { name } => Self::DeleteGroup(v1::DeleteGroup { name: name.to_string() }),
             Change::RemoveNode { node } => Self::RemoveNode(v1::RemoveNode { node: node.0 }),
-            Change::RaiseLevel { level, cluster, readers, is_new } => Self::RaiseLevel(v1::RaiseLevel {
-                level: level.0,
-                cluster_id: cluster_bytes(*cluster),
-                readers: numbers(readers),
-                is_new: *is_new,
-            }),
+            Change::RaiseLevel { level, cluster, readers, is_new, placement_mode } => {
+                Self::RaiseLevel(v1::RaiseLevel {
+                    level: level.0,
+                    cluster_id: cluster_bytes(*cluster),
+                    readers: numbers(readers),
+                    is_new: *is_new,
+                    placement_acts: *placement_mode == PlacementMode::Act,
+                })
+            }
             Change::Access(change) => Self::ChangeAccess(change.into()),
+            Change::Placement(change) => Self::ChangePlacement(change.into()),
         }
     }
 }
@@ -299,8 +304,10 @@ impl TryFrom<v1::command::Change> for Change {
                 cluster: cluster(&raise.cluster_id)?,
                 readers: nodes(raise.readers),
                 is_new: raise.is_new,
+                placement_mode: placement::mode(raise.placement_acts),
             },
             Wire::ChangeAccess(change) => Self::Access(change.try_into()?),
+            Wire::ChangePlacement(change) => Self::Placement(change.try_into()?),
         })
     }
 }
@@ -316,6 +323,7 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::OwnMembers(own) => Done::OwnMembers(own.into()),
             CatalogReply::Recovered { epoch } => Done::Recovered(*epoch),
             CatalogReply::Acknowledged => Done::Acknowledged(true),
+            CatalogReply::Decided { accepted } => Done::Decided(v1::Decided { accepted: accepted.clone() }),
             CatalogReply::Level(level) => Done::Level(level.0),
             CatalogReply::NodeRemoved(node) => Done::NodeRemoved(node.0),
             CatalogReply::GroupDeleted(tombstone) => Done::GroupDeleted(tombstone.into()),
@@ -344,6 +352,7 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::OwnMembers(own) => Self::OwnMembers(own.into()),
             Done::Recovered(epoch) => Self::Recovered { epoch },
             Done::Acknowledged(_) => Self::Acknowledged,
+            Done::Decided(decided) => Self::Decided { accepted: decided.accepted },
             Done::Level(level) => Self::Level(Level(level)),
             Done::NodeRemoved(node) => Self::NodeRemoved(NodeId(node)),
             Done::Tenant(tenant) => Self::Tenant(tenant.try_into()?),

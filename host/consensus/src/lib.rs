@@ -38,6 +38,7 @@ mod clocks;
 mod coalesced_heartbeats;
 mod config;
 mod configuration;
+mod early_messages;
 mod effect;
 mod input;
 mod log_index;

@@ -6,6 +6,7 @@ use crate::{
     admission::{Admission, Admitted},
     awake::Awake,
     coalesced_heartbeats,
+    early_messages::EarlyMessages,
     node_state::SharedNodeState,
     peers::Peers,
     replica::{Replica, ReplicaFault, answer_for_stopped, election_ticks, refuse, wakes},
@@ -30,6 +31,7 @@ pub struct Shard {
     awake: Awake,
     peers: Peers,
     admission: Admission,
+    early: EarlyMessages,
     /// The current [`GroupInput::HoldLog`] of each group, for replicas that are reopened.
     log_holds: BTreeMap<GroupId, u64>,
     /// The time at which the timers were last advanced; none before the first step.
@@ -89,6 +91,7 @@ impl Shard {
             awake: Awake::default(),
             peers: Peers::new(&config),
             admission: Admission::default(),
+            early: EarlyMessages::default(),
             log_holds: BTreeMap::new(),
             ticked: None,
             node: NodeView::new(shared.clone()),
@@ -112,6 +115,7 @@ impl Shard {
         let ticks = self.ticks(now);
         if ticks > 0 {
             self.read_contacts();
+            self.early.expire(now.monotonic);
         }
         for input in inputs.drain(..) {
             self.take_in(now, input, &mut touched, effects);
@@ -299,6 +303,11 @@ impl Shard {
         self.peers.round_trips.observe(&message, now.monotonic);
         touched.push(group);
         self.peers.note_wall_clock(NodeId(message.from_node), message.wall_ms, now.monotonic);
+        self.deliver(now, message, effects);
+    }
+
+    fn deliver(&mut self, now: Now, message: RaftMessage, effects: &mut Vec<Effect>) {
+        let group = GroupId(message.group);
         self.wake_if(group, |replica| replica.is_woken_by(&message), effects);
         match self.slots.get_mut(&group) {
             Some(slot @ Slot::Running(_)) => run(group, slot, effects, |replica, effects| {
@@ -308,7 +317,8 @@ impl Shard {
             Some(Slot::Failed(status)) if status.replica.0 == message.to_replica => {
                 effects.extend(answer_for_stopped(&message).map(Effect::Send));
             }
-            _ => {}
+            Some(Slot::Failed(_)) => {}
+            None => self.early.hold(message, now.monotonic + self.config.election_timeout / 2),
         }
     }
 
@@ -361,6 +371,9 @@ impl Shard {
             }
         };
         self.slots.insert(group, slot);
+        while let Some(message) = self.early.pop(group) {
+            self.deliver(now, message, effects);
+        }
     }
 
     fn close(&mut self, group: GroupId, effects: &mut Vec<Effect>) {

@@ -11,6 +11,7 @@ use std::{
     fmt::Write,
     fs,
     path::{Path, PathBuf},
+    process::Command,
     thread,
     time::Duration,
 };
@@ -32,11 +33,23 @@ pub struct Settings {
     pub configuration: String,
     /// Whether nodes speak TLS alone.
     pub encrypted: bool,
+    /// Whether the placement driver acts, as it does in production. By default it only advises, so that no leader or
+    /// replica moves unexpectedly during a slow run.
+    pub placement_acts: bool,
+    /// The values of the `zone` label, assigned to the nodes in rotation. If empty, nodes have no labels.
+    pub zones: Vec<&'static str>,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { nodes: 3, founders: None, configuration: String::new(), encrypted: false }
+        Self {
+            nodes: 3,
+            founders: None,
+            configuration: String::new(),
+            encrypted: false,
+            placement_acts: false,
+            zones: Vec::new(),
+        }
     }
 }
 
@@ -82,7 +95,15 @@ impl Cluster {
             );
             Node::prepare(id, address, binary, folder.path(), &configuration)
         };
-        let nodes = (1..=settings.nodes).map(prepare).collect::<Result<_, _>>()?;
+        let mut nodes: Vec<_> = (1..=settings.nodes).map(prepare).collect::<Result<_, _>>()?;
+        if !settings.placement_acts && has_placement_driver(binary) {
+            for node in &mut nodes {
+                node.set_variable_for_binary("QUORATE_CONFIG_PLACEMENT__INITIAL_MODE", "advise");
+            }
+        }
+        for (node, zone) in nodes.iter_mut().zip(settings.zones.iter().cycle()) {
+            node.set_variable_for_binary("QUORATE_CONFIG_PLACEMENT__LABELS", &format!("zone={zone}"));
+        }
         Ok(Self { nodes, ports, folder, founders, certificates })
     }
 
@@ -218,6 +239,12 @@ impl Drop for Cluster {
             self.nodes.iter().for_each(Node::show_logs);
         }
     }
+}
+
+/// Benchmarks also run earlier builds, which reject unknown keys. A binary that cannot run fails when it is started.
+fn has_placement_driver(binary: &Path) -> bool {
+    let help = Command::new(binary).args(["serve", "--help"]).output();
+    help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("initial_mode"))
 }
 
 async fn is_ready(client: &Client, nodes: usize) -> Result<(), String> {

@@ -52,7 +52,7 @@ pub fn admission(catalog: &CatalogState, own: Option<&ClusterIdentity>, greeting
 mod tests {
     use super::*;
     use quorate_catalog::{CatalogCommand, Change};
-    use quorate_types::{ClusterId, Level, Position};
+    use quorate_types::{ClusterId, Level, PlacementMode, Position};
     use std::collections::BTreeMap;
 
     fn folder(node: u64) -> FolderId {
@@ -115,6 +115,7 @@ mod tests {
     fn a_node_that_was_removed_is_told_so_whatever_folder_it_has() {
         let raise = Change::RaiseLevel {
             is_new: false,
+            placement_mode: PlacementMode::Advise,
             level: Level::READ,
             cluster: own().id,
             readers: vec![NodeId(1), NodeId(2)],
@@ -129,7 +130,13 @@ mod tests {
     #[test]
     fn who_cannot_read_what_is_written_is_told_so_and_nothing_else() {
         let (level, cluster) = (Level::READ, own().id);
-        let raise = Change::RaiseLevel { is_new: false, level, cluster, readers: vec![NodeId(1)] };
+        let raise = Change::RaiseLevel {
+            is_new: false,
+            placement_mode: PlacementMode::Advise,
+            level,
+            cluster,
+            readers: vec![NodeId(1)],
+        };
         let catalog = catalog([register(1), raise]);
         for folder in [folder(1), FolderId(7)] {
             let old = Greeting { folder, reads: Level::FIRST, ..greeting(1, None) };

@@ -1,7 +1,7 @@
 //! Finalizing an upgrade: the operator's decision to use formats that the previous release cannot read.
 
 use quorate_catalog::{CatalogState, Change};
-use quorate_types::{ClusterId, FolderId, Level, NodeId};
+use quorate_types::{ClusterId, FolderId, Level, NodeId, PlacementMode};
 use std::{collections::BTreeMap, fmt};
 
 /// A node that prevents finalization.
@@ -32,13 +32,22 @@ pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, reads: &BTreeMap<NodeId
 /// The change that raises the catalog's level, once all its nodes are known to support that level.
 ///
 /// `id` is the cluster ID in this node's data directory. A cluster without one gets an ID from its `name` and its nodes.
+/// `initial_mode` applies only to a cluster that was just bootstrapped.
 /// The catalog ignores the change if another node has registered in the meantime.
 #[must_use]
-pub fn raise_level(catalog: &CatalogState, level: Level, id: Option<ClusterId>, name: &str) -> Change {
+pub fn raise_level(
+    catalog: &CatalogState,
+    level: Level,
+    id: Option<ClusterId>,
+    name: &str,
+    initial_mode: PlacementMode,
+) -> Change {
     let folders: BTreeMap<NodeId, FolderId> = catalog.nodes().map(|node| (node.id, node.folder)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::of(name, &folders));
     let is_new = id.is_some() && catalog.cluster().is_none() && level >= Level::BACKUPS;
-    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect(), is_new }
+    let placement_mode =
+        if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };
+    Change::RaiseLevel { level, cluster, readers: folders.into_keys().collect(), is_new, placement_mode }
 }
 
 #[cfg(test)]

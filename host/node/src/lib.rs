@@ -19,6 +19,7 @@ mod log_writer;
 mod observing;
 pub mod opening;
 pub mod ordinal;
+pub mod placement;
 pub mod planted;
 pub mod quotas;
 mod refusals;

@@ -95,6 +95,16 @@ mod bugs {
         SyncBeforeFinalized,
         /// The only data replica of a group keeps no local snapshots.
         SoleReplicaUnsaved,
+        /// The placement driver plans as if no move were in flight.
+        ForgetMovesUnderWay,
+        /// The time during which the placement driver did not run counts as a node's silence.
+        CountOwnStall,
+        /// A node that the placement driver cannot reach is declared dead, although others hear it.
+        TrustOwnView,
+        /// Balancing has neither a tolerance nor a cooldown.
+        NoMargin,
+        /// Leaders are transferred to voters with a lower priority.
+        IgnorePriorities,
     }
 
     thread_local! {

@@ -66,6 +66,14 @@ impl Runs {
         }
     }
 
+    /// The nodes that have sent a message since then, and have not disconnected.
+    pub fn heard_since(&self, since: Duration) -> impl Iterator<Item = NodeId> {
+        self.nodes
+            .iter()
+            .filter(move |(_, heard)| heard.at >= since && !heard.has_left)
+            .map(|(node, _)| *node)
+    }
+
     /// Whether a copy of this node's data folder was refused since then.
     #[must_use]
     pub fn has_copy(&self, node: NodeId, since: Duration) -> bool {

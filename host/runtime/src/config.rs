@@ -17,7 +17,7 @@ use quorate_node::{applying::LocalSnapshots, control::ControlPolicy};
 use quorate_replica::CheckpointPolicy;
 use quorate_storage::SNAPSHOTS_KEPT_MIN;
 use quorate_tls::TlsSettings;
-use quorate_types::NodeId;
+use quorate_types::{Labels, NodeId, PlacementMode};
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 /// The longest time between what is done again and again: thirty days.
@@ -98,6 +98,12 @@ macro_rules! node_config {
             pub traces_collector: Option<String>,
             /// Of a million requests that belong to no trace, so many begin one.
             pub traces_begun_per_million: u32,
+            /// The node's configured labels, such as its zone.
+            pub labels: Labels,
+            /// The placement driver's mode in a new cluster.
+            pub initial_placement_mode: PlacementMode,
+            /// The space that placement may assume for the data directory; `None` for the whole file system.
+            pub disk_capacity_bytes: Option<u64>,
             /// The version and commit of the binary.
             pub release: &'static str,
             /// Whether an upgrade of Quorate is finalized without an operator, as in `quorate dev`.
@@ -153,6 +159,9 @@ macro_rules! node_config {
                     tls: None,
                     traces_collector: None,
                     traces_begun_per_million: 0,
+                    labels: Labels::default(),
+                    initial_placement_mode: PlacementMode::Act,
+                    disk_capacity_bytes: None,
                     release: env!("CARGO_PKG_VERSION"),
                     finalizes_upgrades: false,
                     develops_plugin: false,
@@ -173,7 +182,7 @@ node_config! {
     heartbeat_ms = 100 in 10..=10_000 => heartbeat_interval: Duration;
     /// Clock drift that leases tolerate per `election_ms`. Less than `election_ms`; 0: a tenth of it.
     lease_margin_ms = 0 => lease_margin: Option<Duration>;
-    /// Idle time before a group hibernates. At least `election_ms`; 0 disables hibernation.
+    /// Idle time before a group hibernates (less during bulk creation). At least `election_ms`; 0: never.
     hibernate_after_ms = 10_000 => hibernate_after: Option<Duration>;
     /// Close a new connection that sends no request in this time. gRPC connections may stay idle.
     first_request_ms = 10_000 in 100..=600_000 => first_request_timeout: Duration, reloadable;
@@ -292,6 +301,7 @@ impl NodeConfig {
             catalog_patience: self.election_timeout * CATALOG_ELECTIONS_MAX,
             rebuild_replicas: self.rebuild_replicas,
             finalizes_upgrades: self.finalizes_upgrades,
+            initial_placement_mode: self.initial_placement_mode,
             ..default
         }
     }

@@ -1,22 +1,30 @@
 //! The shared handle of the node's controller. The `control` module runs it and executes its effects.
 
 use crate::{clock, view::ReplicaState};
+use quorate_catalog::CatalogState;
 use quorate_node::control::{ControlInput, Controller};
 use quorate_types::GroupId;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::BTreeSet,
+    mem,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 use tokio::sync::Notify;
 
 /// The controller of a node, for whoever has something to tell it or to ask.
 pub(crate) struct Control {
     controller: Mutex<Controller>,
+    /// Has its own lock, so that apply workers never wait for a pass of the controller.
+    advanced: Mutex<BTreeSet<GroupId>>,
     news: Notify,
 }
 
-crate::thread_safety::threads_share!(Control { controller, news });
+crate::thread_safety::threads_share!(Control { controller, advanced, news });
 
 impl Control {
     pub(crate) fn new(controller: Controller) -> Self {
-        Self { controller: Mutex::new(controller), news: Notify::new() }
+        Self { controller: Mutex::new(controller), advanced: Mutex::default(), news: Notify::new() }
     }
 
     /// Waits until [`look`](Self::look) is called.
@@ -32,6 +40,20 @@ impl Control {
     pub(crate) fn tell(&self, input: ControlInput) {
         self.lock().take(clock::now().monotonic, input);
         self.look();
+    }
+
+    /// Queues [`ControlInput::LeaderAdvanced`], and wakes the controller.
+    pub(crate) fn leader_advanced(&self, group: GroupId) {
+        self.advanced.lock().unwrap_or_else(PoisonError::into_inner).insert(group);
+        self.look();
+    }
+
+    /// The groups that the next pass must examine.
+    pub(crate) fn agenda(&self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
+        let advanced = mem::take(&mut *self.advanced.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut controller = self.lock();
+        advanced.into_iter().for_each(|group| controller.take(now, ControlInput::LeaderAdvanced(group)));
+        controller.agenda(now, catalog)
     }
 
     /// Has the controller look soon.

@@ -9,6 +9,7 @@ use crate::{
     members::Members,
     metrics::{Family, NodeMetrics},
     nodes::Nodes,
+    placement::Placement,
     plugins::PublishedPlugins,
     quotas::TenantQuotas,
     requests::Requests,
@@ -40,6 +41,8 @@ pub struct Node {
     pub members: Members,
     /// The leaders of groups.
     pub leadership: Leadership,
+    /// The placement driver.
+    pub placement: Arc<Placement>,
     /// The versions that groups run.
     pub versions: Versions,
     /// Published plugins.
@@ -70,6 +73,7 @@ crate::thread_safety::threads_share!(Node {
     imports,
     members,
     leadership,
+    placement,
     versions,
     plugins,
     nodes,

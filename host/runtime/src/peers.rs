@@ -7,6 +7,7 @@ use crate::{
     controller::Control,
     health::{StorageFailure, StorageHealth},
     inbox::ShardInbox,
+    placement::Reports,
     plugins::PluginBytes,
     quotas::TenantQuotas,
     replicas::Registry,
@@ -21,8 +22,8 @@ use quorate_transport::{
     SnapshotRefusal, Troubles, UploadRefusal,
 };
 use quorate_types::{
-    Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, PluginDigest, ReplicaId,
-    TenantShares, TenantUses,
+    Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, NodeReport, PluginDigest,
+    ReplicaId, Survey, TenantShares, TenantUses,
 };
 use std::{
     sync::{Arc, OnceLock, Weak},
@@ -36,6 +37,7 @@ pub(crate) struct PeerReceiver {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) plugins: Arc<PluginBytes>,
     pub(crate) quotas: Arc<TenantQuotas>,
+    pub(crate) reports: Arc<Reports>,
     pub(crate) engine: Engine,
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<Control>,
@@ -267,6 +269,11 @@ impl PeerInbound for Inbound {
 
     fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
         self.receiver()?.quotas.shares(from, uses)
+    }
+
+    async fn report(&self, survey: Survey) -> Option<NodeReport> {
+        let reports = self.receiver()?.reports.clone();
+        reports.answer(survey).await
     }
 
     async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogAnswer {

@@ -127,6 +127,7 @@ impl ReloadTargets {
         let config = self.config.reload(loaded);
         self.inbox.set_requests_max(config.shard_inbox_max);
         self.control.lock().set_policy(config.control());
+        self.control.lock().set_labels(config.labels.clone());
         self.control.look();
         self.quotas.set_node_limits(config.watchers_max, config.uploads_max);
         self.folder.set_snapshots_kept(config.snapshots_kept);

@@ -15,8 +15,8 @@ use quorate_replica::{
     ports::{GroupLimits, Outcome, Poison},
 };
 use quorate_types::{
-    CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, MachineKind, Member, NodeId, PluginDigest,
-    PluginReference, ReplicaId,
+    CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, GroupPlacement, Labels, MachineKind,
+    Member, NodeId, PluginDigest, PluginReference, ReplicaId,
 };
 use std::path::PathBuf;
 
@@ -46,6 +46,8 @@ pub struct CreateGroup {
     pub witnesses: usize,
     /// The nodes that hold those; empty: the cluster chooses.
     pub witness_nodes: Vec<NodeId>,
+    /// Its placement preferences. Naming any node also pins the group.
+    pub placement: GroupPlacement,
     /// What the plugin may use in it.
     pub limits: GroupLimits,
     /// Whether the request omits `timer_retry_ms_max`, so that the plugin's preference applies.
@@ -95,6 +97,8 @@ pub struct GroupView {
     pub created_ms: u64,
     /// Its replicas and where they are, as of the last change that was brought about.
     pub members: Vec<Member>,
+    /// Its placement preferences.
+    pub placement: GroupPlacement,
     /// How many changes of its members were asked for.
     pub changes: u64,
     /// The last of them, until it is brought about.
@@ -271,6 +275,10 @@ pub struct NodeView {
     pub reachable: bool,
     /// Whether it may be given replicas.
     pub status: quorate_catalog::NodeStatus,
+    /// Whether the placement driver is to move its replicas away.
+    pub is_drain_requested: bool,
+    /// Its effective labels.
+    pub labels: Labels,
     /// Why it takes no part, as far as this node knows.
     pub failure: Option<RequestError>,
     /// What an operator should look at there, such as a wall clock that is wrong.

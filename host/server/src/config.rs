@@ -7,6 +7,7 @@ mod example;
 mod file;
 mod keys;
 mod node_id;
+mod placement;
 mod sections;
 mod source;
 #[cfg(test)]
@@ -156,6 +157,7 @@ impl Source<'_> {
         self.http(&file.http, &mut node)?;
         node.tls = file.tls.as_ref().map(|section| self.tls(section, &node.cluster)).transpose()?;
         self.traces(&file.traces, &mut node)?;
+        self.placement(&file.placement, &mut node)?;
         self.sections(file, &mut node)?;
         Ok(Config { node, listen })
     }

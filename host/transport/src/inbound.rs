@@ -1,7 +1,9 @@
 use crate::{Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, Troubles};
 use bytes::Bytes;
 use quorate_proto::peer::v1::RaftMessage;
-use quorate_types::{Admission, Attestation, Greeting, Met, NodeId, PluginDigest, TenantShares, TenantUses};
+use quorate_types::{
+    Admission, Attestation, Greeting, Met, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
+};
 
 /// A plugin's bytes as another node pushes them. The bytes are those of the digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,6 +133,12 @@ pub trait PeerInbound: Send + Sync + 'static {
     /// does not lead the catalog. Must not block.
     fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
         let _ = (from, uses);
+        None
+    }
+
+    /// Answers the placement driver's survey. Returns `None` while the node is starting or shutting down.
+    async fn report(&self, survey: Survey) -> Option<NodeReport> {
+        let _ = survey;
         None
     }
 

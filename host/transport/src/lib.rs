@@ -28,6 +28,7 @@ mod outbound;
 mod passed_on;
 mod plugin;
 mod quotas;
+mod report;
 mod server;
 mod snapshot;
 mod strangers;

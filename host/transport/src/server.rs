@@ -3,7 +3,7 @@ use crate::{
     background::Background,
     catalog,
     connection::describe,
-    meeting, plugin, quotas,
+    meeting, plugin, quotas, report,
     snapshot::{Receives, Receiving},
     strangers::Strangers,
 };
@@ -11,9 +11,9 @@ use futures::{StreamExt, stream::BoxStream};
 use quorate_proto::peer::v1::{
     AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, Envelope, FetchPluginRequest,
     Hello, LaneFrame, LaneKind, LaneWelcome, MeetReply, MeetRequest, NodePlace, PluginFrame, PluginStored,
-    PushPluginReply, ShareQuotasReply, ShareQuotasRequest, SnapshotFrame, SnapshotReply, TroublesReply,
-    TroublesRequest, lane_frame, peer_server, plugin_frame, push_plugin_reply::Reply as PushReply,
-    snapshot_frame,
+    PushPluginReply, ReportReply, ReportRequest, ShareQuotasReply, ShareQuotasRequest, SnapshotFrame,
+    SnapshotReply, TroublesReply, TroublesRequest, lane_frame, peer_server, plugin_frame,
+    push_plugin_reply::Reply as PushReply, snapshot_frame,
 };
 use quorate_tls::{Certificates, ConnectionInfo};
 use quorate_types::{Greeting, NodeId};
@@ -394,6 +394,15 @@ impl peer_server::Peer for PeerServer {
         let shares = self.shared.inbound.share_quotas(from, quotas::uses(request));
         let shares = shares.ok_or_else(|| Status::unavailable("this node is not the catalog leader"))?;
         Ok(Response::new(quotas::reply(shares)))
+    }
+
+    async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
+        let connection = connection_of(&request);
+        let request = request.into_inner();
+        self.shared.check(request.hello.as_ref(), connection.as_ref())?;
+        let reply = self.shared.inbound.report(report::decode_survey(request)).await;
+        let reply = reply.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
+        Ok(Response::new(report::encode_report(reply)))
     }
 
     async fn change_catalog(

@@ -39,8 +39,10 @@ impl Level {
     pub const CALLERS: Self = Self(13);
     /// A store machine's log can be compacted up to its synced state, without a local snapshot.
     pub const SYNCED_STATE: Self = Self(14);
+    /// The catalog has node labels, placement preferences, and the placement driver's settings and decisions.
+    pub const PLACEMENT: Self = Self(15);
     /// What this version reads.
-    pub const READ: Self = Self::SYNCED_STATE;
+    pub const READ: Self = Self::PLACEMENT;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

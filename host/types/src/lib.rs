@@ -17,12 +17,17 @@ mod hexadecimal;
 mod id;
 mod idempotency;
 mod kind;
+mod label;
 mod level;
 mod limits;
 mod member;
 mod name;
+mod placement;
+mod placement_edit;
+pub mod placement_limits;
 mod position;
 mod refusal;
+mod report;
 mod security;
 mod session;
 mod settings;
@@ -44,6 +49,7 @@ pub use greeting::{Acquaintance, Admission, Greeting, Met};
 pub use id::{FolderId, GroupId, NodeId, ReplicaId, TokenId};
 pub use idempotency::{IdempotencyKey, IdempotencyKeyError};
 pub use kind::{CheckpointMode, MachineKind};
+pub use label::{Label, LabelError, LabelKey, LabelValue, Labels};
 pub use level::Level;
 pub use limits::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
 pub use member::{Member, MemberRole};
@@ -51,8 +57,15 @@ pub use name::{
     GroupName, NAME_PART_BYTES_MAX, NameError, PluginName, PluginReference, PluginVersion, TenantName,
     VERSION_BYTES_MAX,
 };
+pub use placement::{
+    GroupPlacement, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, PlacementSettings,
+};
+pub use placement_edit::{GroupPlacementEdit, InvalidPlacement, PlacementSettingsEdit};
 pub use position::Position;
 pub use refusal::Refusal;
+pub use report::{
+    GroupReport, LeaderTransfer, NodeReport, NodeVitals, REPORT_CHANGES_MAX, ReportSequence, Survey,
+};
 pub use security::{Security, SecurityStep, SecurityStepError};
 pub use session::{SessionId, SessionIdError};
 pub use settings::{GroupSettings, SettingsEdit, UnknownLimit};

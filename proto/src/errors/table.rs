@@ -147,6 +147,11 @@ errors! {
         cause: "the description is malformed, exceeds a limit, or has a format from a later release",
         remedy: "fix the definition that the message names, or use a later release of `quorate`",
     }
+    /// A drain ended before the node was empty. Replicas that have moved stay on their new nodes.
+    DRAIN_CANCELLED {
+        cause: "an operator activated the node, or changed its use, during the drain",
+        remedy: "drain the node again to move its remaining replicas",
+    }
     /// The requested events are no longer retained.
     EVENTS_GONE {
         code: FAILED_PRECONDITION,
@@ -416,6 +421,11 @@ errors! {
         cause: "a token has one role, in one tenant or cluster-wide; access to another tenant's resources is \
             denied whether or not they exist",
         remedy: "use a token with the required role; an admin can create one with `quorate token create`",
+    }
+    /// The drain is recorded, but no further replica moves while the placement driver is paused.
+    PLACEMENT_PAUSED {
+        cause: "an operator has paused the placement driver",
+        remedy: "run `quorate placement resume`, or wait for the pause to expire",
     }
     /// The file is a core WebAssembly module.
     PLUGIN_CORE_MODULE {

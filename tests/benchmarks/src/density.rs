@@ -118,24 +118,29 @@ fn cores(used: Duration, of: Duration) -> String {
 }
 
 /// The fewest of any node.
-struct Counts {
+pub(crate) struct Counts {
     running: usize,
-    asleep: usize,
+    pub(crate) asleep: usize,
+}
+
+/// Counts the replicas of the groups named `test/idle-*`.
+pub(crate) async fn counts(client: &Client, cluster: &Cluster) -> Counts {
+    let mut counts = Counts { running: usize::MAX, asleep: usize::MAX };
+    for address in cluster.addresses() {
+        let status = client.node_status_at(&address).await.expect("the node answers");
+        let idle = || status.replicas.iter().filter(|replica| replica.group_name.starts_with("test/idle-"));
+        let running = idle().filter(|replica| replica.applied > 0).count();
+        let asleep = idle().filter(|replica| replica.asleep).count();
+        counts = Counts { running: counts.running.min(running), asleep: counts.asleep.min(asleep) };
+    }
+    counts
 }
 
 /// Waits until that is so on all nodes. False when it is not within the patience.
 async fn until(client: &Client, cluster: &Cluster, what: &str, is_done: impl Fn(&Counts) -> bool) -> bool {
     let begun = Instant::now();
     loop {
-        let mut counts = Counts { running: usize::MAX, asleep: usize::MAX };
-        for address in cluster.addresses() {
-            let status = client.node_status_at(&address).await.expect("the node answers");
-            let idle =
-                || status.replicas.iter().filter(|replica| replica.group_name.starts_with("test/idle-"));
-            let running = idle().filter(|replica| replica.applied > 0).count();
-            let asleep = idle().filter(|replica| replica.asleep).count();
-            counts = Counts { running: counts.running.min(running), asleep: counts.asleep.min(asleep) };
-        }
+        let counts = counts(client, cluster).await;
         if is_done(&counts) {
             return true;
         }

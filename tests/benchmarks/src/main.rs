@@ -1,4 +1,4 @@
-//! What is measured: `cargo xtask bench load | clients | failover | density | growth | snapshot | backup | threads |
+//! What is measured: `cargo xtask bench load | clients | failover | density | placement | growth | snapshot | backup | threads |
 //! metrics | protection | floor | nacos | neighbour | shares | dev` and `cargo xtask endurance` on real processes, `machine`
 //! within this one. `cargo xtask dashboard` draws instead.
 //!
@@ -23,6 +23,7 @@ mod machine;
 mod metrics;
 mod nacos;
 mod neighbour;
+mod placement;
 mod process;
 mod protection;
 mod shares;
@@ -50,6 +51,8 @@ enum Command {
     Failover(failover::Arguments),
     /// Measure the resource usage of many idle groups
     Density(density::Arguments),
+    /// Measure the placement driver: group creation, idle cost, repair, a zone failure, balancing and planning time
+    Placement(placement::Arguments),
     /// Measure the time from a save to the first answer of the new code in `quorate dev`
     Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
@@ -97,6 +100,7 @@ async fn main() -> ExitCode {
         Command::Backup(arguments) => return backup::run(&arguments).await,
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
+        Command::Placement(arguments) => return placement::run(&arguments).await,
         Command::Load(arguments) => load::run(&arguments).await,
         Command::Clients(arguments) => clients::run(&arguments).await,
         Command::Failover(arguments) => failover::run(&arguments).await,

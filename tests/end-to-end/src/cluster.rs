@@ -10,6 +10,9 @@ use std::{
 };
 use tonic::transport::Channel;
 
+/// A variable that gives a node a disk of 2 GiB, so that placement does not depend on how full this machine's disk is.
+pub const DISK_CAPACITY: (&str, &str) = ("QUORATE_CONFIG_PLACEMENT__DISK_CAPACITY_BYTES", "2147483648");
+
 static USES_DEFAULT_THREADS: AtomicBool = AtomicBool::new(false);
 
 /// The nodes of a test, which [`quorate_cluster::Cluster`] starts and ends, and what a test does with them.
@@ -34,8 +37,9 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
-    /// Gives all later clusters of this process the default number of consensus threads, as benchmarks need. Otherwise
-    /// nodes run four on any machine. `QUORATE_DEFAULT_THREADS=1` has the same effect, for testing an earlier release.
+    /// Gives all later clusters of this process the default consensus threads and disk capacity, as benchmarks need.
+    /// Otherwise nodes have four threads and [`DISK_CAPACITY`] on any machine. `QUORATE_DEFAULT_THREADS=1` has the same
+    /// effect, for testing an earlier release.
     pub fn use_default_threads() {
         USES_DEFAULT_THREADS.store(true, Ordering::Relaxed);
     }
@@ -63,9 +67,11 @@ impl Cluster {
         let mut processes = cluster.unwrap_or_else(|error| panic!("{error}"));
         if !USES_DEFAULT_THREADS.load(Ordering::Relaxed) && env::var_os("QUORATE_DEFAULT_THREADS").is_none() {
             for id in 1..=settings.nodes {
-                processes
-                    .node_mut(id)
-                    .set_variable_for_binary("QUORATE_CONFIG_LIMITS__CONSENSUS_THREADS", "4");
+                let node = processes.node_mut(id);
+                node.set_variable_for_binary("QUORATE_CONFIG_LIMITS__CONSENSUS_THREADS", "4");
+                if !settings.configuration.contains("disk_capacity_bytes") {
+                    node.set_variable_for_binary(DISK_CAPACITY.0, DISK_CAPACITY.1);
+                }
             }
         }
         Self { processes, idle_sessions: IdleSessions::default() }

@@ -26,7 +26,7 @@ mod walk;
 
 pub use background::Background;
 pub use clock::ShiftedClock;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, DISK_CAPACITY};
 pub use dev_loop::DevLoop;
 pub use environment::{binary, component, nginx, prometheus, say_skipped, skipped};
 pub use proxy::Proxy;

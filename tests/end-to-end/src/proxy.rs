@@ -4,6 +4,7 @@ use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
     sync::watch,
+    task::JoinHandle,
 };
 
 /// Passes connections on to a node.
@@ -11,6 +12,7 @@ use tokio::{
 pub struct Proxy {
     address: String,
     cuts: watch::Sender<()>,
+    accepting: JoinHandle<()>,
 }
 
 impl Proxy {
@@ -23,7 +25,7 @@ impl Proxy {
         let address = listener.local_addr().expect("it is bound").to_string();
         let (target, cuts) = (target.to_owned(), watch::Sender::new(()));
         let cut = cuts.subscribe();
-        tokio::spawn(async move {
+        let accepting = tokio::spawn(async move {
             while let Ok((mut near, _)) = listener.accept().await {
                 let (target, mut cut) = (target.clone(), cut.clone());
                 // Of those before it knows nothing.
@@ -37,7 +39,7 @@ impl Proxy {
                 });
             }
         });
-        Self { address, cuts }
+        Self { address, cuts, accepting }
     }
 
     /// Where it listens.
@@ -49,5 +51,11 @@ impl Proxy {
     /// Cuts every connection that is open; later ones go through.
     pub fn cut(&self) {
         self.cuts.send_replace(());
+    }
+
+    /// Cuts every connection, and refuses new ones.
+    pub fn close(self) {
+        self.accepting.abort();
+        self.cut();
     }
 }

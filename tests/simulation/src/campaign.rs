@@ -1,6 +1,6 @@
 //! Many seeds, on many threads.
 
-use crate::{Bug, Coverage, Invariant, Outcome, Settings, run};
+use crate::{Bug, Coverage, Invariant, Outcome, Scenario, Settings, run};
 use std::{
     sync::{
         Mutex, PoisonError,
@@ -8,6 +8,9 @@ use std::{
     },
     thread,
 };
+
+/// The prefix of the counters that the placement scenario must reach. The general one must reach the others.
+const PLACEMENT_PREFIX: &str = "placement: ";
 
 /// States that few seeds get to.
 const RARE: [&str; 18] = [
@@ -45,8 +48,12 @@ pub struct Campaign {
 impl Campaign {
     /// The states that no seed got to, but for rare ones: nothing is proved about them.
     #[must_use]
-    pub fn missed(&self) -> Vec<&'static str> {
-        let counters = self.coverage.counters().into_iter();
+    pub fn missed(&self, scenario: Scenario) -> Vec<&'static str> {
+        let counters = self
+            .coverage
+            .counters()
+            .into_iter()
+            .filter(|(name, _)| name.starts_with(PLACEMENT_PREFIX) == (scenario == Scenario::Placement));
         counters.filter(|(name, count)| *count == 0 && !RARE.contains(name)).map(|(name, _)| name).collect()
     }
 }
@@ -112,7 +119,7 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
     let seeds = first..first + seeds_max;
     let known = known_seed(bug).filter(|seed| seeds.contains(seed));
     for (tried, seed) in (1..).zip(known.into_iter().chain(seeds)) {
-        let settings = Settings { bug: Some(bug), ..Settings::new(seed, steps) };
+        let settings = Settings { bug: Some(bug), scenario: bug.scenario(), ..Settings::new(seed, steps) };
         let outcome = run(&settings);
         if outcome.violation.is_some() {
             return Caught { bug, by: Some((tried, settings, outcome)) };
@@ -124,14 +131,16 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> Caught {
 /// A seed that has caught a rare bug. Trying it first saves minutes; if it is outdated, the search still finds another.
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
-        Bug::ForgetWaiting => Some(1_456),
-        Bug::FollowAcrossRecovery => Some(1_097),
-        Bug::AnySuccessor => Some(819),
-        Bug::StaleIndex => Some(296),
-        Bug::ImportWithoutEvents => Some(285),
-        Bug::RefuseNeedlessSnapshot => Some(135),
-        Bug::SuspensionUnseen => Some(130),
-        Bug::JointByHalf => Some(114),
+        Bug::AnySuccessor => Some(1_269),
+        Bug::ImportWithoutEvents => Some(283),
+        Bug::FollowAcrossRecovery => Some(262),
+        Bug::JointByHalf => Some(198),
+        Bug::RemovedReplicaAgain => Some(181),
+        Bug::ForgetWaiting => Some(145),
+        Bug::StaleIndex => Some(84),
+        Bug::TimeUnsaid => Some(82),
+        Bug::StaleTransferReport => Some(77),
+        Bug::MonotonicIsSet => Some(76),
         _ => None,
     }
 }

@@ -46,6 +46,12 @@ impl Clock {
         self.wall_offset_ms = offset(random);
     }
 
+    /// Makes the wall clock correct, and stops the drift.
+    pub(crate) fn synchronize(&mut self, now: Duration) {
+        self.began = (now, self.monotonic(now));
+        (self.drift_ppm, self.wall_offset_ms) = (0, 0);
+    }
+
     /// A bug: the monotonic clock is set ahead.
     pub(crate) fn set_ahead(&mut self, now: Duration, ahead_ms: u64) {
         self.began = (now, self.monotonic(now) + Duration::from_millis(ahead_ms));

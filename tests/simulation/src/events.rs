@@ -1,6 +1,6 @@
 //! What is yet to happen, in the order of virtual time.
 
-use crate::{control::HostWork, disk::WrittenSnapshot};
+use crate::{control::HostWork, disk::WrittenSnapshot, placement::DriverEvent};
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftMessage, RequestId};
 use quorate_node::applying::Wake;
@@ -74,6 +74,10 @@ pub(crate) enum Event {
     Operate,
     /// Every backup and restore client takes a step.
     BackupRound,
+    /// A timer, a survey or a result of the placement driver.
+    Driver { node: NodeId, event: Box<DriverEvent> },
+    /// The next action of the placement scenario.
+    OperatePlacement,
     /// Somebody asks for something.
     Act,
     /// Something goes wrong.
@@ -103,6 +107,7 @@ impl Event {
             | Self::Look { node, .. }
             | Self::Host { node, .. }
             | Self::Woken { node, .. }
+            | Self::Driver { node, .. }
             | Self::Attested { to: node, .. } => Some(*node),
             Self::Deliver { message, .. } | Self::SnapshotArrives { message, .. } => {
                 Some(NodeId(message.to_node))
@@ -117,6 +122,7 @@ impl Event {
             | Self::Resume { .. }
             | Self::Operate
             | Self::BackupRound
+            | Self::OperatePlacement
             | Self::Act
             | Self::Upset => None,
         }

@@ -87,6 +87,18 @@ fault_kinds! {
     Store = "store";
     /// Backup and restore clients hang or are killed.
     Clients = "clients";
+    /// Nodes die permanently. This and the following kinds occur only in the placement scenario.
+    Death = "death";
+    /// Nodes join.
+    Join = "join";
+    /// Nodes are drained and activated.
+    Drain = "drain";
+    /// Other programs fill disks.
+    DiskUsage = "disk-usage";
+    /// The placement driver is paused, or only advises.
+    Pause = "pause";
+    /// Labels and placement preferences change.
+    Labels = "labels";
 }
 
 impl fmt::Display for FaultKind {

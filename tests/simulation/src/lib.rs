@@ -23,13 +23,16 @@ mod disk;
 mod events;
 mod faults;
 pub mod history;
+pub mod large_cluster;
 mod machine;
 mod network;
 mod node;
+mod placement;
 mod plan;
 mod planted;
 mod random;
 mod report;
+mod scenario;
 mod shrink;
 mod trace;
 
@@ -38,6 +41,7 @@ pub use checks::{Invariant, Violation};
 pub use faults::FaultKind;
 pub use planted::Bug;
 pub use report::{Coverage, Outcome, Settings};
+pub use scenario::Scenario;
 pub use shrink::shrink;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -3,7 +3,7 @@
 
 use clap::Parser;
 use quorate_simulation::{
-    Bug, Campaign, Caught, FaultKind, Outcome, Settings, catch, run, run_seeds, shrink,
+    Bug, Campaign, Caught, FaultKind, Outcome, Scenario, Settings, catch, run, run_seeds, shrink,
 };
 use std::{
     io::{IsTerminal, Write},
@@ -24,13 +24,16 @@ const PLANTED_SEEDS_MIN: u64 = 3_000;
 #[derive(Parser)]
 #[command(name = "simulation", about = "Whole clusters on one thread, each from one seed")]
 struct Arguments {
+    /// What the runs exercise; by default the general scenario, or the one that exposes --bug
+    #[arg(long, value_enum, conflicts_with = "planted")]
+    scenario: Option<Scenario>,
     /// How many seeds to run
     #[arg(long, default_value_t = 100)]
     seeds: u64,
     /// The first of them
     #[arg(long, default_value_t = 1)]
     first: u64,
-    /// How many events happen in each before the faults stop
+    /// How many steps each run takes before the faults stop
     #[arg(long, default_value_t = 10_000)]
     steps: u64,
     /// Fail, too, when no seed gets to one of the states that are counted
@@ -42,8 +45,8 @@ struct Arguments {
     /// With --seed: print the whole trace
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// With --seed: do not look for a smaller run that fails as well
-    #[arg(long, requires = "seed")]
+    /// Do not look for a smaller run that fails as well
+    #[arg(long)]
     no_shrink: bool,
     /// Plant every bug in turn, and show how each is caught
     #[arg(long)]
@@ -63,6 +66,7 @@ impl Arguments {
     fn settings(&self) -> Settings {
         let mut settings = Settings::new(self.seed.unwrap_or(self.first), self.steps);
         settings.bug = self.bug;
+        settings.scenario = self.scenario.or(self.bug.map(Bug::scenario)).unwrap_or_default();
         settings.without = self.without.iter().copied().collect();
         settings
     }
@@ -114,7 +118,8 @@ fn many(arguments: &Arguments) -> bool {
     }
     let (failed, took) = (campaign.failures.len(), began.elapsed().as_secs_f64());
     println!("{} seeds of {} steps, {failed} failed, {took:.1} s", campaign.seeds, arguments.steps);
-    let missed = if arguments.everywhere { campaign.missed() } else { Vec::new() };
+    let missed =
+        if arguments.everywhere { campaign.missed(arguments.settings().scenario) } else { Vec::new() };
     for name in &missed {
         println!("no seed had any of: {name}");
     }

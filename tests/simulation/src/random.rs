@@ -39,6 +39,7 @@ pub(crate) enum Stream {
     Backups,
     Retention,
     States,
+    Placement,
 }
 
 /// A stream of numbers.
@@ -101,6 +102,7 @@ pub(crate) struct Randoms {
     pub(crate) backups: Random,
     pub(crate) retention: Random,
     pub(crate) states: Random,
+    pub(crate) placement: Random,
 }
 
 impl Randoms {
@@ -129,6 +131,7 @@ impl Randoms {
             backups: Random::new(seed, Stream::Backups),
             retention: Random::new(seed, Stream::Retention),
             states: Random::new(seed, Stream::States),
+            placement: Random::new(seed, Stream::Placement),
         }
     }
 }

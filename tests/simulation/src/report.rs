@@ -1,6 +1,6 @@
 //! What a run is asked for, and what came of it.
 
-use crate::{checks::Violation, faults::FaultKind, planted::Bug};
+use crate::{Scenario, checks::Violation, faults::FaultKind, planted::Bug};
 use std::{collections::BTreeSet, fmt};
 
 /// What to run.
@@ -8,7 +8,8 @@ use std::{collections::BTreeSet, fmt};
 pub struct Settings {
     /// Decides everything.
     pub seed: u64,
-    /// So many events happen before the faults stop.
+    pub scenario: Scenario,
+    /// The number of steps before the faults stop. A step is one event, or four in the placement scenario.
     pub steps: u64,
     /// A bug that the host has.
     pub bug: Option<Bug>,
@@ -22,13 +23,23 @@ impl Settings {
     /// A run of this seed with everything that can go wrong.
     #[must_use]
     pub fn new(seed: u64, steps: u64) -> Self {
-        Self { seed, steps, bug: None, without: BTreeSet::new(), keeps_trace: false }
+        Self {
+            seed,
+            scenario: Scenario::General,
+            steps,
+            bug: None,
+            without: BTreeSet::new(),
+            keeps_trace: false,
+        }
     }
 
     /// The command that runs it again.
     #[must_use]
     pub fn command(&self) -> String {
         let mut command = format!("cargo xtask sim --seed {} --steps {}", self.seed, self.steps);
+        if self.scenario == Scenario::Placement {
+            command += " --scenario placement";
+        }
         if let Some(bug) = self.bug {
             command += &format!(" --bug {bug}");
         }
@@ -344,6 +355,36 @@ coverage! {
     replicas_opened = "replicas opened";
     /// Replicas that were removed.
     replicas_removed = "replicas removed";
+    /// Nodes that died permanently.
+    nodes_killed = "placement: nodes killed";
+    /// Nodes that joined a running cluster.
+    nodes_joined = "placement: nodes joined";
+    /// Pauses of the placement driver.
+    placement_pauses = "placement: pauses";
+    /// Stalls of the driver in a balanced cluster.
+    driver_stalls = "placement: driver stalls";
+    /// Rolling restarts of a balanced cluster.
+    rolling_restarts = "placement: rolling restarts";
+    /// Accepted moves off dead nodes.
+    repair_moves = "placement: repair moves";
+    /// Accepted moves off draining nodes.
+    drain_moves = "placement: drain moves";
+    /// Accepted moves off full disks.
+    disk_moves = "placement: disk moves";
+    /// Accepted moves to another zone or rack.
+    spread_moves = "placement: spread moves";
+    /// Accepted moves that balance bytes, counts or load.
+    balancing_moves = "placement: balancing moves";
+    /// Accepted transfers that balance leaders or queries.
+    balancing_transfers = "placement: balancing transfers";
+    /// Accepted moves and transfers for a leader preference.
+    preference_decisions = "placement: leader preference decisions";
+    /// Accepted changes of the catalog's voters.
+    catalog_voter_decisions = "placement: catalog voter decisions";
+    /// Moves that the driver cancelled.
+    moves_cancelled = "placement: moves cancelled";
+    /// Decisions that the catalog rejected.
+    decisions_rejected = "placement: decisions rejected";
     /// Histories of clients that were checked.
     histories = "histories checked";
     /// Of these, too tangled to decide.

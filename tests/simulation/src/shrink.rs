@@ -4,7 +4,7 @@
 use crate::{FaultKind, Settings, Violation, run};
 
 /// So many runs are spent on it at most.
-const RUNS_MAX: u32 = 60;
+const RUNS_MAX: u32 = 66;
 
 /// The smallest run found that violates the same invariant, and how.
 #[must_use]

@@ -1,6 +1,10 @@
 //! A few seeds. `cargo xtask test` also runs many, and plants every bug, with the optimised simulator.
 
-use quorate_simulation::{Bug, Settings, catch, run, run_seeds, shrink};
+use quorate_simulation::{
+    Bug, Scenario, Settings, catch,
+    large_cluster::{Measurements, measure},
+    run, run_seeds, shrink,
+};
 
 /// As many as `cargo xtask sim` runs: what is rare takes long.
 const STEPS: u64 = 10_000;
@@ -48,4 +52,22 @@ fn a_failing_run_shrinks_to_a_smaller_one_that_fails_the_same_way() {
     assert_eq!(smaller_violation.invariant, violation.invariant);
     assert!(smaller.steps <= settings.steps && smaller.without.len() > 3, "{}", smaller.command());
     assert_eq!(run(&smaller).violation.as_ref(), Some(&smaller_violation));
+}
+
+#[test]
+fn a_run_with_the_placement_driver_is_deterministic() {
+    let settings = Settings { scenario: Scenario::Placement, ..Settings::new(1, STEPS / 4) };
+    let outcome = run(&settings);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.coverage.balancing_transfers > 0);
+    assert_eq!(outcome.trace_hash, run(&settings).trace_hash);
+}
+
+#[test]
+fn a_node_that_joins_the_large_model_gets_its_share_in_few_moves() {
+    let Measurements { timings, join } = measure(31, 1_500).expect("the model converges");
+    let has_work: Vec<bool> = timings.iter().map(|timing| timing.decisions > 0).collect();
+    assert_eq!(has_work, [false, true, true, true], "{timings:?}");
+    assert!(join.moves * 10 <= join.moves_min * 12, "{join:?}");
+    assert!(join.replica_deviation_percent <= 10.0 && join.leader_deviation_percent <= 10.0, "{join:?}");
 }

@@ -6,13 +6,14 @@ use quorate_proto::v1::{
     CatchUpResponse, ChangeMembersRequest, ChangeMembersResponse, CloseSessionRequest, CloseSessionResponse,
     ClusterVersionRequest, ClusterVersionResponse, CreateGroupRequest, CreateGroupResponse,
     DeleteGroupRequest, DeleteGroupResponse, DeleteRetentionRequest, DeleteRetentionResponse,
-    DescribeGroupRequest, DescribeGroupResponse, FinalizeClusterRequest, FinalizeClusterResponse,
-    KeepSessionRequest, KeepSessionResponse, ListGroupsRequest, ListGroupsResponse, ListNodesRequest,
-    ListNodesResponse, ListPluginsRequest, ListPluginsResponse, NodeStatusRequest, NodeStatusResponse,
-    OpenSessionRequest, OpenSessionResponse, QueryRequest, QueryResponse, ReconfigureGroupRequest,
-    ReconfigureGroupResponse, RecoverGroupRequest, RecoverGroupResponse, RemoveNodeRequest,
-    RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse, RollbackGroupRequest,
-    RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse, SetNodeUseRequest,
+    DescribeGroupRequest, DescribeGroupResponse, DrainNodeRequest, DrainNodeResponse, FinalizeClusterRequest,
+    FinalizeClusterResponse, KeepSessionRequest, KeepSessionResponse, ListGroupsRequest, ListGroupsResponse,
+    ListNodesRequest, ListNodesResponse, ListPluginsRequest, ListPluginsResponse, NodeStatusRequest,
+    NodeStatusResponse, OpenSessionRequest, OpenSessionResponse, QueryRequest, QueryResponse,
+    ReconfigureGroupRequest, ReconfigureGroupResponse, RecoverGroupRequest, RecoverGroupResponse,
+    RemoveNodeRequest, RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse, RollbackGroupRequest,
+    RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse, SetGroupPlacementRequest,
+    SetGroupPlacementResponse, SetNodeLabelsRequest, SetNodeLabelsResponse, SetNodeUseRequest,
     SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse, SetPriorityRequest,
     SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest, SubmitResponse,
     SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
@@ -154,6 +155,9 @@ pub(in crate::tests) struct Fake {
     pub(in crate::tests) status: Method<NodeStatusRequest, NodeStatusResponse>,
     pub(in crate::tests) reload: Method<ReloadNodeRequest, ReloadNodeResponse>,
     pub(in crate::tests) set_use: Method<SetNodeUseRequest, SetNodeUseResponse>,
+    pub(in crate::tests) set_placement: Method<SetGroupPlacementRequest, SetGroupPlacementResponse>,
+    pub(in crate::tests) set_labels: Method<SetNodeLabelsRequest, SetNodeLabelsResponse>,
+    pub(in crate::tests) drain: Method<DrainNodeRequest, DrainNodeResponse>,
     pub(in crate::tests) remove_node: Method<RemoveNodeRequest, RemoveNodeResponse>,
     pub(in crate::tests) upload: Method<Streaming<UploadPluginRequest>, UploadPluginResponse>,
     pub(in crate::tests) list_plugins: Method<ListPluginsRequest, ListPluginsResponse>,
@@ -279,6 +283,7 @@ impl groups_server::Groups for Services {
         unfreeze => unfreeze: UnfreezeGroupRequest, UnfreezeGroupResponse;
         set_checkpoints => set_checkpoints: SetCheckpointsRequest, SetCheckpointsResponse;
         set_poison_policy => set_poison_policy: SetPoisonPolicyRequest, SetPoisonPolicyResponse;
+        set_placement => set_placement: SetGroupPlacementRequest, SetGroupPlacementResponse;
         reconfigure => reconfigure: ReconfigureGroupRequest, ReconfigureGroupResponse;
     }
 }
@@ -292,6 +297,8 @@ impl nodes_server::Nodes for Services {
         catch_up => catch_up: CatchUpRequest, CatchUpResponse;
         reload => reload: ReloadNodeRequest, ReloadNodeResponse;
         set_use => set_use: SetNodeUseRequest, SetNodeUseResponse;
+        set_labels => set_labels: SetNodeLabelsRequest, SetNodeLabelsResponse;
+        drain => drain: DrainNodeRequest, DrainNodeResponse;
         remove => remove_node: RemoveNodeRequest, RemoveNodeResponse;
     }
 }

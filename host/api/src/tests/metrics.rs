@@ -78,6 +78,10 @@ async fn pass(served: &Served, group: String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_groups_do_is_counted_until_they_are_deleted() {
     let served = serve(&["acme/stays"]).await;
+    // The placement driver's gauges appear with its first plan.
+    while value(&scrape(&served).await, "quorate_placement_moves_in_flight").is_none() {
+        tokio::task::yield_now().await;
+    }
     let before = scrape(&served).await;
     served.group("acme/goes").await;
     for _ in 0..3 {

@@ -10,6 +10,7 @@ mod mapping;
 mod members;
 mod metrics;
 mod over_the_wire;
+mod placement;
 mod probes;
 mod retention;
 mod rights;

@@ -44,6 +44,9 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     let founders = vec![(NodeId(1), address.clone())];
     let mut config = NodeConfig::new("test", NodeId(1), folder.path().join("data"), founders);
     config.consensus_threads = 4;
+    config.initial_placement_mode = quorate_types::PlacementMode::Advise;
+    // Placement warnings must not depend on how full this machine's disk is.
+    config.disk_capacity_bytes = Some(2 << 30);
     config.request_timeout_default = PATIENCE;
     // All nodes of a test run are in one process, and each reserves address space for its instances.
     config.plugin_instances_max = INSTANCES_MAX;

@@ -115,6 +115,7 @@ acts! {
     SetPoisonPolicy = "quorate.v1.Groups/SetPoisonPolicy", Needs::Role(Publish);
     SetCheckpoints = "quorate.v1.Groups/SetCheckpoints", Needs::Role(Publish);
     ReconfigureGroup = "quorate.v1.Groups/Reconfigure", Needs::RoleOrOperator(Publish);
+    SetGroupPlacement = "quorate.v1.Groups/SetPlacement", Needs::RoleOrOperator(Publish);
 
     UploadPlugin = "quorate.v1.Plugins/Upload", Needs::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Needs::Role(Read);
@@ -138,6 +139,13 @@ acts! {
     ReloadNode = "quorate.v1.Nodes/Reload", Needs::Operator;
     SetNodeUse = "quorate.v1.Nodes/SetUse", Needs::Operator;
     RemoveNode = "quorate.v1.Nodes/Remove", Needs::Operator;
+    DrainNode = "quorate.v1.Nodes/Drain", Needs::Operator;
+    SetNodeLabels = "quorate.v1.Nodes/SetLabels", Needs::Operator;
+
+    PlanPlacement = "quorate.v1.Placement/Plan", Needs::Operator;
+    ExplainPlacement = "quorate.v1.Placement/Explain", Needs::RoleOrOperator(Publish);
+    PlacementHistory = "quorate.v1.Placement/History", Needs::Operator;
+    SetPlacement = "quorate.v1.Placement/Set", Needs::Operator;
 
     CreateTenant = "quorate.v1.Access/CreateTenant", Needs::ClusterAdmin;
     ListTenants = "quorate.v1.Access/ListTenants", Needs::RoleOrOperator(Read);

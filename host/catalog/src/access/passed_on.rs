@@ -2,7 +2,7 @@
 //! whoever asked, and not by that of the node: that one may lag behind.
 
 use super::{AccessChange, Act, At, Caller, Denied, Grant, Of, Requester, Who};
-use crate::{CatalogCommand, CatalogState, Change, LifecycleChange, NewGroup};
+use crate::{CatalogCommand, CatalogState, Change, LifecycleChange, NewGroup, PlacementChange};
 use quorate_types::{GroupName, TokenId};
 
 /// Where a grant holds.
@@ -21,6 +21,24 @@ fn act_of_lifecycle(change: &LifecycleChange) -> Option<(Act, Of<'_>)> {
         }
         LifecycleChange::FinishImport(name) => (Act::FinishImport, Of::Group(name)),
         LifecycleChange::Expire | LifecycleChange::Evict(_) => return None,
+    })
+}
+
+fn act_of_placement(change: &PlacementChange) -> Option<(Act, Of<'_>)> {
+    Some(match change {
+        PlacementChange::EditLabels { .. } => (Act::SetNodeLabels, Of::Cluster),
+        PlacementChange::EditSettings(_) | PlacementChange::Pause { .. } | PlacementChange::Resume => {
+            (Act::SetPlacement, Of::Cluster)
+        }
+        // A tenant must not undo an operator's choice of nodes.
+        PlacementChange::EditGroup { name, edit } if edit.is_pinned.is_some() => {
+            (Act::ChangeMembers, Of::Group(name))
+        }
+        PlacementChange::EditGroup { name, .. } => (Act::SetGroupPlacement, Of::Group(name)),
+        PlacementChange::Drain { .. } => (Act::DrainNode, Of::Cluster),
+        PlacementChange::ConfigureLabels { .. }
+        | PlacementChange::GrowOwnVoters { .. }
+        | PlacementChange::Decide(_) => return None,
     })
 }
 
@@ -60,6 +78,7 @@ impl CatalogState {
             Change::RemovePlugin { reference } => (Act::RemovePlugin, Of::Tenant(reference.name.tenant())),
             Change::CreateGroup(new) => (Act::CreateGroup, Of::Group(&new.name)),
             Change::Lifecycle(change) => return act_of_lifecycle(change),
+            Change::Placement(change) => return act_of_placement(change),
             Change::SetCheckpoints { name, .. } => (Act::SetCheckpoints, Of::Group(name)),
             Change::UpgradeGroup { name, .. } => (Act::UpgradeGroup, Of::Group(name)),
             Change::ReconfigureGroup { name, .. } => (Act::ReconfigureGroup, Of::Group(name)),

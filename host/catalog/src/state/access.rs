@@ -45,7 +45,7 @@ impl CatalogState {
     #[must_use]
     pub fn usage(&self, tenant: &str) -> (u64, u64) {
         let plugins = self.plugins().filter(|plugin| plugin.reference.name.tenant() == tenant);
-        (count(self.live_groups_of(tenant).count()), plugins.map(|plugin| plugin.bytes).sum())
+        (count(self.groups.live_count(tenant)), plugins.map(|plugin| plugin.bytes).sum())
     }
 
     /// The groups that count towards a tenant's quota.
@@ -287,12 +287,7 @@ impl CatalogState {
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
         if let Some(max) = tenant.quotas.groups_max {
-            check_quota(
-                tenant,
-                "groups",
-                count(self.live_groups_of(name.tenant()).count() - replaced) + 1,
-                max,
-            )?;
+            check_quota(tenant, "groups", count(self.groups.live_count(name.tenant()) - replaced) + 1, max)?;
         }
         // The size of retained events is checked when retention is enabled.
         let applies = |name: &str| name != RETENTION_BYTES || limits.event_retention_ms > 0;

@@ -8,7 +8,7 @@ use crate::{
     },
 };
 use quorate_types::{CheckpointMode, FolderId, GroupName, Level, NodeId, PluginReference, Position};
-use std::{collections::VecDeque, sync::Arc};
+use std::sync::Arc;
 
 /// What came of a change: the answer, and what the audit trail says unless nothing was changed.
 pub(super) type Changed = Result<(CatalogReply, Option<String>), CatalogError>;
@@ -49,7 +49,7 @@ impl CatalogState {
             }
             Change::CancelUpgrade { name } => self.cancel_upgrade(name, position.time_ms),
             Change::ChangeMembers { name, edit } => {
-                self.check_has_state(name).and_then(|()| self.change_members(name, edit, position.time_ms))
+                self.change_members_manually(name, edit, position.time_ms)
             }
             Change::CompleteMembersChange { group, number } => {
                 self.complete_members_change(*group, *number, position.time_ms)
@@ -59,12 +59,13 @@ impl CatalogState {
                 self.note_broken(*group, member, what, *renew, position.time_ms)
             }
             Change::NoteRecovery { group, epoch, survivors } => self.note_recovery(*group, *epoch, survivors),
-            Change::ChangeOwnVoters { voters, changes } => self.change_own_voters(voters, *changes),
+            Change::ChangeOwnVoters { voters, changes } => self.change_own_voters_manually(voters, *changes),
             Change::DeleteGroup { name } => self.delete_group(name, position.time_ms),
             Change::RemoveNode { node } => self.remove_node(*node),
-            Change::RaiseLevel { level, cluster, readers, is_new } => {
-                self.raise_level(*level, *cluster, readers, *is_new)
+            Change::RaiseLevel { level, cluster, readers, is_new, placement_mode } => {
+                self.raise_level(*level, *cluster, readers, *is_new, *placement_mode)
             }
+            Change::Placement(change) => self.change_placement(change, &command.actor, position),
             Change::Access(change) => self.change_access(change, &command.actor, position),
         }?;
         // A number is given out once: whoever had it may have left something on a disk.
@@ -90,13 +91,21 @@ impl CatalogState {
         }
     }
 
-    fn remember(&mut self, record: AuditRecord) {
+    pub(super) fn remember(&mut self, mut record: AuditRecord) {
+        // Readers resume after a position, so the records of a batch of decisions must not share one.
+        if self.has_placement() {
+            for last in [self.audit.newest(), self.own_audit.newest()].into_iter().flatten() {
+                if last.position.index == record.position.index {
+                    record.position.ordinal =
+                        record.position.ordinal.max(last.position.ordinal.saturating_add(1));
+                }
+            }
+        }
         let records = if record.requester.is_some() { &mut self.audit } else { &mut self.own_audit };
         let kept_since_ms = record.position.time_ms.saturating_sub(AUDIT_KEPT_MS);
-        push_bounded(records, record, AUDIT_RECORDS_MAX);
-        let records = Arc::make_mut(records);
-        while records.front().is_some_and(|first| first.position.time_ms < kept_since_ms) {
-            records.pop_front();
+        records.push_bounded(record, AUDIT_RECORDS_MAX);
+        while records.oldest().is_some_and(|first| first.position.time_ms < kept_since_ms) {
+            records.drop_oldest();
         }
     }
 
@@ -128,28 +137,30 @@ impl CatalogState {
             engine_fingerprint: fingerprint.to_owned(),
             status: before.map_or(NodeStatus::Active, |before| before.status),
             folder,
+            configured_labels: before.map(|before| before.configured_labels.clone()).unwrap_or_default(),
+            assigned_labels: before.map(|before| before.assigned_labels.clone()).unwrap_or_default(),
+            drain: before.and_then(|before| before.drain),
         };
-        let change = (before != Some(&node)).then(|| format!("node {id} registered at {address}"));
-        if change.is_some() {
-            Arc::make_mut(&mut self.nodes).insert(id, Arc::new(node.clone()));
-        }
-        Ok((CatalogReply::Node(node), change))
+        Ok(self.put_node(node, format!("node {id} registered at {address}")))
     }
 
     fn set_node_status(&mut self, id: NodeId, status: NodeStatus) -> Changed {
         let before = self.known_node(id)?;
-        let node = Node { status, ..before.clone() };
-        let change = (before.status != status).then(|| {
-            let now = match status {
-                NodeStatus::Active => "active",
-                NodeStatus::Draining => "draining",
-            };
-            format!("node {id} made {now}")
-        });
-        if change.is_some() {
-            Arc::make_mut(&mut self.nodes).insert(id, Arc::new(node.clone()));
+        let text = match status {
+            NodeStatus::Active => format!("node {id} made active"),
+            NodeStatus::Draining if before.drain.is_some() => format!("drain of node {id} stopped"),
+            NodeStatus::Draining => format!("node {id} made draining"),
+        };
+        Ok(self.put_node(Node { status, drain: None, ..before.clone() }, text))
+    }
+
+    /// Stores a node's record. Returns the reply, and `text` for the audit log if the record changed.
+    pub(super) fn put_node(&mut self, node: Node, text: String) -> (CatalogReply, Option<String>) {
+        let is_changed = self.node(node.id) != Some(&node);
+        if is_changed {
+            Arc::make_mut(&mut self.nodes).insert(node.id, Arc::new(node.clone()));
         }
-        Ok((CatalogReply::Node(node), change))
+        (CatalogReply::Node(node), is_changed.then_some(text))
     }
 
     fn publish(&mut self, plugin: &PluginToPublish, time_ms: u64) -> Changed {
@@ -206,14 +217,6 @@ impl CatalogState {
             self.put_group(&group);
         }
         Ok((CatalogReply::Group(group), change))
-    }
-}
-
-pub(super) fn push_bounded<T>(records: &mut Arc<VecDeque<Arc<T>>>, record: T, max: usize) {
-    let records = Arc::make_mut(records);
-    records.push_back(Arc::new(record));
-    while records.len() > max {
-        records.pop_front();
     }
 }
 

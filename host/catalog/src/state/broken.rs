@@ -87,7 +87,7 @@ fn take_back(group: &mut Group, time_ms: u64) {
     let wanted = group.members.iter().filter(stays).copied().collect();
     group.changes = group.changes.saturating_add(1);
     let number = group.changes;
-    group.change = Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews });
+    group.change = Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
 }
 
 /// Another replica is wanted in the place of this one, on the same node. It is another change, so that nobody

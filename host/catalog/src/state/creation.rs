@@ -4,10 +4,12 @@ use super::{
     CatalogState,
     apply::{Changed, check_room, next},
     members::{check_voters, unfit},
+    placement::invalid,
 };
 use crate::{CatalogError, CatalogReply, Group, NewGroup, Node, Phase, catalog_group, limits::GROUPS_MAX};
-use quorate_types::{ExecutionVersion, GroupId, GroupName, Member, MemberRole, NodeId, ReplicaId};
-use std::sync::Arc;
+use quorate_types::{
+    ExecutionVersion, GroupId, GroupName, GroupPlacement, Member, MemberRole, NodeId, ReplicaId,
+};
 
 impl CatalogState {
     pub(super) fn create_group(&mut self, new: &NewGroup, time_ms: u64) -> Changed {
@@ -43,6 +45,9 @@ impl CatalogState {
         }
         let published = self.known_plugin(&new.plugin)?;
         limits.validate()?;
+        // Earlier releases ignore the field, and all replicas must reach the same state.
+        let placement = if self.has_placement() { new.placement.clone() } else { GroupPlacement::default() };
+        placement.validate().map_err(invalid)?;
         check_room("groups", self.groups.len(), GROUPS_MAX)?;
         self.check_group_quotas(name, limits, replaced)?;
         check_voters(nodes.len(), witnesses.len())?;
@@ -82,6 +87,8 @@ impl CatalogState {
             created_ms: time_ms,
             phase: Phase::Active,
             origin: None,
+            placement,
+            moved_ms: 0,
         })
     }
 
@@ -96,7 +103,7 @@ impl CatalogState {
 
     /// Moves a group to another phase, and renames it accordingly.
     pub(super) fn enter_phase(&mut self, mut group: Group, phase: Phase) -> Group {
-        Arc::make_mut(&mut self.names).remove(&group.name);
+        self.names.remove_mut(&group.name);
         group.name = if phase == Phase::Active { group.name.base() } else { group.name.detached(group.id) };
         group.phase = phase;
         self.put_group(&group);
@@ -105,7 +112,7 @@ impl CatalogState {
     }
 
     fn bind_name(&mut self, group: &Group) {
-        Arc::make_mut(&mut self.names).insert(group.name.clone(), group.id);
+        self.names.insert_mut(group.name.clone(), group.id);
         if group.phase == Phase::Active
             && let Some(mut deleted) = self.undeletable(&group.name).cloned()
             && let Phase::Deleted { is_superseded, .. } = &mut deleted.phase

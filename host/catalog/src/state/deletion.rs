@@ -1,15 +1,11 @@
 //! Deleting groups, retaining their data for a while, and undeleting them.
 
-use super::{
-    CatalogState,
-    apply::{Changed, push_bounded},
-};
+use super::{CatalogState, apply::Changed};
 use crate::{
     CatalogError, CatalogReply, Group, Phase, Tombstone,
     limits::{DELETE_RETENTION_MS_MAX, TENANT_DELETED_GROUPS_MAX, TOMBSTONES_MAX},
 };
 use quorate_types::{GroupId, GroupName};
-use std::sync::Arc;
 
 /// The number of removed groups that one audit record names.
 const NAMES_IN_RECORD_MAX: usize = 10;
@@ -30,9 +26,8 @@ impl CatalogState {
     /// The names of a tenant's deleted groups, in the order of their expiry.
     #[must_use]
     pub fn deleted_groups(&self, tenant: &str) -> Vec<GroupName> {
-        let mut deleted: Vec<_> = self.groups_of(tenant).filter(|group| group.phase.is_deleted()).collect();
-        deleted.sort_by_key(|group| (group.phase.expires_ms(), group.id));
-        deleted.into_iter().map(|group| group.name.clone()).collect()
+        let deleted = self.groups.detached_of(tenant).filter(|group| group.phase.is_deleted());
+        deleted.map(|group| group.name.clone()).collect()
     }
 
     pub(super) fn set_retention(&mut self, retention_ms: u64) -> Changed {
@@ -128,7 +123,7 @@ impl CatalogState {
             return String::new();
         };
         let unused =
-            usize::try_from(max).unwrap_or(usize::MAX).saturating_sub(self.live_groups_of(tenant).count());
+            usize::try_from(max).unwrap_or(usize::MAX).saturating_sub(self.groups.live_count(tenant));
         self.keep_deleted_at_most(tenant, unused, time_ms)
     }
 
@@ -155,10 +150,10 @@ impl CatalogState {
         let group = self.group_named(name)?;
         let tombstone =
             Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.lead_ms() };
-        Arc::make_mut(&mut self.groups).remove(&tombstone.id);
-        Arc::make_mut(&mut self.names).remove(name);
+        self.groups.remove(tombstone.id);
+        self.names.remove_mut(name);
         self.forget_pause(tombstone.id);
-        push_bounded(&mut self.tombstones, tombstone.clone(), TOMBSTONES_MAX);
+        self.tombstones.push_bounded(tombstone.clone(), TOMBSTONES_MAX);
         Some(tombstone)
     }
 }

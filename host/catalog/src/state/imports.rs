@@ -31,7 +31,7 @@ impl CatalogState {
         // Two imports could finish in the wrong order, and so make the name's indexes go backwards.
         let aborted: Vec<_> =
             self.detached_from(name).filter(is_import).map(|group| group.name.clone()).collect();
-        let imports = self.groups_of(name.tenant()).filter(is_import).count() - aborted.len();
+        let imports = self.groups.detached_of(name.tenant()).filter(is_import).count() - aborted.len();
         check_room("unfinished imports of this tenant", imports, TENANT_IMPORTS_MAX)?;
         let start_ms = self.start_ms(name, source, time_ms)?;
         let mut group =
@@ -93,7 +93,7 @@ impl CatalogState {
         if !import.has_state {
             let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
             let witnesses = import.witnesses.iter().map(|node| (*node, MemberRole::Witness));
-            self.change_members(name, &MembersEdit::All(voters.chain(witnesses).collect()), time_ms)?;
+            self.change_members(name, &MembersEdit::All(voters.chain(witnesses).collect()), None, time_ms)?;
         }
         let (group, _) = self.known_import(name)?;
         Ok((CatalogReply::Group(self.put_import(group, Import { has_state: true, ..import }, time_ms)), None))

@@ -2,7 +2,7 @@
 
 use super::{CatalogState, apply::Changed};
 use crate::{CatalogReply, limits::DELETE_RETENTION_MS_DEFAULT};
-use quorate_types::{ClusterId, Level, NodeId};
+use quorate_types::{ClusterId, Level, NodeId, PlacementMode};
 
 impl CatalogState {
     /// What every node can read: what needs no more may be written.
@@ -24,10 +24,15 @@ impl CatalogState {
         cluster: ClusterId,
         readers: &[NodeId],
         is_new: bool,
+        placement_mode: PlacementMode,
     ) -> Changed {
         let is_read = self.nodes().all(|node| readers.contains(&node.id));
         if level <= self.level || !is_read {
             return Ok((CatalogReply::Level(self.level), None));
+        }
+        if level >= Level::PLACEMENT && !self.has_placement() {
+            // Nothing records which groups of an upgraded cluster were placed manually.
+            self.start_placement(if is_new { placement_mode } else { PlacementMode::Advise });
         }
         self.level = level;
         // In an upgraded cluster, users may rely on a deletion removing the data.

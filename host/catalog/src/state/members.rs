@@ -9,7 +9,7 @@ use crate::{
     limits::{GROUP_LEARNERS_MAX, GROUP_REPLICAS_MAX},
 };
 use quorate_types::{GroupId, GroupName, Member, MemberRole, NodeId, ReplicaId};
-use std::{collections::BTreeMap, fmt::Write, sync::Arc};
+use std::{collections::BTreeMap, fmt::Write};
 
 /// Numbers of groups and replicas that are not given out when the catalog was recovered: more than can have
 /// been given out and be lost with it.
@@ -27,14 +27,21 @@ pub(super) fn unfit(cause: impl Into<String>) -> CatalogError {
 }
 
 impl CatalogState {
-    pub(super) fn change_members(&mut self, name: &GroupName, edit: &MembersEdit, time_ms: u64) -> Changed {
+    /// Returns the group, and the audit text if it changed. The node `renewed` may get a replica even while it drains.
+    pub(super) fn change_members(
+        &mut self,
+        name: &GroupName,
+        edit: &MembersEdit,
+        renewed: Option<NodeId>,
+        time_ms: u64,
+    ) -> Result<(Group, Option<String>), CatalogError> {
         let group = self.known_group_named(name)?;
         let before = roles(group.wanted());
         let after = edited(name, &before, edit)?;
         if after == before {
-            return Ok((CatalogReply::Group(group.clone()), None));
+            return Ok((group.clone(), None));
         }
-        self.check_roles(group, &after)?;
+        self.check_roles(group, &after, renewed)?;
 
         for member in group.placed() {
             let is_witness = member.role.is_witness();
@@ -72,15 +79,16 @@ impl CatalogState {
         let renews = group.change.take().and_then(|change| change.renews);
         let renews =
             renews.filter(|(node, _)| matches!(edit, MembersEdit::Some { .. }) && !after.contains_key(node));
-        group.change = Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews });
+        group.change =
+            Some(MembersChange { number, wanted, leaving, began_ms: time_ms, renews, driven: None });
         let change = format!("group {name} is to have {}", members_text(group.wanted()));
         self.last_replica = last_replica;
         self.put_group(&group);
-        Ok((CatalogReply::Group(group), Some(change)))
+        Ok((group, Some(change)))
     }
 
     /// Whether a group can have such members.
-    fn check_roles(&self, group: &Group, roles: &Roles) -> Result<(), CatalogError> {
+    fn check_roles(&self, group: &Group, roles: &Roles, renewed: Option<NodeId>) -> Result<(), CatalogError> {
         let count = |role| roles.values().filter(|held| **held == role).count();
         let learners = count(MemberRole::Learner);
         check_voters(count(MemberRole::Voter), count(MemberRole::Witness))?;
@@ -88,7 +96,7 @@ impl CatalogState {
             return Err(unfit(format!("a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}")));
         }
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
-            let node = self.active_node(*id)?;
+            let node = if renewed == Some(*id) { self.known_node(*id) } else { self.active_node(*id) }?;
             // A witness runs nothing.
             if !group.runs_on(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(unfit(format!(
@@ -110,6 +118,9 @@ impl CatalogState {
         };
         let mut text = format!("group {} has {}", group.name, members_text(&change.wanted));
         group.members = change.wanted;
+        if change.driven.is_some() {
+            group.moved_ms = time_ms;
+        }
         for alarm in group.alarms.iter_mut().filter(|alarm| alarm.ended_ms == 0) {
             // Its node has another replica by now, or is to have none.
             if !group.members.iter().any(|member| member.replica == alarm.replica) && change.renews.is_none()
@@ -120,8 +131,10 @@ impl CatalogState {
         self.put_group(&group);
         if let Some(renewed) = change.renews {
             let edit = MembersEdit::Some { add: vec![renewed], remove: Vec::new(), promote: Vec::new() };
-            // Refused when the node has gone or is to be emptied meanwhile: the group goes on without it.
-            text = match self.change_members(&group.name, &edit, time_ms) {
+            // The driver moves replicas but never adds one, so a draining node must take its replica back first.
+            let node = self.has_placement().then_some(renewed.0);
+            // If the node cannot take it, the group goes on without it.
+            text = match self.change_members(&group.name, &edit, node, time_ms) {
                 Ok((_, Some(more))) => format!("{text}; {more}"),
                 Ok((_, None)) => text,
                 Err(error) => format!("{text}; it gets no new replica on node {}: {error}", renewed.0),
@@ -180,7 +193,7 @@ impl CatalogState {
     }
 
     pub(super) fn put_group(&mut self, group: &Group) {
-        Arc::make_mut(&mut self.groups).insert(group.id, Arc::new(group.clone()));
+        self.groups.insert(group.clone());
     }
 }
 

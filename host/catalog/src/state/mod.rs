@@ -4,27 +4,35 @@ mod access;
 mod apply;
 mod broken;
 mod creation;
+mod decisions;
 mod deletion;
+mod groups;
 mod imports;
+mod journal;
 mod known;
 mod level;
 mod members;
 mod own_members;
+mod placement;
 mod reconfiguration;
 mod removed_nodes;
 mod snapshot;
 mod upgrades;
 
 use crate::{Access, AuditRecord, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
+use groups::GroupTable;
+use journal::Journal;
+use placement::PlacementState;
 use quorate_types::{ClusterId, GroupId, GroupName, Level, NodeId, PluginDigest, PluginReference, ReplicaId};
+use rpds::RedBlackTreeMapSync;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
 /// Everything the catalog knows as of one entry.
 ///
-/// Cloning is cheap, and a change copies only the map it touches: readers keep what they were given.
+/// Cloning is cheap, and a change copies only what it touches: readers keep what they were given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogState {
     last_group: u64,
@@ -38,14 +46,15 @@ pub struct CatalogState {
     nodes: Arc<BTreeMap<NodeId, Arc<Node>>>,
     removed_nodes: Arc<BTreeSet<NodeId>>,
     plugins: Arc<BTreeMap<PluginReference, Arc<PublishedPlugin>>>,
-    groups: Arc<BTreeMap<GroupId, Arc<Group>>>,
-    names: Arc<BTreeMap<GroupName, GroupId>>,
-    tombstones: Arc<VecDeque<Arc<Tombstone>>>,
+    groups: GroupTable,
+    names: RedBlackTreeMapSync<GroupName, GroupId>,
+    tombstones: Journal<Tombstone>,
     /// What people had changed.
-    audit: Arc<VecDeque<Arc<AuditRecord>>>,
+    audit: Journal<AuditRecord>,
     /// What nodes changed by themselves, which is more, and pushes out none of the former.
-    own_audit: Arc<VecDeque<Arc<AuditRecord>>>,
+    own_audit: Journal<AuditRecord>,
     access: Arc<Access>,
+    placement: PlacementState,
 }
 
 impl CatalogState {
@@ -78,12 +87,12 @@ impl CatalogState {
 
     /// The groups, by number.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
-        self.groups.values().map(Arc::as_ref)
+        self.groups.iter()
     }
 
     #[must_use]
     pub fn group(&self, id: GroupId) -> Option<&Group> {
-        self.groups.get(&id).map(Arc::as_ref)
+        self.groups.get(id)
     }
 
     /// The group of this name.
@@ -96,7 +105,7 @@ impl CatalogState {
     /// also when its tombstone is forgotten; and a state that is older than the group says no.
     #[must_use]
     pub fn was_deleted(&self, id: GroupId) -> bool {
-        id.0 <= self.last_group && !id.is_catalog() && !self.groups.contains_key(&id)
+        id.0 <= self.last_group && !id.is_catalog() && self.group(id).is_none()
     }
 
     /// Whether a replica of this number was given out.
@@ -119,7 +128,7 @@ impl CatalogState {
 
     /// The groups deleted lately, the newest last.
     pub fn tombstones(&self) -> impl DoubleEndedIterator<Item = &Tombstone> {
-        self.tombstones.iter().map(Arc::as_ref)
+        self.tombstones.iter()
     }
 
     /// The latest changes, the newest last.
@@ -133,8 +142,11 @@ impl CatalogState {
         let place = |record: &AuditRecord| (record.position.index, record.position.ordinal);
         let mut behind = Vec::new();
         for records in [&self.audit, &self.own_audit] {
-            let first = records.partition_point(|record| seen.is_some_and(|seen| place(record) <= seen));
-            behind.extend(records.range(first..).map(Arc::as_ref));
+            let first = behind.len();
+            behind.extend(
+                records.iter().rev().take_while(|record| seen.is_none_or(|seen| place(record) > seen)),
+            );
+            behind[first..].reverse();
         }
         behind.sort_by_key(|record| place(record));
         behind
@@ -146,17 +158,6 @@ impl CatalogState {
         let full = [&self.audit, &self.own_audit]
             .into_iter()
             .filter(|records| records.len() >= crate::limits::AUDIT_RECORDS_MAX);
-        full.filter_map(|records| records.front())
-            .any(|oldest| (oldest.position.index, oldest.position.ordinal) > seen)
-    }
-
-    /// How many replicas each node holds, without the catalog's own; every node is in it.
-    #[must_use]
-    pub fn replicas_by_node(&self) -> BTreeMap<NodeId, usize> {
-        let mut replicas: BTreeMap<NodeId, usize> = self.nodes.keys().map(|node| (*node, 0)).collect();
-        for member in self.groups().flat_map(Group::placed) {
-            *replicas.entry(member.node).or_default() += 1;
-        }
-        replicas
+        full.filter_map(Journal::oldest).any(|oldest| (oldest.position.index, oldest.position.ordinal) > seen)
     }
 }

@@ -3,7 +3,7 @@ use crate::{Access, CatalogError, wire};
 use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_types::{Level, NodeId};
-use std::{collections::VecDeque, sync::Arc};
+use std::sync::Arc;
 
 impl CatalogState {
     /// The bytes a snapshot holds.
@@ -25,6 +25,11 @@ impl CatalogState {
             level: self.level().to_wire(),
             cluster_id: self.cluster().map(wire::cluster_bytes).unwrap_or_default(),
             access: (*self.access != Access::default()).then(|| self.access().into()),
+            placement_settings: self
+                .has_placement()
+                .then(|| wire::placement::wire_settings(self.placement.settings.into())),
+            placement_paused_until_ms: self.placement.paused_until_ms,
+            placement_history: self.placement_history().map(Into::into).collect(),
         }
         .encode_to_vec()
     }
@@ -55,21 +60,23 @@ impl CatalogState {
             let plugin = crate::PublishedPlugin::try_from(plugin)?;
             plugins.insert(plugin.reference.clone(), Arc::new(plugin));
         }
-        let groups = Arc::make_mut(&mut read.groups);
-        let names = Arc::make_mut(&mut read.names);
         for group in state.groups {
             let group = crate::Group::try_from(group)?;
-            names.insert(group.name.clone(), group.id);
-            groups.insert(group.id, Arc::new(group));
+            read.names.insert_mut(group.name.clone(), group.id);
+            read.groups.insert(group);
         }
-        let tombstones = Arc::make_mut(&mut read.tombstones);
         for tombstone in state.tombstones {
-            tombstones.push_back(Arc::new(tombstone.try_into()?));
+            read.tombstones.push(tombstone.try_into()?);
         }
-        let records = state.audit.into_iter().map(|record| Arc::new(crate::AuditRecord::from(record)));
-        let (audit, own_audit): (VecDeque<_>, VecDeque<_>) =
-            records.partition(|record| record.requester.is_some());
-        (read.audit, read.own_audit) = (Arc::new(audit), Arc::new(own_audit));
+        for record in state.audit.into_iter().map(crate::AuditRecord::from) {
+            let records = if record.requester.is_some() { &mut read.audit } else { &mut read.own_audit };
+            records.push(record);
+        }
+        read.placement.settings = wire::placement::settings(state.placement_settings)?;
+        read.placement.paused_until_ms = state.placement_paused_until_ms;
+        for record in state.placement_history {
+            read.placement.history.push(record.try_into()?);
+        }
         Ok(read)
     }
 }

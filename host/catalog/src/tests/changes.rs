@@ -10,7 +10,9 @@ use crate::{
     },
 };
 use quorate_replica::ports::GroupLimits;
-use quorate_types::{CheckpointMode, FolderId, GroupId, MachineKind, NodeId, PluginDigest, Position};
+use quorate_types::{
+    CheckpointMode, FolderId, GroupId, GroupPlacement, MachineKind, NodeId, PluginDigest, Position,
+};
 
 /// Makes a change that must be refused, and must not have changed anything.
 #[track_caller]
@@ -169,6 +171,7 @@ fn a_group_has_what_it_was_created_with() {
         limits: limits.clone(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
+        placement: GroupPlacement::default(),
     });
     let reply = change(&mut state, create).expect("in order");
     let group = group(&state, "acme/a");
@@ -230,6 +233,7 @@ fn a_limit_past_the_ceiling_is_refused_by_name() {
         limits: GroupLimits { memory_bytes_max: u64::MAX, ..GroupLimits::default() },
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Inline,
+        placement: GroupPlacement::default(),
     });
     let error = refused(&mut state, change);
     assert!(

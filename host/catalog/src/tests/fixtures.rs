@@ -6,8 +6,8 @@ use crate::{
 };
 use quorate_replica::ports::{ActivationRecord, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, Level, MachineKind, Member, MemberRole,
-    NodeId, PluginDigest, Position, ReplicaId,
+    CheckpointMode, ClusterId, ExecutionVersion, FolderId, GroupId, GroupPlacement, Level, MachineKind,
+    Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 
 pub(super) const ENGINE: &str = "wasmtime 48 x86_64";
@@ -64,6 +64,7 @@ pub(super) fn create(name: &str, plugin: &str, nodes: &[u64]) -> Change {
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Background,
+        placement: GroupPlacement::default(),
     })
 }
 
@@ -140,7 +141,13 @@ pub(super) fn remove_node(node: u64) -> Change {
 
 /// These nodes read what this version does.
 pub(super) fn raise(readers: &[u64]) -> Change {
-    Change::RaiseLevel { level: Level::READ, cluster: cluster(7), readers: ids(readers), is_new: false }
+    Change::RaiseLevel {
+        level: Level::READ,
+        cluster: cluster(7),
+        readers: ids(readers),
+        is_new: false,
+        placement_mode: PlacementMode::Advise,
+    }
 }
 
 /// The cluster that a node with this folder has founded.
@@ -171,4 +178,13 @@ pub(super) fn furnished() -> CatalogState {
     let mut state = CatalogState::default();
     must(&mut state, [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")]);
     state
+}
+
+/// What a node should do about all groups.
+pub(super) fn reconcile(
+    state: &CatalogState,
+    node: NodeId,
+    hosted: &crate::Hosted,
+) -> Vec<crate::Instruction> {
+    crate::reconcile(state, node, hosted, state.groups().map(|group| group.id))
 }

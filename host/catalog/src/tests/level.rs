@@ -5,7 +5,7 @@ use super::{
 use crate::{CatalogError, CatalogReply, CatalogState, Change};
 use prost::Message;
 use quorate_proto::catalog::v1;
-use quorate_types::{Level, NodeId};
+use quorate_types::{Level, NodeId, PlacementMode};
 
 fn two_nodes() -> CatalogState {
     let mut state = CatalogState::default();
@@ -30,6 +30,7 @@ fn what_all_nodes_read_is_made_use_of_and_the_first_id_stays() {
             cluster: cluster(8),
             readers: vec![NodeId(1), NodeId(2)],
             is_new: false,
+            placement_mode: PlacementMode::Advise,
         }],
     );
     assert_eq!((state.level(), state.cluster()), (level, Some(cluster(7))));

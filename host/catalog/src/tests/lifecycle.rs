@@ -11,7 +11,7 @@ use crate::{
     limits::{DELETE_RETENTION_MS_DEFAULT as DAY_MS, IMPORT_STALL_MS_MAX},
 };
 use quorate_replica::ports::StateDigest;
-use quorate_types::{GroupId, GroupName, Level, Position, SecretDigest, TenantName, TokenId};
+use quorate_types::{GroupId, GroupName, Level, PlacementMode, Position, SecretDigest, TenantName, TokenId};
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
@@ -35,6 +35,7 @@ fn new_cluster() -> CatalogState {
         cluster: cluster(7),
         readers: ids(&[1, 2, 3, 4]),
         is_new: true,
+        placement_mode: PlacementMode::Advise,
     };
     let tenant = Change::Access(AccessChange::CreateTenant { name: acme() });
     must(&mut state, [raise, tenant, create("acme/a", "acme/kv@1", &[1])]);

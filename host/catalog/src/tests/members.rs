@@ -1,8 +1,8 @@
 use super::fixtures::{
-    change, complete, create, drain, edit, furnished, group, learners, must, note_recovery, register_as,
-    set_members, voters,
+    change, complete, create, drain, edit, furnished, group, learners, must, note_recovery, reconcile,
+    register_as, set_members, voters,
 };
-use crate::{CatalogError, CatalogState, Hosted, Instruction, MembersChange, reconcile};
+use crate::{CatalogError, CatalogState, Hosted, Instruction, MembersChange};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 
 /// The group `acme/a`, number 1, on nodes 1, 2, 3 of four as replicas 1, 2, 3.

@@ -1,5 +1,5 @@
-use super::fixtures::{ENGINE, create, delete, furnished, group, ids, must, publish};
-use crate::{CatalogState, Hosted, Instruction, reconcile};
+use super::fixtures::{ENGINE, create, delete, furnished, group, ids, must, publish, reconcile};
+use crate::{CatalogState, Hosted, Instruction};
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
 
 fn hosted(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> Hosted {

@@ -11,7 +11,7 @@ use crate::{
 use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::ActivationRecord;
-use quorate_types::{ExecutionVersion, GroupId, GroupSettings, Level, SettingsEdit};
+use quorate_types::{ExecutionVersion, GroupId, GroupPlacement, GroupSettings, Level, SettingsEdit};
 use std::sync::Arc;
 
 const FUEL: &str = "fuel_per_command";
@@ -171,6 +171,7 @@ fn timer_retries_need_a_finalized_cluster() {
             limits: quorate_types::GroupLimits { timer_retry_ms_max, ..Default::default() },
             checkpoints: quorate_types::CheckpointMode::Inline,
             freeze_after_traps: 0,
+            placement: GroupPlacement::default(),
         })
     };
     assert_eq!((create(0).level(), create(1).level()), (Level::FIRST, Level::SAFEGUARDS));

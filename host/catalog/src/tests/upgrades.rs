@@ -1,10 +1,10 @@
 //! The version that a group is to run.
 
 use super::fixtures::{
-    ENGINE, activated, cancel, change, create, delete, furnished, group, must, prepared, publish,
+    ENGINE, activated, cancel, change, create, delete, furnished, group, must, prepared, publish, reconcile,
     remove_plugin, rollback, to_publish, upgrade,
 };
-use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, Upgrade, limits, reconcile, unneeded};
+use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, Upgrade, limits, unneeded};
 use quorate_types::{GroupId, MachineKind, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 

@@ -1,11 +1,11 @@
 use super::changes::refused;
 use super::fixtures::{
-    change, complete, create, drain, edit, furnished, group, ids, learners, must, register_as, set_members,
-    voters, witnesses,
+    change, complete, create, drain, edit, furnished, group, ids, learners, must, reconcile, register_as,
+    set_members, voters, witnesses,
 };
-use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, NewGroup, reconcile};
+use crate::{CatalogError, CatalogState, Change, Hosted, Instruction, NewGroup};
 use quorate_replica::ports::GroupLimits;
-use quorate_types::{GroupId, MemberRole, NodeId, ReplicaId};
+use quorate_types::{GroupId, GroupPlacement, MemberRole, NodeId, ReplicaId};
 
 fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
     Change::CreateGroup(NewGroup {
@@ -17,6 +17,7 @@ fn create_with(data: &[u64], witnesses: &[u64]) -> Change {
         limits: GroupLimits::default(),
         freeze_after_traps: 0,
         checkpoints: quorate_types::CheckpointMode::Inline,
+        placement: GroupPlacement::default(),
     })
 }
 

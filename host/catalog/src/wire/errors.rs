@@ -59,6 +59,7 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::NotUndeletable { name } => Reason::NotUndeletable(name.to_string()),
             CatalogError::ImportIncomplete { name } => Reason::ImportIncomplete(name.to_string()),
             CatalogError::TokenConflict { token } => Reason::TokenConflict(token.0),
+            CatalogError::InvalidPlacement { cause } => Reason::InvalidPlacement(cause),
             CatalogError::Full { what, max } => Reason::Full(v1::Full { what, max }),
         };
         Self { reason: Some(reason) }
@@ -115,6 +116,7 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::NotUndeletable(name) => Self::NotUndeletable { name: parse(&name)? },
             Reason::ImportIncomplete(name) => Self::ImportIncomplete { name: parse(&name)? },
             Reason::TokenConflict(token) => Self::TokenConflict { token: TokenId(token) },
+            Reason::InvalidPlacement(cause) => Self::InvalidPlacement { cause },
             Reason::Full(full) => Self::Full { what: full.what, max: full.max },
         })
     }

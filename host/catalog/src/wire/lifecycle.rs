@@ -1,6 +1,6 @@
 //! New, imported and deleted groups.
 
-use super::{checkpoints, execution, malformed, nodes, numbers, parse, wire_checkpoints};
+use super::{checkpoints, execution, malformed, nodes, numbers, parse, placement, wire_checkpoints};
 use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, Origin, Phase, Source};
 use bytes::Bytes;
 use quorate_proto::catalog::v1::{self, change_lifecycle::Change as Wire};
@@ -15,6 +15,7 @@ impl From<&NewGroup> for v1::CreateGroup {
             plugin: new.plugin.to_string(),
             nodes: numbers(&new.nodes),
             witnesses: numbers(&new.witnesses),
+            placement: placement::wire_preferences(&new.placement),
             execution: new.execution.to_wire(),
             limits: Some((&new.limits).into()),
             checkpoints: wire_checkpoints(new.checkpoints),
@@ -33,6 +34,7 @@ impl TryFrom<v1::CreateGroup> for NewGroup {
             plugin: parse(&new.plugin)?,
             nodes: nodes(new.nodes),
             witnesses: nodes(new.witnesses),
+            placement: placement::preferences(new.placement)?,
             execution: execution(new.execution)?,
             limits: new.limits.ok_or_else(|| malformed("it does not say the limits"))?.into(),
             freeze_after_traps: new.freeze_after_traps,

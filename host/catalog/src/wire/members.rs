@@ -48,6 +48,7 @@ pub(super) fn wire_under_way(change: &MembersChange) -> v1::MembersChange {
         wanted: wire(&change.wanted),
         leaving: wire(&change.leaving),
         began_ms: change.began_ms,
+        driven: change.driven.map(Into::into),
         renews: change.renews.map(|(node, role)| v1::Member {
             replica: 0,
             node: node.0,
@@ -78,14 +79,15 @@ pub(super) fn alarms(alarms: Vec<v1::Alarm>) -> Vec<Alarm> {
     alarms.into_iter().map(one).collect()
 }
 
-pub(super) fn under_way(change: &v1::MembersChange) -> MembersChange {
-    MembersChange {
+pub(super) fn under_way(change: &v1::MembersChange) -> Result<MembersChange, CatalogError> {
+    Ok(MembersChange {
         number: change.number,
         wanted: read(&change.wanted),
         leaving: read(&change.leaving),
         began_ms: change.began_ms,
         renews: change.renews.as_ref().map(|member| (NodeId(member.node), role(member))),
-    }
+        driven: change.driven.as_ref().map(TryInto::try_into).transpose()?,
+    })
 }
 
 fn wire_roles(roles: &[(NodeId, MemberRole)]) -> Vec<v1::Member> {

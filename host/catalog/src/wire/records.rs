@@ -2,9 +2,9 @@
 
 use super::{
     checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, numbers,
-    optional, parse, status, wire_checkpoints, wire_kind, wire_status,
+    optional, parse, placement, status, wire_checkpoints, wire_kind, wire_status,
 };
-use crate::{AuditRecord, CatalogError, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
+use crate::{AuditRecord, CatalogError, Drain, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
 use quorate_types::{FolderId, GroupId, NodeId, Position};
 use std::sync::Arc;
@@ -17,6 +17,9 @@ impl From<&Node> for v1::Node {
             engine_fingerprint: node.engine_fingerprint.clone(),
             status: wire_status(node.status),
             folder: node.folder.0,
+            configured_labels: node.configured_labels.to_string(),
+            assigned_labels: node.assigned_labels.to_string(),
+            drain_at_once: node.drain.map_or(0, |drain| drain.at_once),
         }
     }
 }
@@ -32,6 +35,9 @@ impl TryFrom<v1::Node> for Node {
             engine_fingerprint: node.engine_fingerprint,
             status,
             folder: FolderId(node.folder),
+            configured_labels: parse(&node.configured_labels)?,
+            assigned_labels: parse(&node.assigned_labels)?,
+            drain: (node.drain_at_once > 0).then_some(Drain { at_once: node.drain_at_once }),
         })
     }
 }
@@ -96,6 +102,8 @@ impl From<&Group> for v1::Group {
             checkpoints: wire_checkpoints(group.checkpoints),
             phase: lifecycle::wire_phase(&group.phase),
             origin: group.origin.as_deref().map(Into::into),
+            placement: placement::wire_preferences(&group.placement),
+            moved_ms: group.moved_ms,
             created_ms: group.created_ms,
         }
     }
@@ -120,7 +128,7 @@ impl TryFrom<v1::Group> for Group {
             founders,
             members,
             changes: group.changes,
-            change: group.change.as_ref().map(members::under_way),
+            change: group.change.as_ref().map(members::under_way).transpose()?,
             epoch: group.epoch,
             initial_plugin: digest(if group.founding.is_empty() { &group.digest } else { &group.founding })?,
             upgrades_asked: group.upgrades_asked,
@@ -133,6 +141,8 @@ impl TryFrom<v1::Group> for Group {
             checkpoints,
             phase: lifecycle::phase(group.phase),
             origin: optional(group.origin)?.map(Arc::new),
+            placement: placement::preferences(group.placement)?,
+            moved_ms: group.moved_ms,
             created_ms: group.created_ms,
         })
     }
@@ -140,13 +150,23 @@ impl TryFrom<v1::Group> for Group {
 
 impl From<&OwnMembers> for v1::OwnMembers {
     fn from(own: &OwnMembers) -> Self {
-        Self { voters: numbers(&own.voters), changes: own.changes, lost: numbers(&own.lost) }
+        Self {
+            voters: numbers(&own.voters),
+            changes: own.changes,
+            lost: numbers(&own.lost),
+            is_pinned: own.is_pinned,
+        }
     }
 }
 
 impl From<v1::OwnMembers> for OwnMembers {
     fn from(own: v1::OwnMembers) -> Self {
-        Self { voters: nodes(own.voters), changes: own.changes, lost: nodes(own.lost) }
+        Self {
+            voters: nodes(own.voters),
+            changes: own.changes,
+            lost: nodes(own.lost),
+            is_pinned: own.is_pinned,
+        }
     }
 }
 

@@ -2,6 +2,9 @@
 
 use crate::random::mix;
 
+/// How often the first candidate of a new group campaigns before its timeout.
+const EARLY_ATTEMPTS: u32 = 4;
+
 /// The election timeouts of a replica, drawn from the seed and from where it is.
 pub(crate) struct Election {
     seed: u64,
@@ -71,14 +74,20 @@ impl Election {
         self.attempts += 1;
     }
 
-    /// Campaign from the next tick on.
+    /// Whether to make the first early attempt, which waits for no tick. A replica that has already heard of a
+    /// later term does not make it: it may have promised a lease to that term's leader.
+    pub(crate) fn is_first_attempt_due(&mut self, term: u64, has_leader: bool) -> bool {
+        self.early.as_ref().is_some_and(|early| early.attempts_left == EARLY_ATTEMPTS)
+            && self.is_early(term, has_leader)
+    }
+
+    /// Campaign without waiting for the timeout.
     ///
     /// A group that is new has no leader whose timeout to wait for, so its voter with the lowest replica need
     /// not be patient. That one only, for if all campaigned together they would split the vote; and it tries
     /// more than once, for the others may be created a moment later.
     pub(crate) fn campaign_early(&mut self, term: u64) {
-        const ATTEMPTS: u32 = 4;
-        self.early = Some(Early { term, ticks_left: 1, attempts_left: ATTEMPTS });
+        self.early = Some(Early { term, ticks_left: 1, attempts_left: EARLY_ATTEMPTS });
     }
 
     /// A tick passes in this term: whether to campaign before the timeout.

@@ -15,9 +15,16 @@ use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;
 
+/// Divides the first idle time of a new group on a crowded shard.
+const HURRIED_DIVISOR: u32 = 10;
+
 #[derive(Default)]
 pub(super) struct Hibernation {
     is_hibernating: bool,
+    /// Whether the replica has founded its group in this run, and has not hibernated since.
+    is_new: bool,
+    /// Whether the idle time is divided by [`HURRIED_DIVISOR`].
+    is_hurried: bool,
     /// As leader: the ticks in which nothing happened.
     idle_ticks: usize,
     /// As leader: whether its heartbeats propose to hibernate.
@@ -66,8 +73,8 @@ impl Hibernation {
     /// The state of a replica as it is opened. One of an old group hibernates until somebody says something
     /// to it or its turn has come: a node that begins anew with thousands of them must neither tick all at
     /// once nor campaign for all at once.
-    pub(super) fn opened(is_hibernating: bool) -> Self {
-        Self { is_hibernating, ..Self::default() }
+    pub(super) fn opened(is_hibernating: bool, is_new: bool) -> Self {
+        Self { is_hibernating, is_new, ..Self::default() }
     }
 }
 
@@ -119,6 +126,7 @@ impl Replica {
         if !std::mem::take(&mut self.hibernation.is_hibernating) {
             return;
         }
+        (self.hibernation.is_new, self.hibernation.is_hurried) = (false, false);
         self.hibernation.agrees = false;
         let leader = self.leader();
         let raft = &mut self.raw.raft;
@@ -132,6 +140,15 @@ impl Replica {
             // The leader has been gone for a timeout: this replica is free to vote for others, and to
             // campaign after what is drawn beyond.
             raft.election_elapsed = election_ticks(&self.config);
+        }
+    }
+
+    /// Shortens the first idle time of a new group, because its shard is so crowded that replicas are ticked in turns.
+    /// After a burst of creations, the heartbeats of unused groups would otherwise cost more than creating them.
+    pub(super) fn hurry_first_hibernation(&mut self) {
+        if self.hibernation.is_new && !std::mem::replace(&mut self.hibernation.is_hurried, true) {
+            // Restarts the idle time, so that its midpoint is not skipped.
+            self.note_activity();
         }
     }
 
@@ -177,7 +194,10 @@ impl Replica {
     /// Time passes: a leader finds that it is idle, a follower that it has not heard of its leader for a
     /// while.
     pub(super) fn tick_hibernation(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
-        let Some(hibernate_after) = self.config.hibernate_after else { return };
+        let Some(mut hibernate_after) = self.config.hibernate_after else { return };
+        if self.hibernation.is_hurried {
+            hibernate_after = (hibernate_after / HURRIED_DIVISOR).max(self.config.election_timeout);
+        }
         if !self.is_leader() {
             self.call_leader(effects);
             return;

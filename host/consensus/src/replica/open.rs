@@ -91,7 +91,7 @@ impl Replica {
             apply_lag: ApplyLag::default(),
             is_disk_stalled: false,
             clocks: Arc::default(),
-            hibernation: Hibernation::opened(hibernates),
+            hibernation: Hibernation::opened(hibernates, is_new),
             now: now.monotonic,
             wall_ms: now.wall_ms,
             time: GroupTime::default(),

@@ -22,7 +22,8 @@ impl Replica {
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
-        if std::mem::take(&mut self.campaigns_now) {
+        let (term, has_leader) = (self.raw.raft.term, self.raw.raft.leader_id != raft::INVALID_ID);
+        if std::mem::take(&mut self.campaigns_now) || self.election.is_first_attempt_due(term, has_leader) {
             self.campaign();
         }
         loop {

@@ -21,6 +21,9 @@ impl Replica {
                 peers.round_trips.to_quorum(self.config.node, voters.map(|member| member.node));
         }
         self.disk.tick(ticks);
+        if ticks > 1 {
+            self.hurry_first_hibernation();
+        }
         let first = self.raw.raft.msgs.len();
         for _ in 0..ticks.min(self.ticks_since_contact()) {
             let messages = &mut self.raw.raft.msgs;

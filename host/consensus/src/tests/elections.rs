@@ -152,15 +152,12 @@ fn a_shard_that_was_kept_from_running_does_not_take_the_leader_for_dead() {
 fn time_between_steps_is_not_lost() {
     let mut lone = Lone::new(3);
     // Steps every 70 ms at a tick every 100 ms.
-    let mut steps = 0;
-    while lone.status().role == Role::Follower {
+    let steps = (1..100).find(|_| {
         lone.now.monotonic += Duration::from_millis(70);
-        lone.step(vec![]);
-        steps += 1;
-        assert!(steps < 100);
-    }
-    // The first voter of a new group campaigns early: after one tick.
-    assert_eq!(steps, 2);
+        kinds(&lone.step(vec![])).contains(&RaftMessageType::RequestPreVote)
+    });
+    // The first voter of a new group campaigns again after two ticks.
+    assert_eq!(steps, Some(3));
 }
 
 #[test]
@@ -185,4 +182,31 @@ fn an_unreachable_follower_is_probed() {
     let to_two: Vec<&RaftMessage> = sent(&effects).filter(|message| message.to_replica == 2).collect();
     // From where it is known to be: both entries again.
     assert_eq!(to_two[0].entries.len(), 2);
+}
+
+#[test]
+fn founders_that_open_one_after_another_elect_a_leader_without_a_tick() {
+    let mut cluster = Cluster::empty(3, 1);
+    cluster.config.heartbeat_interval = Duration::from_secs(3_600);
+    cluster.config.election_timeout = cluster.config.heartbeat_interval * 10;
+    (cluster.config.hibernate_after, cluster.config.disk_patience) =
+        (None, cluster.config.election_timeout * 10);
+    for node in (1..=3).map(NodeId) {
+        cluster.crash(node);
+        cluster.start(node);
+    }
+    for node in 1..=3 {
+        cluster.host(NodeId(node), RaftState::bootstrap(GROUP, ReplicaId(node), voters(1..=3)));
+        cluster.run_ms(200);
+    }
+    assert_eq!(cluster.status(1).role, Role::Leader);
+    assert_eq!(cluster.status(3).commit, RaftState::BOOTSTRAP.index + 1);
+}
+
+#[test]
+fn the_first_candidate_does_not_campaign_against_a_leader_that_it_hears_as_it_opens() {
+    let mut lone = Lone::closed(config());
+    let open = Input::Open(Box::new(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3))));
+    lone.step_and_persist(vec![open, Input::Message(message(RaftMessageType::Heartbeat, 2, 2))]);
+    assert_eq!(lone.status().role, Role::Follower);
 }

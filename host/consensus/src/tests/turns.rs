@@ -136,3 +136,22 @@ fn a_disk_that_hangs_is_noticed_and_stays_so_between_turns() {
     let told = cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::DiskStalled(_)));
     assert!(matches!(told.collect::<Vec<_>>()[..], [(NodeId(2), Effect::DiskStalled(true))]));
 }
+
+#[test]
+fn new_groups_on_a_crowded_shard_hibernate_early_but_only_once() {
+    let hibernating = |cluster: &Cluster| {
+        groups()
+            .filter_map(|group| cluster.status_of(LEADER, group))
+            .filter(|status| status.is_hibernating)
+            .count() as u64
+    };
+    for (replicas_per_tick, expected) in [(1, GROUPS), (12, 0)] {
+        let mut cluster =
+            cluster(replicas_per_tick, 1, |config| config.hibernate_after = Some(Duration::from_secs(10)));
+        cluster.run_ms(3_000);
+        assert_eq!(hibernating(&cluster), expected);
+        groups().for_each(|group| _ = cluster.propose_to(LEADER, group, b"wake"));
+        cluster.run_ms(5_000);
+        assert_eq!(hibernating(&cluster), 0);
+    }
+}

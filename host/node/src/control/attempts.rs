@@ -31,6 +31,10 @@ impl<K: Copy + Ord> Attempts<K> {
         !self.retry_at.contains_key(&what)
     }
 
+    pub(super) fn is_in_flight(&self, what: K) -> bool {
+        self.retry_at.get(&what) == Some(&None)
+    }
+
     pub(super) fn begin(&mut self, what: K) {
         self.retry_at.insert(what, None);
     }

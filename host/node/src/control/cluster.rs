@@ -3,7 +3,7 @@
 
 use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Look, NodeIdentity, View};
 use crate::{finalization, planted::planted};
-use quorate_catalog::{Change, LifecycleChange, NodeStatus};
+use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
 use std::time::Duration;
 
@@ -41,8 +41,9 @@ impl Cluster {
 
 /// Removes deleted groups and stalled imports when their time is up. The catalog checks again, by its log time.
 fn expire_groups(view: &View<'_>, look: &mut Look<'_>) {
-    let mut expiries = view.catalog.groups().filter_map(|group| group.phase.expires_ms());
-    if expiries.any(|at_ms| at_ms <= view.wall_ms) && look.may_change(view, ChangeId::Expiry) {
+    if view.catalog.next_expiry_ms().is_some_and(|at_ms| at_ms <= view.wall_ms)
+        && look.may_change(view, ChangeId::Expiry)
+    {
         look.change(ChangeId::Expiry, Change::Lifecycle(LifecycleChange::Expire));
     }
 }
@@ -72,13 +73,19 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, l
     let most = view.reads.values().copied().max().filter(|_| planted!(RaiseEarly));
     let Some(level) = most.or(least).filter(|level| *level > catalog.level()) else { return };
     if look.may_change(view, ChangeId::Level) {
-        let raise = finalization::raise_level(catalog, level.min(highest), view.cluster, &identity.cluster);
+        let raise = finalization::raise_level(
+            catalog,
+            level.min(highest),
+            view.cluster,
+            &identity.cluster,
+            look.policy.initial_placement_mode,
+        );
         look.change(ChangeId::Level, raise);
     }
 }
 
-/// Has nodes vote in the catalog that were added to the configuration of a cluster, as if they had founded
-/// it: all at once, since two voters are worse than one. But not where somebody has said who votes.
+/// Makes the nodes that were added to the configuration voters of the catalog, whatever the placement mode. They are
+/// added together, because two voters are worse than one. Does nothing once the voters have been changed or pinned.
 fn let_newcomers_vote(
     view: &View<'_>,
     identity: &NodeIdentity,
@@ -91,12 +98,18 @@ fn let_newcomers_vote(
     let is_grown = identity.listed.iter().any(|node| !now.has_voter_on(*node))
         && voters.map(|member| member.node).all(|node| identity.listed.contains(&node));
     if changes == 0
+        && !view.catalog.own_members().is_pinned
         && is_grown
         && !now.is_joint()
         && identity.listed.iter().all(is_there)
         && look.may_change(view, ChangeId::OwnVoters)
     {
         let voters = identity.listed.iter().copied().collect();
-        look.change(ChangeId::OwnVoters, Change::ChangeOwnVoters { voters, changes });
+        let change = if view.catalog.level() >= Level::PLACEMENT {
+            Change::Placement(PlacementChange::GrowOwnVoters { voters, changes })
+        } else {
+            Change::ChangeOwnVoters { voters, changes }
+        };
+        look.change(ChangeId::OwnVoters, change);
     }
 }

@@ -10,8 +10,8 @@ pub enum ControlEffect {
     /// The node is to learn how the catalog is now. Answered by a [`decide`](super::Controller::decide) with
     /// a fresh [`View`](super::View), or by [`NotRefreshed`](super::ControlInput::NotRefreshed).
     Refresh {
-        /// Whether raft is to say how it drives the replicas.
-        with_statuses: bool,
+        /// The groups whose Raft status the fresh view must have.
+        statuses: BTreeSet<GroupId>,
     },
     /// The catalog is to be changed. Answered by [`Changed`](super::ControlInput::Changed).
     Change {
@@ -110,6 +110,8 @@ pub enum ControlEffect {
 pub enum ChangeId {
     /// The node is to be known as it is.
     Registration,
+    /// The labels in the node's configuration have changed.
+    Labels,
     /// All nodes read more than is made use of.
     Level,
     /// Nodes that were added to the configuration are to vote in the catalog.

@@ -143,7 +143,20 @@ impl Hosting {
             self.reconcile(view, identity, plugins, look);
             self.open(view, plugins, look);
         }
+        look.unsettled.extend(view.groups.iter().filter(|group| !self.is_settled(view, **group)));
         look.look_at(self.tasks.next_retry());
+    }
+
+    /// Whether a group needs no attention until its record changes or an input arrives.
+    fn is_settled(&self, view: &View<'_>, id: GroupId) -> bool {
+        let wanted = view.catalog.group(id).and_then(|group| Some((group, group.replica_on(view.node)?)));
+        let Some((group, replica)) = wanted else { return !self.held.contains_key(&id) };
+        let has_started = self.held.get(&id) == Some(&Some(replica))
+            && matches!(self.states.get(&id), Some(ReplicaState::Running | ReplicaState::Failed { .. }));
+        (has_started || self.tasks.is_in_flight(id))
+            && (group.is_witness(replica) || view.plugins.contains(&group.digest))
+            && group.change.is_none()
+            && group.upgrade().is_none()
     }
 
     /// Whether the catalog is known well enough. Groups may have been deleted, or be elsewhere, since the
@@ -173,7 +186,7 @@ impl Hosting {
             replicas: self.replicas(view),
             plugins: view.plugins.clone(),
         };
-        for instruction in reconcile(view.catalog, view.node, &hosted) {
+        for instruction in reconcile(view.catalog, view.node, &hosted, view.groups.iter().copied()) {
             match instruction {
                 Instruction::Remove { group, replica } => self.remove(view, group, replica, look),
                 Instruction::Fetch { digest, from } => plugins.fetch(digest, from, look),
@@ -192,13 +205,14 @@ impl Hosting {
     /// not known passes for the one that its group has here when that is first known for certain: to make it
     /// anew under its old number would forget how it voted.
     fn replicas(&mut self, view: &View<'_>) -> BTreeMap<GroupId, ReplicaId> {
-        let number = |(group, held): (&GroupId, &mut Option<ReplicaId>)| {
+        let number = |group: &GroupId| {
+            let held = self.held.get_mut(group)?;
             if held.is_none() && view.is_fresh {
                 *held = view.catalog.group(*group).and_then(|group| group.replica_on(view.node));
             }
-            (*group, held.unwrap_or(UNKNOWN))
+            Some((*group, held.unwrap_or(UNKNOWN)))
         };
-        self.held.iter_mut().map(number).collect()
+        view.groups.iter().filter_map(number).collect()
     }
 
     /// A catalog that is old names no replica that is wanted: numbers ascend, so it is known which are from
@@ -233,7 +247,7 @@ impl Hosting {
 
     /// Opens what is on disk, is wanted here and does not run.
     fn open(&mut self, view: &View<'_>, plugins: &mut Plugins, look: &mut Look<'_>) {
-        for (id, held) in &self.held {
+        for (id, held) in view.groups.iter().filter_map(|id| self.held.get_key_value(id)) {
             let group = view.catalog.group(*id).filter(|group| *held == group.replica_on(view.node));
             let (Some(group), Some(replica)) = (group, held) else { continue };
             if planted!(RemoveDeletedEarly) && group.phase.is_deleted() {

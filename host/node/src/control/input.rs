@@ -1,6 +1,6 @@
 use super::ChangeId;
 use crate::opening::NotOpened;
-use quorate_types::{CodeId, FolderId, GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, FolderId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
 /// What a controller is told.
@@ -73,6 +73,8 @@ pub enum ControlInput {
         /// The plugin.
         plugin: CodeId,
     },
+    /// The leading replica of this group has applied a new term, configuration or activation.
+    LeaderAdvanced(GroupId),
     /// A replica on this node is broken.
     GivenUp(BrokenReplica),
     /// What came of [`KeepEvidence`](super::ControlEffect::KeepEvidence), well or not.
@@ -108,6 +110,8 @@ pub struct NodeIdentity {
     pub cluster: String,
     /// The nodes that the configuration lists.
     pub listed: BTreeSet<NodeId>,
+    /// The labels in its configuration.
+    pub labels: Labels,
 }
 
 /// A replica that was on a node's disk when it started.

@@ -2,7 +2,7 @@ use super::{Attempts, ChangeId, ControlEffect, ControlPolicy, Notice, View};
 use quorate_catalog::Change;
 use quorate_consensus::ReplicaStatus;
 use quorate_types::GroupId;
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 /// What one look at everything carries out.
 pub(super) struct Look<'a> {
@@ -12,9 +12,11 @@ pub(super) struct Look<'a> {
     effects: &'a mut Vec<ControlEffect>,
     /// Whether something is under way, and is to be looked at again soon.
     pub(super) is_busy: bool,
-    /// Whether something is due as far as is known here, which may be old; and if so, whether raft must be
-    /// asked as well.
-    pub(super) refresh: Option<bool>,
+    /// Whether something is due as far as is known here, which may be old; and if so, the groups whose Raft
+    /// status is needed.
+    pub(super) refresh: Option<BTreeSet<GroupId>>,
+    /// The groups that the next pass must examine again.
+    pub(super) unsettled: BTreeSet<GroupId>,
     /// When to look again at the latest.
     pub(super) look_at: Option<Duration>,
 }
@@ -26,7 +28,16 @@ impl<'a> Look<'a> {
         changes: &'a mut Attempts<ChangeId>,
         effects: &'a mut Vec<ControlEffect>,
     ) -> Self {
-        Self { now, policy, changes, effects, is_busy: false, refresh: None, look_at: None }
+        Self {
+            now,
+            policy,
+            changes,
+            effects,
+            is_busy: false,
+            refresh: None,
+            unsettled: BTreeSet::new(),
+            look_at: None,
+        }
     }
 
     /// Something may be due at this time.
@@ -37,7 +48,7 @@ impl<'a> Look<'a> {
     /// Whether the catalog is known as it is now. If not it is asked.
     pub(super) fn ensure_fresh(&mut self, view: &View<'_>) -> bool {
         self.is_busy = true;
-        self.refresh.get_or_insert(false);
+        self.refresh.get_or_insert_default();
         view.is_fresh
     }
 
@@ -45,7 +56,7 @@ impl<'a> Look<'a> {
     /// asked.
     pub(super) fn status<'v>(&mut self, view: &View<'v>, group: GroupId) -> Option<&'v ReplicaStatus> {
         self.is_busy = true;
-        self.refresh = Some(true);
+        self.refresh.get_or_insert_default().insert(group);
         view.statuses.get(&group).filter(|_| view.is_fresh)
     }
 

@@ -105,6 +105,7 @@ impl Members {
         let pending = view.leading.iter().filter(|replica| is_pending(view.catalog, replica));
         let pending: BTreeSet<GroupId> = pending.map(|replica| replica.group).collect();
         self.under_way.retain(|group, _| pending.contains(group));
+        look.unsettled.extend(&pending);
         for group in pending {
             // Until the catalog knows who is lost it wants them still, and raft knows of a recovery before it
             // is applied.

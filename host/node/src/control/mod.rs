@@ -7,6 +7,7 @@
 //! leads a group after a crash goes on. What the node knows of the catalog may be old, so before anything is
 //! changed the controller asks for a [`Refresh`](ControlEffect::Refresh).
 
+mod agenda;
 mod attempts;
 mod cluster;
 mod effect;
@@ -32,16 +33,20 @@ pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
 
 use crate::opening::NotOpened;
+use agenda::Agenda;
 use attempts::Attempts;
 use cluster::Cluster;
 use look::Look;
 use members::Members;
 use plugins::Plugins;
 use quorate_catalog::CatalogState;
-use quorate_types::GroupId;
+use quorate_types::{GroupId, Labels};
 use recovery::Recovery;
 use repair::Repair;
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use versions::Versions;
 
 /// Decides for one node.
@@ -49,6 +54,7 @@ use versions::Versions;
 pub struct Controller {
     identity: NodeIdentity,
     policy: ControlPolicy,
+    agenda: Agenda,
     cluster: Cluster,
     refresh: Attempts<()>,
     changes: Attempts<ChangeId>,
@@ -78,6 +84,7 @@ impl Controller {
         Self {
             identity,
             policy,
+            agenda: Agenda::default(),
             cluster: Cluster::default(),
             hosting: Hosting::new(held),
             plugins: Plugins::default(),
@@ -94,10 +101,21 @@ impl Controller {
         self.policy = policy;
     }
 
+    /// Replaces the node's configured labels. The next [`decide`](Self::decide) registers them.
+    pub fn set_labels(&mut self, labels: Labels) {
+        self.identity.labels = labels;
+    }
+
     /// Takes in what happened. What follows from it the next [`decide`](Self::decide) tells, which should
     /// come soon.
     pub fn take(&mut self, now: Duration, input: ControlInput) {
         let retry_at = now + self.policy.retry_pause;
+        if let ControlInput::Created { group, .. }
+        | ControlInput::Opened { group, .. }
+        | ControlInput::Removed { group, .. } = &input
+        {
+            self.agenda.groups.insert(*group);
+        }
         match input {
             ControlInput::NotRefreshed => self.refresh.end((), Some(now + self.policy.step_pause)),
             ControlInput::Changed { change, is_made } => {
@@ -130,12 +148,19 @@ impl Controller {
                 self.plugins.compiled(plugin, compiled, now, &self.policy);
             }
             ControlInput::Blocked { group, plugin } => self.plugins.block(group, plugin),
+            ControlInput::LeaderAdvanced(group) => _ = self.agenda.groups.insert(group),
             ControlInput::GivenUp(broken) => self.repair.give_up(broken),
             ControlInput::EvidenceKept(group) => self.repair.evidence_kept(group),
         }
     }
 
-    /// Looks at everything, and adds what is to be done to the effects. Returns after how long to look again
+    /// The groups that have changed or have unfinished work, the catalog's own, and periodically all local ones. The
+    /// next [`decide`](Self::decide) must get them as [`View::groups`], with the same catalog.
+    pub fn agenda(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
+        self.agenda.take(now, self.policy.look_interval, catalog, self.hosting.held().keys().copied())
+    }
+
+    /// Examines the view, and adds what is to be done to the effects. Returns after how long to look again
     /// at the latest; sooner when the catalog has changed, a replica has come to lead, or something was taken
     /// in.
     pub fn decide(&mut self, now: Duration, view: &View<'_>, effects: &mut Vec<ControlEffect>) -> Duration {
@@ -153,15 +178,17 @@ impl Controller {
         self.versions.decide(view, &mut look);
         Recovery::decide(view, &mut look);
         self.members.decide(view, &mut look);
+        self.agenda.groups.append(&mut look.unsettled);
         let (is_busy, refresh, look_at) = (look.is_busy, look.refresh, look.look_at);
         // What came of what is done by a fresh view shows at the next look.
-        if let Some(with_statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
+        if let Some(statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
             self.refresh.begin(());
-            effects.push(ControlEffect::Refresh { with_statuses });
+            effects.push(ControlEffect::Refresh { statuses });
         }
         let is_step_due = is_busy && self.refresh.may_begin(());
         let pause = if is_step_due { self.policy.step_pause } else { self.policy.look_interval };
-        let times = [self.refresh.next_retry(), self.changes.next_retry(), look_at];
+        let times =
+            [self.refresh.next_retry(), self.changes.next_retry(), look_at, Some(self.agenda.sweep_at)];
         times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(pause, Duration::min)
     }
 

@@ -182,6 +182,8 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
 
 /// Whether a group with a replica on this node is about to run this plugin.
 fn is_upgrade(view: &View<'_>, plugin: CodeId) -> bool {
-    let mut upgrades = view.catalog.groups().filter(|group| group.replica_on(view.node).is_some());
+    // A group stays on the agenda during its upgrade.
+    let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));
+    let mut upgrades = groups.filter(|group| group.replica_on(view.node).is_some());
     upgrades.any(|group| group.upgrade().is_some() && group.wanted_code() == plugin)
 }

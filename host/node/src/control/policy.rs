@@ -1,3 +1,4 @@
+use quorate_types::PlacementMode;
 use std::time::Duration;
 
 /// The numbers by which a node decides.
@@ -5,7 +6,7 @@ use std::time::Duration;
 pub struct ControlPolicy {
     /// The pause between looks while something is under way.
     pub step_pause: Duration,
-    /// The longest time without a look.
+    /// The interval at which all groups are examined, even without changes.
     pub look_interval: Duration,
     /// The pause before something that failed is tried again.
     pub retry_pause: Duration,
@@ -33,6 +34,8 @@ pub struct ControlPolicy {
     pub finalizes_upgrades: bool,
     /// The largest `memory_bytes_max` that this node's engine can give a group.
     pub group_memory_bytes_max: u64,
+    /// The placement driver's mode in a new cluster.
+    pub initial_placement_mode: PlacementMode,
 }
 
 impl Default for ControlPolicy {
@@ -51,6 +54,7 @@ impl Default for ControlPolicy {
             activation_retry_pause: Duration::from_secs(2),
             finalizes_upgrades: false,
             group_memory_bytes_max: u64::MAX,
+            initial_placement_mode: PlacementMode::Act,
         }
     }
 }

@@ -26,6 +26,7 @@ impl<'a> Recovery<'a> {
     /// Tells the catalog of all recoveries that it does not know of.
     pub(super) fn decide(view: &View<'a>, look: &mut Look<'_>) {
         for recovery in view.leading.iter().filter_map(|replica| Self::of(view.catalog, replica)) {
+            look.unsettled.insert(recovery.group);
             let id = ChangeId::Recovery(recovery.group);
             if look.may_change(view, id) {
                 look.change(id, recovery.into());

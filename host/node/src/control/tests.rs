@@ -5,8 +5,8 @@ use quorate_catalog::{CatalogCommand, CatalogState, Change, MembersEdit, NewGrou
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
 use quorate_replica::ports::{AppliedPoint, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, CodeId, ExecutionVersion, FolderId, Level, MachineKind, Member, MemberRole,
-    NodeId, PluginDigest, Position, ReplicaId,
+    CheckpointMode, ClusterId, CodeId, ExecutionVersion, FolderId, GroupPlacement, Labels, Level,
+    MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,6 +62,7 @@ impl Node {
                     folder: FolderId(id),
                     cluster: "test".to_owned(),
                     listed: (1..=4).map(NodeId).collect(),
+                    labels: Labels::default(),
                 },
                 ControlPolicy::default(),
                 BTreeMap::from([(GROUP, held)]),
@@ -93,6 +94,7 @@ impl Node {
             limits: GroupLimits::default(),
             checkpoints: CheckpointMode::Inline,
             freeze_after_traps: 0,
+            placement: GroupPlacement::default(),
         }));
         node
     }
@@ -143,6 +145,7 @@ impl Node {
             node: self.id,
             catalog: &self.catalog,
             is_fresh,
+            groups: &self.controller.agenda(self.now, &self.catalog),
             leading: &self.leading,
             statuses: &self.statuses,
             reachable: &self.reachable,
@@ -544,7 +547,7 @@ fn a_plugin_that_nothing_refers_to_is_removed_now_and_then_by_a_catalog_that_is_
     node.plugins.extend([late.digest, unneeded]);
     assert_eq!(node.decide(true), [], "it may be on its way to be published");
     node.now += ControlPolicy::default().removal_interval;
-    assert_eq!(node.decide(false), [ControlEffect::Refresh { with_statuses: false }]);
+    assert_eq!(node.decide(false), [ControlEffect::Refresh { statuses: BTreeSet::new() }]);
     // That is what the node did not know yet.
     node.change(Change::PublishPlugin(late));
     assert_eq!(node.decide(true), [ControlEffect::RemovePlugins([unneeded].into())]);
@@ -566,9 +569,10 @@ impl Node {
     fn changes_cluster(&mut self) -> Option<Change> {
         let effects: Vec<ControlEffect> = [self.decide(false), self.decide(true)].concat();
         let change = effects.into_iter().find_map(|effect| match effect {
-            ControlEffect::Change { id: id @ (ChangeId::Level | ChangeId::OwnVoters), change } => {
-                Some((id, change))
-            }
+            ControlEffect::Change {
+                id: id @ (ChangeId::Level | ChangeId::OwnVoters | ChangeId::Labels),
+                change,
+            } => Some((id, change)),
             _ => None,
         });
         let (id, change) = change?;
@@ -588,7 +592,8 @@ fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
     node.reads.remove(&NodeId(3));
     assert_eq!(node.changes_cluster(), None, "it may be older");
     node.reads.extend(third.map(|reads| (NodeId(3), reads)));
-    let Some(Change::RaiseLevel { level, cluster, readers, is_new: false }) = node.changes_cluster() else {
+    let Some(Change::RaiseLevel { level, cluster, readers, is_new: false, .. }) = node.changes_cluster()
+    else {
         panic!("all read it")
     };
     assert_eq!((level, readers.len()), (Level::AUTOMATIC_MAX, 4));
@@ -599,7 +604,13 @@ fn what_every_node_reads_is_made_use_of_and_the_id_goes_to_every_disk() {
     assert!(!node.decide(false).contains(&ControlEffect::KeepCluster(cluster)));
     assert_eq!(node.changes_cluster(), None, "higher levels wait for the operator");
 
-    node.change(crate::finalization::raise_level(&node.catalog, Level::READ, node.cluster, "test"));
+    node.change(crate::finalization::raise_level(
+        &node.catalog,
+        Level::READ,
+        node.cluster,
+        "test",
+        PlacementMode::Act,
+    ));
     assert!(node.decide(false).contains(&ControlEffect::KeepLevel(Level::READ)));
     node.controller.take(node.now, ControlInput::ClusterKept { is_kept: true });
     node.stored_level = Level::READ;
@@ -625,4 +636,67 @@ fn nodes_that_were_added_to_the_configuration_vote_once_all_of_them_are_there() 
     let voters = (1..=4).map(NodeId).collect();
     assert_eq!(node.changes_cluster(), Some(Change::ChangeOwnVoters { voters, changes: 0 }));
     assert_eq!(node.changes_cluster(), None, "from now on it is an operator's to say");
+}
+
+#[test]
+fn a_running_replica_is_examined_only_after_news_and_in_sweeps() {
+    fn is_examined(node: &mut Node) -> bool {
+        node.controller.agenda(node.now, &node.catalog).contains(&GROUP)
+    }
+    let mut node = Node::new(1);
+    node.decide(true);
+    node.controller.take(node.now, ControlInput::Opened { group: GROUP, opened: Ok(()) });
+    node.decide(true);
+    assert!(!is_examined(&mut node));
+
+    node.controller.take(node.now, ControlInput::LeaderAdvanced(GROUP));
+    assert!(is_examined(&mut node));
+    node.change(Change::PublishPlugin(plugin(3)));
+    assert!(!is_examined(&mut node), "an unrelated change");
+    let name = || "acme/a".parse().expect("a name");
+    node.change(Change::Access(quorate_catalog::AccessChange::PauseGroup { name: name(), paused: true }));
+    assert!(is_examined(&mut node), "its timers must be held");
+    node.now += ControlPolicy::default().look_interval;
+    assert!(is_examined(&mut node));
+
+    node.change(Change::UpgradeGroup { name: name(), plugin: Some(plugin(2).reference) });
+    node.decide(true);
+    assert!(is_examined(&mut node), "the upgrade is unfinished");
+}
+
+#[test]
+fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
+    let mut node = Node::new(1);
+    node.change(crate::finalization::raise_level(
+        &node.catalog,
+        Level::READ,
+        None,
+        "test",
+        PlacementMode::Advise,
+    ));
+    node.leads_catalog(&[1]);
+    node.changes_cluster();
+    let own = node.catalog.own_members();
+    assert_eq!((own.voters.len(), own.is_pinned), (4, false));
+}
+
+#[test]
+fn configured_labels_are_registered_after_finalization_and_whenever_they_change() {
+    let mut node = Node::new(1);
+    let zone: Labels = "zone=a".parse().expect("labels");
+    node.controller.set_labels(zone.clone());
+    assert_eq!(node.changes_cluster(), None);
+    node.change(crate::finalization::raise_level(
+        &node.catalog,
+        Level::READ,
+        None,
+        "test",
+        PlacementMode::Advise,
+    ));
+    for labels in [zone, Labels::default()] {
+        node.controller.set_labels(labels.clone());
+        node.changes_cluster();
+        assert_eq!(node.catalog.node(node.id).expect("registered").labels(), labels);
+        assert_eq!(node.changes_cluster(), None);
+    }
 }

@@ -62,6 +62,7 @@ impl Versions {
         for replica in view.leading {
             let Some(group) = view.catalog.group(replica.group) else { continue };
             if let Some(record) = unknown_activation(group, replica) {
+                look.unsettled.insert(group.id);
                 let id = ChangeId::Activation(group.id);
                 if look.may_change(view, id) {
                     let (record, settings) = (record.clone(), replica.applied.settings.clone());
@@ -74,6 +75,7 @@ impl Versions {
                 }
             }
         }
+        look.unsettled.extend(&pending);
         self.under_way.retain(|group, _| pending.contains(group));
     }
 

@@ -18,7 +18,9 @@ pub struct View<'a> {
     pub catalog: &'a CatalogState,
     /// Whether that is as new as the [`Refresh`](super::ControlEffect::Refresh) that this answers.
     pub is_fresh: bool,
-    /// The replicas of this node that lead their groups, that of the catalog among them.
+    /// The groups to examine, from [`Controller::agenda`](super::Controller::agenda).
+    pub groups: &'a BTreeSet<GroupId>,
+    /// This node's leading replicas, at least those of `groups`.
     pub leading: &'a [LeadingReplica],
     /// How raft drives this node's replicas, when the [`Refresh`](super::ControlEffect::Refresh) asked for
     /// it.

@@ -144,7 +144,13 @@ impl ApplyWorker {
         progress.timer_traps = replica.timer_traps().clone();
         progress.bytes_since = replica.bytes_since_snapshot();
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
+        let has_advanced = progress.applied.term != previous.term
+            || progress.applied.configuration != previous.configuration
+            || progress.applied.activation != previous.activation;
         drop(progress);
+        if has_advanced && self.shared.leads() {
+            self.handles.control.leader_advanced(self.shared.group);
+        }
         self.shared.frozen.store(is_frozen, Ordering::Relaxed);
         self.shared.applied.note(index);
         self.shared.events.note_stream(replica.applied().tables.events.as_ref());

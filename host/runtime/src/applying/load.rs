@@ -9,8 +9,9 @@ const ENTRY_COST: Duration = Duration::from_micros(100);
 /// The same for a byte of a command, which is also flushed and compacted.
 const BYTE_COST: Duration = Duration::from_nanos(20);
 
-/// Notes whether a client waits for one of these entries, and what they have cost.
-pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) {
+/// Notes whether a client waits for one of these entries, and what they have cost. Returns that cost.
+pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a EntryBody>) -> Duration {
+    let mut cost = Duration::ZERO;
     for body in entries {
         let commands = match body {
             EntryBody::Commands { commands, .. } => commands.as_slice(),
@@ -22,8 +23,10 @@ pub(super) fn note_load<'a>(load: &Load, entries: impl Iterator<Item = &'a Entry
             load.note_request();
         }
         let bytes = u32::try_from(bytes.unwrap_or_default()).unwrap_or(u32::MAX);
-        load.note_work(ENTRY_COST + BYTE_COST * bytes);
+        cost += ENTRY_COST + BYTE_COST * bytes;
     }
+    load.note_work(cost);
+    cost
 }
 
 #[cfg(test)]

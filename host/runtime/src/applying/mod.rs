@@ -19,7 +19,7 @@ use crate::{
     attesting::Attesting,
     clock, config,
     controller::Control,
-    counters::Metrics,
+    counters::{CpuAccount, Metrics},
     health::StorageHealth,
     inbox::ShardInbox,
     pool::{Mailbox, Worker, Workers},
@@ -125,7 +125,8 @@ impl ApplyWorker {
             && let Some((last, _)) = entries.last()
         {
             self.shared.history.committed(last.index);
-            note_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
+            let cost = note_load(self.shared.meter.load(), entries.iter().map(|(entry, _)| &entry.body));
+            self.shared.activity.add_replication(cost);
             self.begun = self.handles.metrics.begin();
             if self.handles.traces.is_following() {
                 self.began = SystemTime::now();
@@ -156,6 +157,10 @@ impl ApplyWorker {
 impl Worker for ApplyWorker {
     type Work = ApplyWork;
 
+    fn account(&self) -> Option<CpuAccount> {
+        Some(CpuAccount::Apply(self.shared.activity.clone()))
+    }
+
     fn work(&mut self, work: ApplyWork) {
         match work {
             ApplyWork::Input(input) => self.take(input),
@@ -174,6 +179,7 @@ impl Worker for ApplyWorker {
         if !self.is_under_way {
             return false;
         }
+        self.shared.activity.note_applying();
         self.is_under_way = self.applier.advance(clock::now(), &mut self.effects);
         self.carry_out_all();
         if !self.is_under_way {

@@ -3,7 +3,7 @@
 use super::CloseSignal;
 use crate::{
     RequestError,
-    counters::{Called, Metrics, Tally},
+    counters::{Called, CpuAccount, Metrics, Tally},
     inbox::ShardInbox,
     pool::Worker,
     replicas::{Caller, ReplicaShared},
@@ -174,6 +174,10 @@ fn failed(why: &str) -> ReadFailure {
 
 impl Worker for ObserveWorker {
     type Work = ObserveWork;
+
+    fn account(&self) -> Option<CpuAccount> {
+        Some(CpuAccount::Observe(self.shared.activity.clone()))
+    }
 
     fn count(work: &ObserveWork) -> usize {
         match work {

@@ -153,6 +153,7 @@ impl ReplicaOpener {
             self.config.check_entries,
             self.config.node,
             meter,
+            self.registry.active.clone(),
             stores,
             log,
             progress,
@@ -174,6 +175,7 @@ impl ReplicaOpener {
         shared.set_paused(!shared.group.is_catalog());
         self.registry.insert(Arc::new(LocalReplica { shared, apply }));
         self.handles.inbox.feedback(inputs);
+        self.registry.announce();
         Ok(())
     }
 
@@ -208,6 +210,7 @@ impl ReplicaOpener {
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");
         self.registry.insert_witness(Arc::new(LocalWitness::new(group.id, stored.replica)));
         self.handles.inbox.feedback([open_witness(stored.into_raft_state())]);
+        self.registry.announce();
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Changes of the catalog: brought to whoever leads it, tried again while nobody does, and waited for here.
 
 use super::{Catalog, answer};
-use crate::{Deadline, LeaderHint, RequestError, clock, requester::current_requester};
+use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
 use bytes::Bytes;
 use quorate_catalog::{At, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Who};
 use quorate_consensus::Role;
@@ -58,7 +58,7 @@ impl Catalog {
             };
             match attempt {
                 Ok((index, outcome)) => {
-                    self.wait_applied(index, deadline).await;
+                    wait_applied(&self.registry, index, deadline).await;
                     return CatalogReply::from_outcome(&outcome).map_err(catalog_error);
                 }
                 Err(Attempt::Failed(error)) => return Err(error),
@@ -79,6 +79,18 @@ impl Catalog {
                 }
             }
         }
+    }
+
+    /// Like [`change`](Self::change), but fails unless this node leads the catalog.
+    pub(crate) async fn change_as_leader(
+        &self,
+        change: Change,
+        deadline: Deadline,
+    ) -> Result<CatalogReply, RequestError> {
+        let command = self.command(change).encode();
+        let submitted = self.requests.propose(GroupId::CATALOG, command.into(), deadline).await?;
+        wait_applied(&self.registry, submitted.position.index, deadline).await;
+        CatalogReply::from_outcome(&submitted.outcome).map_err(catalog_error)
     }
 
     /// Refuses a change that the catalog would refuse now, before anything is done for it that is not undone by that.
@@ -210,16 +222,15 @@ impl Catalog {
             Err(error) => refused(&error, false),
         }
     }
+}
 
-    /// Waits until this node has applied the catalog up to `index`; no longer than the deadline.
-    async fn wait_applied(&self, index: u64, deadline: Deadline) {
-        let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
-        let mut applied = catalog.shared.applied.subscribe();
-        drop(catalog);
-        // Not in time, or never: whoever asks next reads from the leader's side again.
-        let _ =
-            tokio::time::timeout(deadline.remaining(), applied.wait_for(|applied| *applied >= index)).await;
-    }
+/// Waits until this node has applied the catalog up to `index`; no longer than the deadline.
+async fn wait_applied(registry: &Registry, index: u64, deadline: Deadline) {
+    let Some(catalog) = registry.get(GroupId::CATALOG) else { return };
+    let mut applied = catalog.shared.applied.subscribe();
+    drop(catalog);
+    // Not in time, or never: whoever asks next reads from the leader's side again.
+    let _ = tokio::time::timeout(deadline.remaining(), applied.wait_for(|applied| *applied >= index)).await;
 }
 
 /// The catalog's refusals in the words of the API.
@@ -253,6 +264,9 @@ fn catalog_error(error: CatalogError) -> RequestError {
         },
         CatalogError::LimitOutside { .. } => {
             RequestError::InvalidArgument { what: "a limit of the group", why }
+        }
+        CatalogError::InvalidPlacement { cause } => {
+            RequestError::InvalidArgument { what: "the placement request", why: cause }
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },

@@ -130,6 +130,7 @@ impl Catalog {
             is_paused: self.cluster.catalog_state().is_paused(&group.name),
             snapshot_failure: self.snapshot_failure(group.id),
             members: group.members.clone(),
+            placement: group.placement.clone(),
             changes: group.changes,
             change: group
                 .change

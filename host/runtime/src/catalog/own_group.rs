@@ -9,7 +9,7 @@ use quorate_catalog::{catalog_digest, catalog_group};
 use quorate_consensus::Configuration;
 use quorate_placement::same_members;
 use quorate_replica::ports::GroupLimits;
-use quorate_types::{CheckpointMode, GroupId, MachineKind, NodeId};
+use quorate_types::{CheckpointMode, GroupId, GroupPlacement, MachineKind, NodeId};
 
 /// What stands for the plugin of the catalog, which is native.
 const CATALOG_PLUGIN: &str = "quorate/catalog@1";
@@ -62,6 +62,10 @@ impl Catalog {
             created_ms: 0,
             snapshot_failure: self.snapshot_failure(GroupId::CATALOG),
             members: now.members,
+            placement: GroupPlacement {
+                is_pinned: state.own_members().is_pinned,
+                ..GroupPlacement::default()
+            },
             changes: state.own_members().changes,
             change: (!is_settled).then_some(MembersChangeView { wanted, began_ms: 0 }),
             leader,

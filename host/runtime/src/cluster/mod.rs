@@ -15,7 +15,11 @@ pub(crate) use troubles::HeardTroubles;
 use crate::{LeaderHint, NodeConfig, RequestError, clock};
 use quorate_catalog::{CatalogHandle, CatalogState};
 use quorate_consensus::ClockReport;
-use quorate_node::Runs;
+use quorate_node::{
+    Runs,
+    placement::{Reporter, creation_facts},
+};
+use quorate_placement::Candidate;
 use quorate_transport::PeersHandle;
 use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, Member, NodeId};
 use std::{
@@ -45,6 +49,8 @@ pub(crate) struct Cluster {
     pub(crate) client_addresses: ClientAddresses,
     /// Which runs of the other nodes are heard.
     pub(crate) runs: Mutex<Runs>,
+    /// What this node and the placement driver have told each other.
+    pub(crate) reporter: Mutex<Reporter>,
     /// The data folder that this node lives in.
     pub(crate) folder: FolderId,
     /// The cluster that the node belongs to, once it does and that has an id: what it says to others.
@@ -61,6 +67,7 @@ crate::thread_safety::threads_share!(Cluster {
     heard,
     client_addresses,
     runs,
+    reporter,
     folder,
     member_of,
     standing
@@ -140,6 +147,16 @@ impl Cluster {
 
     pub(crate) fn runs(&self) -> MutexGuard<'_, Runs> {
         self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn reporter(&self) -> MutexGuard<'_, Reporter> {
+        self.reporter.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The registered nodes, as candidates for a new group.
+    pub(crate) fn candidates(&self, state: &CatalogState) -> Vec<Candidate> {
+        let full = self.reporter().full_nodes(clock::monotonic()).to_vec();
+        creation_facts(state, &self.reachable(), &full)
     }
 
     /// Why another node takes no part, when this one has found it out or was told.

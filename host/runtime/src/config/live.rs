@@ -36,6 +36,8 @@ impl LiveConfig {
             config.http_hosts.clone_from(&loaded.http_hosts);
             config.http_origins.clone_from(&loaded.http_origins);
             config.http_trusted_proxies.clone_from(&loaded.http_trusted_proxies);
+            config.labels.clone_from(&loaded.labels);
+            config.disk_capacity_bytes = loaded.disk_capacity_bytes;
             NodeConfig::KEYS.iter().filter(|key| key.is_reloadable).for_each(|key| key.copy(loaded, config));
         });
         self.current()

@@ -33,9 +33,6 @@ impl ControlTask {
             ControlEffect::KeepLevel(level) => {
                 tasks.spawn(async move { task.keep_level(level).await });
             }
-            ControlEffect::Create { group, replica } => {
-                tasks.spawn(async move { hosting.create(group, replica).await });
-            }
             ControlEffect::Open { group, replica, plugin } => {
                 tasks.spawn(async move { hosting.open(group, replica, plugin).await });
             }
@@ -62,7 +59,7 @@ impl ControlTask {
                 tasks.spawn(async move { hosting.keep_evidence(group, replica, why).await });
             }
             // The loop that looks does these itself.
-            ControlEffect::Refresh { .. } | ControlEffect::Notice(_) => {}
+            ControlEffect::Refresh { .. } | ControlEffect::Create { .. } | ControlEffect::Notice(_) => {}
         }
     }
 

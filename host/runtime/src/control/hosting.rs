@@ -61,19 +61,26 @@ impl Hosting {
         Self { folder, opener, plugins, registry, control, inbox, stopping, openings }
     }
 
-    pub(super) async fn create(&self, group: Group, replica: ReplicaId) {
-        let new = NewReplica::from_start(new_log(&group, replica));
-        let plugin = (!group.is_witness(replica)).then_some(group.digest);
+    /// Creates replicas with one synced write. One that is refused does not affect the others.
+    pub(super) async fn create(&self, replicas: Vec<(Group, ReplicaId)>) {
         let mut batch = RaftBatch::new();
-        batch.create(NewReplica { plugin, ..new });
-        let store = self.folder.raft();
-        let created = run_blocking(move || store.write(batch)).await;
-        match &created {
-            Ok(()) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
-            Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
+        for (group, replica) in &replicas {
+            let plugin = (!group.is_witness(*replica)).then_some(group.digest);
+            batch.create(NewReplica { plugin, ..NewReplica::from_start(new_log(group, *replica)) });
         }
-        let created = created.map(|()| replica);
-        self.control.tell(ControlInput::Created { group: group.id, created });
+        let store = self.folder.raft();
+        let written = run_blocking(move || store.write_by_group(batch)).await;
+        for (group, replica) in replicas {
+            let created = match &written {
+                Ok(refused) => refused.get(&group.id).map_or(Ok(replica), |error| Err(error.to_string())),
+                Err(why) => Err(why.clone()),
+            };
+            match &created {
+                Ok(_) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
+                Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
+            }
+            self.control.tell(ControlInput::Created { group: group.id, created });
+        }
     }
 
     pub(super) async fn open(&self, group: Group, replica: ReplicaId, plugin: Option<CodeId>) {

@@ -10,7 +10,7 @@ use crate::{
     health::StorageHealth,
     inbox::ShardInbox,
     nodes::Joining,
-    replicas::Registry,
+    replicas::{LocalReplica, Registry},
     requests::Requests,
     waiters::Waiters,
 };
@@ -20,18 +20,17 @@ use quorate_node::control::{ControlEffect, ControlInput, LeadingReplica, View};
 use quorate_storage::RaftStore;
 use quorate_types::GroupId;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{sync::watch, task::JoinSet, time::sleep};
+use tokio::{task::JoinSet, time::sleep};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How long the catalog, or raft, may take at a time.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After a look there is none for so many times as long as it took: with thousands of groups it is long, and
-/// news comes one after the other while groups are created.
+/// After a pass, the controller rests for this multiple of its duration, which bounds its share of a core.
 const LOOK_PAUSE_FACTOR: u32 = 4;
 /// The longest such pause.
 const LOOK_PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -49,7 +48,6 @@ pub(crate) struct ControlTask {
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
-    pub(crate) leading: Arc<watch::Sender<()>>,
     pub(crate) hosting: Arc<Hosting>,
     pub(crate) plugins: Arc<HeldPlugins>,
     pub(crate) stopping: CancellationToken,
@@ -75,7 +73,6 @@ impl ControlTask {
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
         let mut catalog_applied = catalog.shared.applied.subscribe();
         drop(catalog);
-        let mut leading = self.leading.subscribe();
         let (mut refreshes, mut refreshed) = (JoinSet::new(), None);
         loop {
             let began = Instant::now();
@@ -90,14 +87,13 @@ impl ControlTask {
                 () = self.stopping.cancelled() => return,
                 Some(refreshed) = refreshes.join_next() => Some(refreshed.unwrap_or(Refreshed::Failed)),
                 changed = catalog_applied.changed() => if changed.is_ok() { None } else { return },
-                changed = leading.changed() => if changed.is_ok() { None } else { return },
                 () = self.control.notified() => None,
                 () = sleep(pause) => None,
             };
         }
     }
 
-    /// Shows the controller everything, and has done what it decides. Returns after how long to look again at
+    /// Shows the controller its agenda, and has done what it decides. Returns after how long to look again at
     /// the latest.
     fn look(&self, refreshed: Option<Refreshed>, refreshes: &mut JoinSet<Refreshed>) -> Duration {
         // Whatever this node would do, it takes no part until it is started again.
@@ -115,13 +111,16 @@ impl ControlTask {
             None => BTreeMap::new(),
         };
         let catalog = self.cluster.catalog_state();
-        self.follow(&catalog);
+        let groups = self.control.agenda(now, &catalog);
+        let replicas: Vec<_> = groups.iter().filter_map(|group| self.registry.get(*group)).collect();
+        self.follow(&catalog, &replicas);
         let view = View {
             wall_ms: clock::now().wall_ms,
             node: self.cluster.node(),
             catalog: &catalog,
             is_fresh,
-            leading: &self.leading(),
+            groups: &groups,
+            leading: &leading(&replicas),
             statuses: &statuses,
             plugins: &self.store.plugins().into_iter().map(|plugin| plugin.digest).collect(),
             reachable: &self.cluster.reachable(),
@@ -131,20 +130,26 @@ impl ControlTask {
         };
         let mut effects = Vec::new();
         let pause = self.control.lock().decide(now, &view, &mut effects);
+        let mut creations = Vec::new();
         for effect in effects {
             match effect {
-                ControlEffect::Refresh { with_statuses } => {
-                    refreshes.spawn(self.clone().refresh(with_statuses));
+                ControlEffect::Refresh { statuses } => {
+                    refreshes.spawn(self.clone().refresh(statuses));
                 }
+                ControlEffect::Create { group, replica } => creations.push((group, replica)),
                 ControlEffect::Notice(notice) => notices::log(&catalog, &notice),
                 effect => self.carry_out(effect),
             }
+        }
+        if !creations.is_empty() {
+            let hosting = self.hosting.clone();
+            self.tasks.spawn(async move { hosting.create(creations).await });
         }
         pause
     }
 
     /// Takes over what the catalog says of nodes and of replicas that run.
-    fn follow(&self, catalog: &CatalogState) {
+    fn follow(&self, catalog: &CatalogState, replicas: &[Arc<LocalReplica>]) {
         let known = self.cluster.peers.status().into_iter().map(|peer| peer.node);
         known.filter(|node| catalog.was_removed(*node)).for_each(|node| self.cluster.peers.remove(node));
         for node in catalog.nodes() {
@@ -152,7 +157,7 @@ impl ControlTask {
                 tracing::warn!(node = %node.id, %error, "invalid node address in the catalog");
             }
         }
-        for replica in self.registry.all() {
+        for replica in replicas {
             if let Some(group) = catalog.group(replica.shared.group) {
                 replica.shared.set_checkpoint_mode(group.checkpoints);
                 replica.shared.set_paused(catalog.is_paused(&group.name));
@@ -165,22 +170,21 @@ impl ControlTask {
     }
 
     /// Has the node apply the catalog as it is now.
-    async fn refresh(self, with_statuses: bool) -> Refreshed {
+    async fn refresh(self, groups: BTreeSet<GroupId>) -> Refreshed {
         if self.requests.barrier(GroupId::CATALOG, Deadline::after(ANSWER_TIMEOUT)).await.is_err() {
             return Refreshed::Failed;
         }
-        if !with_statuses {
+        if groups.is_empty() {
             return Refreshed::Fresh(BTreeMap::new());
         }
-        self.requests.statuses().await.map_or(Refreshed::Failed, Refreshed::Fresh)
+        self.requests.statuses_of(groups).await.map_or(Refreshed::Failed, Refreshed::Fresh)
     }
+}
 
-    fn leading(&self) -> Vec<LeadingReplica> {
-        let leading = self.registry.all_that(|replica| replica.shared.leads());
-        let facts = leading.iter().map(|replica| LeadingReplica {
-            group: replica.shared.group,
-            applied: replica.shared.progress().applied.clone(),
-        });
-        facts.collect()
-    }
+fn leading(replicas: &[Arc<LocalReplica>]) -> Vec<LeadingReplica> {
+    let facts = replicas.iter().filter(|replica| replica.shared.leads()).map(|replica| LeadingReplica {
+        group: replica.shared.group,
+        applied: replica.shared.progress().applied.clone(),
+    });
+    facts.collect()
 }

@@ -1,11 +1,13 @@
 //! The counters and histograms that workers update. The `metrics` module reads them for a scrape.
 
+mod activity;
 pub(crate) mod calls;
 mod counting;
 mod family;
 
 pub use family::{Distribution, Family, Kind, Labels, Sample, Value};
 
+pub(crate) use activity::{ActiveGroups, Activity, CpuAccount};
 pub(crate) use calls::{Called, GroupCounters, Tally};
 pub(crate) use counting::Durations;
 pub(crate) use family::label;

@@ -3,6 +3,7 @@
 mod deletion;
 mod execution_choice;
 mod node_choice;
+mod reservations;
 
 pub(crate) use execution_choice::ExecutionChoice;
 pub(crate) use node_choice::NodeChoice;
@@ -20,9 +21,10 @@ use crate::{
 use quorate_catalog::{Allowed, CatalogReply, Change, Group, NewGroup, catalog_group};
 use quorate_consensus::{Order, Request};
 use quorate_types::{
-    CheckpointMode, GroupId, GroupLimits, GroupName, Level, MachineKind, NodeId, PluginDigest,
-    PluginReference,
+    CheckpointMode, GroupId, GroupLimits, GroupName, GroupPlacement, Level, MachineKind, NodeId,
+    PluginDigest, PluginReference,
 };
+use reservations::Reservation;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -36,6 +38,8 @@ use std::{
 pub(crate) const REPLICAS_DEFAULT: usize = 3;
 /// The longest wait for the catalog when groups are listed.
 pub(crate) const CATALOG_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How long a creation waits for its local replica before it polls, which also detects a failed or stopping node.
+const OPENING_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Answers what is asked of groups.
 pub struct Groups {
@@ -85,8 +89,10 @@ impl Groups {
         if let Some(group) = self.cluster.catalog_state().group_named(&asked.name).cloned() {
             return self.created_before(&asked, &group, deadline).await;
         }
-        let change = Change::CreateGroup(self.place(asked.clone(), deadline).await?);
-        let changed = match self.catalog.change(change, deadline).await {
+        let (group, reservation) = self.place(asked.clone(), deadline).await?;
+        let changed = self.catalog.change(Change::CreateGroup(group), deadline).await;
+        drop(reservation);
+        let changed = match changed {
             // By another node, of which this one had not heard.
             Err(RequestError::NameTaken { name }) => {
                 let group = self.catalog.find_group(&name, deadline).await?;
@@ -113,12 +119,12 @@ impl Groups {
         found.await?.ok_or_else(|| plugin_not_found(plugin))
     }
 
-    /// Chooses the nodes and the remaining settings of a new group.
+    /// Chooses the nodes and the remaining settings of a new group. Keep the reservation until the catalog has it.
     pub(crate) async fn place(
         &self,
         create: CreateGroup,
         deadline: Deadline,
-    ) -> Result<NewGroup, RequestError> {
+    ) -> Result<(NewGroup, Reservation<'_>), RequestError> {
         let CreateGroup {
             name,
             plugin,
@@ -126,6 +132,7 @@ impl Groups {
             nodes,
             witnesses,
             witness_nodes,
+            mut placement,
             mut limits,
             plugin_chooses_timer_retries,
             checkpoints,
@@ -135,10 +142,12 @@ impl Groups {
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }
+        let names_nodes = !nodes.is_empty() || !witness_nodes.is_empty();
+        let reservation = self.choice.reservations.begin(name.clone());
         let nodes = if nodes.is_empty() {
             let voters = REPLICAS_DEFAULT.min(self.cluster.known_nodes().len());
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
-            let chosen = self.choice.nodes(wanted, &witness_nodes, deadline).await;
+            let chosen = self.choice.nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
             chosen.map_err(|(available, why)| RequestError::GroupUnplaced {
                 name: name.clone(),
                 plugin: plugin.clone(),
@@ -146,12 +155,12 @@ impl Groups {
                 why,
             })?
         } else {
-            self.choice.named(nodes, deadline).await?
+            self.choice.named(nodes, &reservation, deadline).await?
         };
         let witnesses = if witness_nodes.is_empty() {
-            self.choice.witnesses(&nodes, witnesses, deadline).await?
+            self.choice.witnesses(&nodes, witnesses, &placement, &reservation, deadline).await?
         } else {
-            self.choice.named(witness_nodes, deadline).await?
+            self.choice.named(witness_nodes, &reservation, deadline).await?
         };
         let Preferences { execution, retries_timers } = self.execution.of(digest, deadline).await?;
         if plugin_chooses_timer_retries && retries_timers {
@@ -163,7 +172,24 @@ impl Groups {
         self.catalog
             .require_finalized(limits.level(), "retaining events or idempotency keys", deadline)
             .await?;
-        Ok(NewGroup { name, plugin, nodes, witnesses, execution, limits, checkpoints, freeze_after_traps })
+        if placement != GroupPlacement::default() {
+            self.catalog
+                .require_finalized(Level::PLACEMENT, "setting placement preferences", deadline)
+                .await?;
+        }
+        placement.is_pinned |= names_nodes && self.cluster.catalog_state().level() >= Level::PLACEMENT;
+        let group = NewGroup {
+            name,
+            plugin,
+            nodes,
+            witnesses,
+            placement,
+            execution,
+            limits,
+            checkpoints,
+            freeze_after_traps,
+        };
+        Ok((group, reservation))
     }
 
     /// What a request to create a group comes to that exists: the same as the first time, if it is the same
@@ -186,6 +212,9 @@ impl Groups {
         if group.replica_on(self.cluster.node()).is_none() {
             return Ok(());
         }
+        // If the replica does not open in time, the barrier reports why.
+        let opened = self.router.registry.opened(group.id);
+        let _ = tokio::time::timeout(deadline.remaining().min(OPENING_WAIT_MAX), opened).await;
         loop {
             let error = match self.requests.barrier(group.id, deadline).await {
                 Ok(()) => return Ok(()),
@@ -231,11 +260,11 @@ impl Groups {
     pub async fn describe(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
         if *name == catalog_group().name {
             let view = self.catalog.own_view()?;
-            let statuses = self.requests.statuses().await?;
+            let statuses = self.requests.statuses_of([GroupId::CATALOG]).await?;
             return Ok(GroupView { local: self.views.of_catalog(&statuses), ..view });
         }
         let group = self.catalog.find_group(name, deadline).await?;
-        let statuses = self.requests.statuses().await?;
+        let statuses = self.requests.statuses_of([group.id]).await?;
         let local = self.views.of_group(&group, &statuses).await;
         Ok(GroupView { local, ..self.catalog.group_view(&group) })
     }
@@ -326,6 +355,8 @@ fn is_as_asked(group: &Group, asked: &CreateGroup) -> bool {
         limits.timer_retry_ms_max = group.limits.timer_retry_ms_max;
     }
     group.plugin == asked.plugin
+        && group.placement.spread == asked.placement.spread
+        && group.placement.lead == asked.placement.lead
         && group.limits == limits
         && group.checkpoints == asked.checkpoints
         && group.freeze_after_traps == asked.freeze_after_traps

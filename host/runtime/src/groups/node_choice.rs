@@ -1,22 +1,25 @@
 //! On which nodes a new group is placed.
 
+use super::reservations::{Reservation, Reservations};
 use crate::{Deadline, RequestError, clock, cluster::Cluster};
-use quorate_catalog::NodeStatus;
-use quorate_placement::{NodeFacts, Wanted, place, place_witnesses, prevailing_engine};
-use quorate_types::NodeId;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use quorate_placement::{Candidate, Wanted, place, place_witnesses, prevailing_engine};
+use quorate_types::{GroupPlacement, NodeId};
+use std::{sync::Arc, time::Duration};
 
 /// So long after this node has started it waits for others that it knows and does not hear: they may be
 /// starting, too.
 const START_MAX: Duration = Duration::from_secs(10);
 /// The wait later on, when whoever is not heard is more likely gone.
 const NODES_WAIT: Duration = Duration::from_secs(1);
+/// The longest wait for the labels of a new cluster's nodes.
+const LABELS_WAIT: Duration = Duration::from_secs(3);
 
 /// Chooses nodes for the replicas of new groups.
 pub(crate) struct NodeChoice {
     pub(crate) cluster: Arc<Cluster>,
     /// When this node has started.
     pub(crate) started: Duration,
+    pub(crate) reservations: Reservations,
 }
 
 impl NodeChoice {
@@ -32,14 +35,16 @@ impl NodeChoice {
         &self,
         wanted: usize,
         taken: &[NodeId],
+        placement: &GroupPlacement,
+        reservation: &Reservation<'_>,
         deadline: Deadline,
     ) -> Result<Vec<NodeId>, (usize, String)> {
+        self.wait_for_labels(deadline).await;
         let patience = self.patience(deadline);
         loop {
-            let mut facts = self.facts();
-            facts.retain(|node| !taken.contains(&node.id));
-            let engine = prevailing_engine(&facts).unwrap_or_default();
-            let placed = place(&facts, Wanted { replicas: wanted, engine_fingerprint: engine });
+            let placed = reservation.choose(&self.cluster, |candidates| {
+                place(candidates, taken, self.wanted(candidates, wanted, placement))
+            });
             let error = match placed {
                 Ok(nodes) => return Ok(nodes),
                 Err(error) => error,
@@ -56,11 +61,19 @@ impl NodeChoice {
         &self,
         data: &[NodeId],
         wanted: usize,
+        placement: &GroupPlacement,
+        reservation: &Reservation<'_>,
         deadline: Deadline,
     ) -> Result<Vec<NodeId>, RequestError> {
+        if wanted == 0 {
+            return Ok(Vec::new());
+        }
         let patience = self.patience(deadline);
         loop {
-            let error = match place_witnesses(&self.facts(), data, wanted) {
+            let placed = reservation.choose(&self.cluster, |candidates| {
+                place_witnesses(candidates, data, self.wanted(candidates, wanted, placement))
+            });
+            let error = match placed {
                 Ok(nodes) => return Ok(nodes),
                 Err(error) => error,
             };
@@ -72,34 +85,50 @@ impl NodeChoice {
         }
     }
 
-    fn facts(&self) -> Vec<NodeFacts> {
-        let state = self.cluster.catalog_state();
-        let replicas = state.replicas_by_node();
-        let mut first_choices: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for first in state.groups().filter_map(|group| group.members.first()) {
-            *first_choices.entry(first.node).or_default() += 1;
+    fn wanted<'a>(
+        &self,
+        candidates: &'a [Candidate],
+        replicas: usize,
+        placement: &'a GroupPlacement,
+    ) -> Wanted<'a> {
+        Wanted {
+            replicas,
+            engine_fingerprint: prevailing_engine(candidates).unwrap_or_default(),
+            placement,
+            bytes: 0,
+            disk_fill_percent: self.cluster.catalog_state().placement_settings().disk_fill_percent,
         }
-        let facts = state.nodes().map(|node| NodeFacts {
-            id: node.id,
-            is_live: self.cluster.is_reachable(node.id),
-            is_open: node.status == NodeStatus::Active,
-            engine_fingerprint: node.engine_fingerprint.clone(),
-            replicas: replicas.get(&node.id).copied().unwrap_or_default(),
-            first_choices: first_choices.get(&node.id).copied().unwrap_or_default(),
-        });
-        facts.collect()
+    }
+
+    /// Nodes publish their labels shortly after they register. A group that is placed in between might end up in one
+    /// zone, so a labelled node that has just started expects labels on its peers too.
+    async fn wait_for_labels(&self, deadline: Deadline) {
+        if self.cluster.config.labels.is_empty() || clock::monotonic() > self.started + START_MAX {
+            return;
+        }
+        let patience = deadline.at_most(LABELS_WAIT);
+        loop {
+            let state = self.cluster.catalog_state();
+            let is_labelled = |node| state.node(node).is_some_and(|node| !node.labels().is_empty());
+            if self.cluster.reachable().into_iter().all(is_labelled) || !patience.allows_another_look().await
+            {
+                return;
+            }
+        }
     }
 
     /// The nodes that were asked for, once they are registered: founders may only be starting.
     pub(super) async fn named(
         &self,
         nodes: Vec<NodeId>,
+        reservation: &Reservation<'_>,
         deadline: Deadline,
     ) -> Result<Vec<NodeId>, RequestError> {
         let patience = self.patience(deadline);
         loop {
             let state = self.cluster.catalog_state();
             let Some(missing) = nodes.iter().copied().find(|node| state.node(*node).is_none()) else {
+                reservation.add(&nodes);
                 return Ok(nodes);
             };
             if !self.cluster.known_nodes().contains(&missing) || !patience.allows_another_look().await {

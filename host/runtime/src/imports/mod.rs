@@ -70,7 +70,8 @@ impl Imports {
         let ImportGroup { create, execution, source, replace, paused } = import;
         let wanted = create.replicas.unwrap_or(REPLICAS_DEFAULT);
         // This also waits for a new cluster to reach its level.
-        let mut group = self.groups.place(create, deadline).await.map_err(|error| match error {
+        let placed = self.groups.place(create, deadline).await;
+        let (mut group, _reservation) = placed.map_err(|error| match error {
             // Its remedy would suggest creating an empty group under the name.
             RequestError::GroupUnplaced { available, why, .. } => {
                 RequestError::NotEnoughNodes { wanted, available, why }

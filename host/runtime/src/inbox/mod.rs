@@ -147,6 +147,14 @@ impl ShardInbox {
         Ok(statuses.into_iter().flatten().collect())
     }
 
+    /// The status of the open replicas of these groups, in no particular order.
+    pub(crate) async fn statuses_of(&self, groups: Arc<[GroupId]>) -> Result<Vec<ReplicaStatus>, RecvError> {
+        let statuses = self.inspect(move |shard, _| {
+            groups.iter().filter_map(|group| shard.status(*group)).collect::<Vec<_>>()
+        });
+        Ok(statuses.await?.into_iter().flatten().collect())
+    }
+
     /// The bytes that log holds keep in each group.
     pub(crate) async fn held_logs(&self) -> Result<Vec<(GroupId, u64)>, RecvError> {
         Ok(self.inspect(|shard, _| shard.held_logs()).await?.concat())
@@ -164,10 +172,14 @@ impl ShardInbox {
     }
 
     /// Reads every shard after its next step. Fails if the inbox is stopped.
-    async fn inspect<T: Send + 'static>(&self, read: fn(&Shard, Duration) -> T) -> Result<Vec<T>, RecvError> {
+    async fn inspect<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Shard, Duration) -> T + Clone + Send + 'static,
+    ) -> Result<Vec<T>, RecvError> {
         let mut replies = Vec::new();
         for queue in &self.queues {
             let (sender, reply) = oneshot::channel();
+            let read = read.clone();
             queue.call(ShardCall::Inspect(Box::new(move |shard, busy| _ = sender.send(read(shard, busy)))));
             replies.push(reply);
         }

@@ -4,15 +4,24 @@ use super::Leadership;
 use crate::replicas::LocalReplica;
 use quorate_consensus::{Input, Request};
 use quorate_node::successor_at_stop;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// The pause between looks at which groups are still led.
 const HAND_OVER_LOOK: Duration = Duration::from_millis(5);
 
 impl Leadership {
+    /// Lets the placement driver send leaders to this node again after a [`hand_over`](Self::hand_over).
+    pub fn resume(&self) {
+        self.is_yielding.store(false, Ordering::Relaxed);
+    }
+
     /// Hands the groups that this node leads to others, so that they need no election. Waits for it, but not
     /// for long.
     pub async fn hand_over(&self) {
+        self.is_yielding.store(true, Ordering::Relaxed);
         let led = || {
             let replicas = self.registry.all().into_iter();
             replicas.filter(|replica| replica.shared.leads()).collect::<Vec<_>>()

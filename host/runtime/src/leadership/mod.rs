@@ -7,6 +7,7 @@ mod priorities;
 use crate::{
     Deadline, NodeConfig, RequestError,
     catalog::Catalog,
+    clock,
     cluster::Cluster,
     inbox::ShardInbox,
     replicas::{LocalReplica, Registry},
@@ -17,8 +18,8 @@ use crate::{
 use quorate_consensus::{Input, ReadMode, Refusal, Request};
 use quorate_node::{control::member_facts, requests::Unanswered};
 use quorate_placement::MemberFacts;
-use quorate_types::{GroupId, GroupName, Member, MemberRole, NodeId, ReplicaId};
-use std::sync::Arc;
+use quorate_types::{GroupId, GroupName, LeaderTransfer, Member, MemberRole, NodeId, ReplicaId};
+use std::sync::{Arc, atomic::AtomicBool};
 use tokio::{sync::oneshot, time::timeout};
 
 /// How many election timeouts a hand-over may take: raft gives up after one, and what waits in the shard's
@@ -26,6 +27,7 @@ use tokio::{sync::oneshot, time::timeout};
 const ELECTIONS_MAX: u32 = 2;
 
 /// Answers what is asked of the leaders of groups.
+#[derive(Clone)]
 pub struct Leadership {
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) cluster: Arc<Cluster>,
@@ -35,6 +37,8 @@ pub struct Leadership {
     pub(crate) registry: Arc<Registry>,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) waiters: Arc<Waiters>,
+    /// Whether the placement driver must keep leaders away from this node.
+    pub(crate) is_yielding: Arc<AtomicBool>,
 }
 
 impl Leadership {
@@ -51,6 +55,33 @@ impl Leadership {
     ) -> Result<LeadershipMoved, RequestError> {
         let group = self.catalog.find_any(name, deadline).await?;
         let replica = self.router.leading_replica(group)?;
+        self.cluster.reporter().note_manual_transfer(clock::monotonic(), group);
+        self.transfer_from(&replica, name, to, deadline).await
+    }
+
+    /// Executes a transfer of the placement driver, unless the group has had an election since it was planned.
+    pub(crate) async fn transfer_for_driver(
+        &self,
+        transfer: LeaderTransfer,
+    ) -> Result<LeadershipMoved, RequestError> {
+        let replica = self.router.leading_replica(transfer.group)?;
+        let name = &replica.shared.info.name;
+        if replica.shared.lead().term != transfer.term {
+            return Err(still_leads(name, "the transfer was planned in an earlier term"));
+        }
+        // One more election timeout, to hear from the target.
+        let deadline = Deadline::after(self.config.election_timeout * (ELECTIONS_MAX + 1));
+        self.transfer_from(&replica, name, Some(transfer.to), deadline).await
+    }
+
+    async fn transfer_from(
+        &self,
+        replica: &LocalReplica,
+        name: &GroupName,
+        to: Option<NodeId>,
+        deadline: Deadline,
+    ) -> Result<LeadershipMoved, RequestError> {
+        let group = replica.shared.group;
         let lead = replica.shared.lead();
         let from = self.cluster.node();
         if to == Some(from) {
@@ -66,7 +97,7 @@ impl Leadership {
         )]);
         let taken_over = deadline.at_most(self.config.election_timeout * ELECTIONS_MAX);
         let answer = timeout(taken_over.remaining(), answer).await;
-        let moved = self.moved(group, &replica, lead.term);
+        let moved = self.moved(group, replica, lead.term);
         match (answer, moved) {
             (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipMoved { to: leader.node, ..moved }),
             // Nobody was asked for by name, and somebody else was faster.
@@ -104,7 +135,7 @@ impl Leadership {
     ) -> Result<Member, RequestError> {
         let patience = deadline.at_most(self.config.election_timeout);
         loop {
-            let mut statuses = self.requests.statuses().await?;
+            let mut statuses = self.requests.statuses_of([group]).await?;
             let status =
                 statuses.remove(&group).ok_or_else(|| still_leads(name, "the replica was closed"))?;
             let reachable = self.cluster.reachable();

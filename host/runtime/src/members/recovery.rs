@@ -40,7 +40,7 @@ impl Members {
         }
         // Only a replica that works knows what it has.
         self.router.replica(group)?;
-        let statuses = self.requests.statuses().await?;
+        let statuses = self.requests.statuses_of([group]).await?;
         let Some(status) = statuses.get(&group) else { return refused("the replica was closed".to_owned()) };
         let mut replicas = Vec::with_capacity(survivors.len());
         for node in survivors {
@@ -71,7 +71,7 @@ impl Members {
         let Some(catalog) = self.registry.get(GroupId::CATALOG) else { return };
         let mut applied = catalog.shared.applied.subscribe();
         drop(catalog);
-        self.control.look();
+        self.control.leader_advanced(group);
         let known = async {
             while self.cluster.catalog_state().epoch_of(group).is_some_and(|known| known < epoch) {
                 if applied.changed().await.is_err() {

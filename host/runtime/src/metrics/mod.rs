@@ -4,6 +4,7 @@
 //! have and asks the shard one question, whose answer does not grow with the number of groups that sleep.
 
 mod groups;
+mod placement;
 mod retention;
 mod scrape;
 mod system;

@@ -8,6 +8,7 @@ use crate::{
     health::StorageHealth,
     inbox::{ShardInbox, Survey},
     meters::Meters,
+    placement::Placement,
     pool::Workers,
     quotas::TenantQuotas,
     replicas::{Registry, ReplicaViews},
@@ -38,6 +39,7 @@ pub struct NodeMetrics {
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) meters: Arc<Meters>,
     pub(crate) quotas: Arc<TenantQuotas>,
+    pub(crate) placement: Arc<Placement>,
     pub(crate) background: Arc<Background>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) views: Arc<ReplicaViews>,
@@ -56,6 +58,7 @@ crate::thread_safety::threads_share!(NodeMetrics {
     health,
     meters,
     quotas,
+    placement,
     background,
     certificates,
     views
@@ -72,6 +75,7 @@ impl NodeMetrics {
             let mut families = self.families(survey.as_ref());
             families.extend(self.tenants(&self.quotas));
             families.push(self.giving_way());
+            families.extend(self.placement());
             write(families)
         });
         written.await.ok()

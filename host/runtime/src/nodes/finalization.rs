@@ -66,7 +66,13 @@ impl Nodes {
                 let why = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");
                 return Err(RequestError::FinalizationBlocked { why });
             }
-            let change = raise_level(&catalog, Level::READ, self.cluster.id(), &self.config.cluster);
+            let change = raise_level(
+                &catalog,
+                Level::READ,
+                self.cluster.id(),
+                &self.config.cluster,
+                self.config.initial_placement_mode,
+            );
             match self.catalog.change(change, deadline).await? {
                 CatalogReply::Level(level) if level >= Level::READ => {
                     tracing::info!(%level, "the upgrade is finalized");

@@ -143,6 +143,8 @@ impl Nodes {
             replicas: replicas.get(&node.id).copied().unwrap_or_default(),
             reachable: self.cluster.is_connected(node.id),
             status: node.status,
+            is_drain_requested: node.drain.is_some(),
+            labels: node.labels(),
             failure: if node.id == self.cluster.node() {
                 own_failure.clone()
             } else {
@@ -160,6 +162,8 @@ impl Nodes {
                 replicas: 0,
                 reachable: true,
                 status: quorate_catalog::NodeStatus::Active,
+                is_drain_requested: false,
+                labels: self.config.labels.clone(),
                 failure: own_failure,
                 alarms: self.alarms_of(self.cluster.node()),
                 is_clock_wrong: false,

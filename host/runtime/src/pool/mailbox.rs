@@ -1,7 +1,7 @@
 //! Work that is done in order, by one thread of a pool at a time.
 
 use super::{Queue, Turn, lock};
-use crate::thread_priority::Priority;
+use crate::{counters::CpuAccount, thread_priority::Priority};
 use quorate_node::quotas::Load;
 use std::{
     collections::VecDeque,
@@ -21,6 +21,11 @@ pub(crate) trait Worker: Send + 'static {
     /// For how many pieces this one counts while it waits.
     fn count(_work: &Self::Work) -> usize {
         1
+    }
+
+    /// Where its CPU time is recorded, besides the tenant's load.
+    fn account(&self) -> Option<CpuAccount> {
+        None
     }
 
     /// Does it, or begins it.
@@ -75,6 +80,7 @@ impl<W: Worker> WaitingWork<W> {
 pub(crate) struct Mailbox<W: Worker> {
     /// That of its tenant.
     load: Arc<Load>,
+    account: Option<CpuAccount>,
     usual: Queue,
     /// Where it waits instead while its tenant gives way.
     giving_way: Queue,
@@ -85,7 +91,14 @@ pub(crate) struct Mailbox<W: Worker> {
 impl<W: Worker> Mailbox<W> {
     pub(super) fn new(load: Arc<Load>, usual: Queue, giving_way: Queue, worker: W) -> Arc<Self> {
         let waiting = Mutex::new(WaitingWork { queue: VecDeque::new(), count: 0, scheduled: false });
-        Arc::new(Self { load, usual, giving_way, waiting, worker: Mutex::new(worker) })
+        Arc::new(Self {
+            load,
+            account: worker.account(),
+            usual,
+            giving_way,
+            waiting,
+            worker: Mutex::new(worker),
+        })
     }
 
     /// Adds work at the end.
@@ -181,6 +194,10 @@ impl<W: Worker> Mailbox<W> {
 impl<W: Worker> Turn for Mailbox<W> {
     fn load(&self) -> Arc<Load> {
         self.load.clone()
+    }
+
+    fn account(&self) -> Option<CpuAccount> {
+        self.account.clone()
     }
 
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>> {

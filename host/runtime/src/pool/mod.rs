@@ -16,6 +16,7 @@ pub(crate) use workers::Workers;
 
 use crate::{
     clock,
+    counters::CpuAccount,
     thread_priority::{Priority, lower_priority, take_short_turns_at_first},
 };
 use long_turns::{LongTurns, Slots, current_thread};
@@ -40,6 +41,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 trait Turn: Send + Sync {
     /// What its processor time is added to.
     fn load(&self) -> Arc<Load>;
+
+    /// The replica's account for the same time, if it works for one.
+    fn account(&self) -> Option<CpuAccount> {
+        None
+    }
 
     /// Works off some of what waits, on a thread of this priority. Gives itself back if more waits for such a thread.
     fn turn(self: Arc<Self>, begun: Instant, priority: Priority) -> Option<Arc<dyn Turn>>;
@@ -148,6 +154,7 @@ impl Shared {
             lower_priority(thread, self.priority);
         }
         let filled = Arc::new(Condvar::new());
+        let mut accounted = clock::of_thread();
         let mut ready = lock(&self.ready);
         let slot = ready.slots.enter(thread, self.priority);
         loop {
@@ -179,9 +186,14 @@ impl Shared {
             if wakes_watch {
                 self.long_turns.wake();
             }
+            let account = mailbox.account();
             // Without the lock: the last of a mailbox takes a whole replica along.
             let mailbox = mailbox.turn(begun, self.priority);
             let computed = clock::of_thread();
+            if let Some(account) = account {
+                account.charge(computed.saturating_sub(accounted));
+            }
+            accounted = computed;
             ready = lock(&self.ready);
             let (cost, priority) = ready.slots.end(slot, computed);
             ready.mailboxes.charge(tenant, cost);

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     clock,
-    counters::GroupCounters,
+    counters::{ActiveGroups, Activity, GroupCounters},
     view::{ReplicaState, SnapshotFailureView},
     waiters::ReadTicket,
 };
@@ -116,6 +116,7 @@ pub(crate) struct ReplicaShared {
     pub(crate) counted: GroupCounters,
     /// What the group's tenant uses on this node, and may use.
     pub(crate) meter: Arc<Meter>,
+    pub(crate) activity: Arc<Activity>,
     progress: Mutex<Progress>,
     lead: Mutex<RoleChange>,
     /// How new the state is known to be.
@@ -132,6 +133,7 @@ impl ReplicaShared {
         check_entries: u64,
         node: NodeId,
         meter: Arc<Meter>,
+        active: Arc<ActiveGroups>,
         stores: ReplicaStores,
         log: Arc<PluginLog>,
         progress: Progress,
@@ -140,6 +142,7 @@ impl ReplicaShared {
         let ReplicaStores { state, snapshots, history } = stores;
         Self {
             group: info.id,
+            activity: Arc::new(Activity::new(info.id, active)),
             replica,
             info,
             command_bytes_max: AtomicU64::new(limits.command_bytes_max),
@@ -188,6 +191,7 @@ impl ReplicaShared {
 
     pub(crate) fn set_lead(&self, change: RoleChange) {
         *self.lead.lock().unwrap_or_else(PoisonError::into_inner) = change;
+        self.activity.touch();
     }
 
     /// The way in which the replica proposes checkpoints while it leads, as it was told last.

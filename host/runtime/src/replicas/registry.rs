@@ -1,21 +1,25 @@
 //! The replicas this node runs.
 
 use super::{LocalReplica, LocalWitness};
+use crate::counters::ActiveGroups;
 use quorate_node::RoleChange;
 use quorate_types::{GroupId, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
 };
+use tokio::sync::Notify;
 
 /// The replicas and witnesses by group.
 #[derive(Default)]
 pub(crate) struct Registry {
     replicas: RwLock<BTreeMap<GroupId, Arc<LocalReplica>>>,
     witnesses: RwLock<BTreeMap<GroupId, Arc<LocalWitness>>>,
+    pub(crate) active: Arc<ActiveGroups>,
+    inserted: Notify,
 }
 
-crate::thread_safety::threads_share!(Registry { replicas, witnesses });
+crate::thread_safety::threads_share!(Registry { replicas, witnesses, active, inserted });
 
 impl Registry {
     fn read(&self) -> RwLockReadGuard<'_, BTreeMap<GroupId, Arc<LocalReplica>>> {
@@ -85,11 +89,30 @@ impl Registry {
     pub(crate) fn insert(&self, replica: Arc<LocalReplica>) {
         let group = replica.shared.group;
         self.replicas.write().unwrap_or_else(PoisonError::into_inner).insert(group, replica);
+        self.active.add(group);
+    }
+
+    /// Wakes the callers of [`opened`](Self::opened). Call it once a new replica is in the shard's inbox.
+    pub(crate) fn announce(&self) {
+        self.inserted.notify_waiters();
+    }
+
+    /// Waits until the group has a replica or witness here.
+    pub(crate) async fn opened(&self, group: GroupId) {
+        loop {
+            let inserted = self.inserted.notified();
+            if self.number(group).is_some() {
+                return;
+            }
+            inserted.await;
+        }
     }
 
     /// Takes out the replica or witness of a group.
     pub(crate) fn remove(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
         self.witnesses.write().unwrap_or_else(PoisonError::into_inner).remove(&group);
-        self.replicas.write().unwrap_or_else(PoisonError::into_inner).remove(&group)
+        let removed = self.replicas.write().unwrap_or_else(PoisonError::into_inner).remove(&group);
+        self.active.add(group);
+        removed
     }
 }

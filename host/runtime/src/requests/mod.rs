@@ -206,6 +206,16 @@ impl Requests {
         let statuses = self.inbox.statuses().await.map_err(|_| RequestError::ShuttingDown)?;
         Ok(statuses.into_iter().map(|status| (status.group, status)).collect())
     }
+
+    /// Like [`statuses`](Self::statuses), but only of these groups.
+    pub(crate) async fn statuses_of(
+        &self,
+        groups: impl IntoIterator<Item = GroupId>,
+    ) -> Result<BTreeMap<GroupId, ReplicaStatus>, RequestError> {
+        let groups = groups.into_iter().collect();
+        let statuses = self.inbox.statuses_of(groups).await.map_err(|_| RequestError::ShuttingDown)?;
+        Ok(statuses.into_iter().map(|status| (status.group, status)).collect())
+    }
 }
 
 /// Clients have no business in the catalog's own group.

@@ -161,6 +161,11 @@ impl RunningNode {
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(holds));
+        let placement = &node.parts.node.placement;
+        let measuring = placement.reports.clone().measure(shared.live_config.clone());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(measuring));
+        let driving = placement.clone().run(shared.leading.subscribe());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(driving));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }

@@ -16,6 +16,7 @@ use crate::{
     node::Node,
     nodes::{CatchUp, Joining, Nodes},
     peers::PeerReceiver,
+    placement::{Placement, Reports},
     plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
     reload::{ReloadTargets, Reloader},
@@ -98,7 +99,9 @@ impl Shared {
             self.background.clone(),
         );
         let quotas = Arc::new(quotas);
+        let node = self.node(&router, &requests, &catalog, &plugins, &bytes, &quotas);
         let receiver = Arc::new(PeerReceiver {
+            reports: node.placement.reports.clone(),
             cluster: cluster.clone(),
             catalog: catalog.clone(),
             quotas: quotas.clone(),
@@ -130,7 +133,6 @@ impl Shared {
             health: self.health.clone(),
             inbox: self.inbox.clone(),
             waiters: self.waiters.clone(),
-            leading: self.leading.clone(),
             hosting: Arc::new(Hosting::new(
                 opener,
                 plugins.clone(),
@@ -142,7 +144,6 @@ impl Shared {
             stopping: stopping.clone(),
             tasks: tasks.clone(),
         };
-        let node = self.node(&router, &requests, &catalog, &plugins, &bytes, &quotas);
         Parts { node: Arc::new(node), joining, control, receiver }
     }
 
@@ -173,7 +174,11 @@ impl Shared {
             requests: requests.clone(),
             router: router.clone(),
             views: views.clone(),
-            choice: NodeChoice { cluster: cluster.clone(), started: clock::monotonic() },
+            choice: NodeChoice {
+                cluster: cluster.clone(),
+                started: clock::monotonic(),
+                reservations: Default::default(),
+            },
             execution: ExecutionChoice {
                 catalog: catalog.clone(),
                 plugins: plugins.clone(),
@@ -182,6 +187,19 @@ impl Shared {
             quotas: quotas.clone(),
             has_caught_up: AtomicBool::new(false),
         });
+        let leadership = Leadership {
+            config: config.clone(),
+            cluster: cluster.clone(),
+            catalog: catalog.clone(),
+            requests: requests.clone(),
+            router: router.clone(),
+            registry: registry.clone(),
+            inbox: self.inbox.clone(),
+            waiters: self.waiters.clone(),
+            is_yielding: Arc::default(),
+        };
+        let reports = Arc::new(Reports::new(leadership.clone(), self.background.clone(), tasks.clone()));
+        let placement = Arc::new(Placement::new(catalog.clone(), reports, self.background.clone()));
         Node {
             config: self.live_config.clone(),
             reloader: Reloader::new(ReloadTargets {
@@ -228,16 +246,8 @@ impl Shared {
                 registry: registry.clone(),
                 control: control.clone(),
             },
-            leadership: Leadership {
-                config: config.clone(),
-                cluster: cluster.clone(),
-                catalog: catalog.clone(),
-                requests: requests.clone(),
-                router: router.clone(),
-                registry: registry.clone(),
-                inbox: self.inbox.clone(),
-                waiters: self.waiters.clone(),
-            },
+            leadership,
+            placement: placement.clone(),
             versions: Versions {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
@@ -294,6 +304,7 @@ impl Shared {
                 background: self.background.clone(),
                 certificates: self.certificates.clone(),
                 views,
+                placement,
             }),
         }
     }

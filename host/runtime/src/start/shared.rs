@@ -18,6 +18,7 @@ use crate::{
 use quorate_catalog::CatalogHandle;
 use quorate_machine::Engine;
 use quorate_node::control::{ControlPolicy, Controller, NodeIdentity};
+use quorate_node::placement::Reporter;
 use quorate_storage::{DataFolder, StorageError};
 use quorate_tls::Certificates;
 use quorate_transport::{Background, PeerIdentity, PeerServer, PeersHandle};
@@ -69,6 +70,7 @@ pub(super) fn controller(
         engine_fingerprint: engine.fingerprint().as_str().to_owned(),
         folder: folder.id(),
         cluster: config.cluster.clone(),
+        labels: config.labels.clone(),
         listed: config.founders.iter().map(|founder| founder.0).collect(),
     };
     let policy =
@@ -86,6 +88,7 @@ pub(super) fn cluster(config: Arc<NodeConfig>, peers: PeersHandle, identity: &Pe
         heard: HeardTroubles::default(),
         client_addresses: ClientAddresses::default(),
         runs: Default::default(),
+        reporter: Reporter::new(identity.run).into(),
         folder: identity.folder,
         member_of: identity.member_of.clone(),
         standing: watch::Sender::new(Standing::Outside("the node has just started".to_owned())),

@@ -10,7 +10,9 @@ use quorate_consensus::{Command, Ticket};
 use quorate_machine::Engine;
 use quorate_node::applying::ApplyInput;
 use quorate_replica::ports::{GroupLimits, OpenedSession, Outcome, SessionAnswer};
-use quorate_types::{CheckpointMode, GroupId, GroupName, NodeId, PluginReference};
+use quorate_types::{
+    CheckpointMode, GroupId, GroupName, GroupPlacement, NodeId, PlacementMode, PluginReference,
+};
 use std::{future::Future, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tempfile::TempDir;
 use tokio::{
@@ -107,6 +109,7 @@ impl Cluster {
         let mut config =
             NodeConfig::new("test", node, self.seats[number - 1].folder.path().join("data"), founders);
         config.consensus_threads = 4;
+        config.initial_placement_mode = PlacementMode::Advise;
         config.election_timeout = Duration::from_millis(400);
         config.heartbeat_interval = Duration::from_millis(50);
         // All nodes of all tests share the address space of one process.
@@ -353,6 +356,7 @@ pub(super) fn create(group: &str, plugin: &PluginReference) -> CreateGroup {
         nodes: Vec::new(),
         witnesses: 0,
         witness_nodes: Vec::new(),
+        placement: GroupPlacement::default(),
         limits: GroupLimits::default(),
         plugin_chooses_timer_retries: true,
         freeze_after_traps: 0,

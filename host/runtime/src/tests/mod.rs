@@ -4,6 +4,7 @@ mod cluster;
 mod consistency;
 mod machines;
 mod one_node;
+mod placement;
 mod recovering;
 mod room;
 mod three_nodes;

@@ -11,6 +11,7 @@ use super::{
     group::GroupCommand,
     man_pages::ManPagesArguments,
     nodes::NodeCommand,
+    placement::PlacementCommand,
     plugins::PluginCommand,
     query::QueryArguments,
     replay::ReplayArguments,
@@ -133,9 +134,12 @@ pub(crate) enum Command {
     Consumer(ConsumerCommand),
     /// Replay a group's archived history offline: list, query, bisect, or test a plugin.
     Replay(Box<ReplayArguments>),
-    /// Inspect, reload, drain and remove nodes.
+    /// Inspect, label, reload, drain and remove nodes.
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Inspect and control the automatic repair and balancing of replicas.
+    #[command(subcommand, after_help = super::placement::HELP)]
+    Placement(PlacementCommand),
     /// Back up and restore groups, tenants and clusters.
     #[command(subcommand)]
     Backup(Box<BackupCommand>),

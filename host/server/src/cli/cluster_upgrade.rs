@@ -4,6 +4,7 @@ use super::{
     exit::Exit,
     failure::Failure,
     output::{Output, Report, count, table, table_text},
+    report::placement::DriverStatus,
     security::ClusterArguments,
     server,
 };
@@ -96,6 +97,7 @@ async fn version(client: &Client) -> Result<VersionReport, Failure> {
     };
     let level = cluster.as_ref().map(|cluster| cluster.level);
     let ClusterVersionResponse { finalized, blockers, groups, .. } = cluster.unwrap_or_default();
+    let placement = client.list_nodes().await?.placement.map(Into::into);
     Ok(VersionReport {
         finalized,
         level,
@@ -105,6 +107,7 @@ async fn version(client: &Client) -> Result<VersionReport, Failure> {
             .collect(),
         groups_by_execution: groups.into_iter().map(|count| (count.execution, count.groups)).collect(),
         nodes,
+        placement,
     })
 }
 
@@ -155,6 +158,9 @@ struct VersionReport {
     blockers: Vec<Blocker>,
     groups_by_execution: BTreeMap<u32, u64>,
     nodes: Vec<NodeVersion>,
+    /// None until the cluster has a placement driver.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    placement: Option<DriverStatus>,
 }
 
 impl Report for VersionReport {
@@ -186,6 +192,9 @@ impl Report for VersionReport {
         }
         for (execution, groups) in &self.groups_by_execution {
             let _ = write!(text, "\nexecution version {execution}: {}", count(*groups, "group", "groups"));
+        }
+        if let Some(notice) = self.placement.as_ref().and_then(DriverStatus::advise_notice) {
+            let _ = write!(text, "\n\n{notice}");
         }
         text
     }

@@ -5,6 +5,7 @@ mod fork;
 mod leadership;
 mod members;
 mod pause;
+mod preferences;
 mod rebalance;
 mod recovery;
 mod retention;
@@ -20,7 +21,10 @@ use super::{
     failure::Failure,
     limits,
     output::Output,
-    report::{GroupList, GroupReport, GroupRow, MembersReport, ReplicaReport, UpgradeRow},
+    report::{
+        GroupCreated, GroupList, GroupReport, GroupRow, MembersReport, ReplicaReport, UpgradeRow,
+        placement::{Note, warn},
+    },
     server,
 };
 use clap::{Args, Subcommand};
@@ -53,6 +57,8 @@ pub(crate) enum GroupCommand {
     Snapshots(snapshots::SnapshotsCommand),
     #[command(flatten)]
     Leadership(leadership::LeadershipCommand),
+    /// Show or change where a group's replicas and leader should be.
+    Placement(preferences::GroupPlacementArguments),
     /// Distribute group leadership evenly across nodes.
     Rebalance(rebalance::RebalanceArguments),
     #[command(flatten)]
@@ -79,6 +85,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::KeepEvents(arguments) => retention::run(&arguments, output).await,
         GroupCommand::Snapshots(command) => snapshots::run(command, output).await,
         GroupCommand::Leadership(command) => leadership::run(command, output).await,
+        GroupCommand::Placement(arguments) => preferences::run(arguments, output).await,
         GroupCommand::Rebalance(arguments) => rebalance::run(&arguments, output).await,
         GroupCommand::Versions(command) => versions::run(command, output).await,
         GroupCommand::Traps(command) => traps::run(command, output).await,
@@ -101,7 +108,8 @@ pub(crate) struct GroupCreateArguments {
     /// witnesses]
     #[arg(long, value_name = "COUNT")]
     pub(crate) replicas: Option<u32>,
-    /// IDs of the nodes for the data replicas. [default: chosen automatically]
+    /// IDs of the nodes for the data replicas. Naming nodes pins the group, which excludes its replicas from balancing.
+    /// [default: chosen automatically]
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) nodes: Vec<u64>,
     /// Number of witnesses: additional voters that store no data. [default: 0]
@@ -110,6 +118,8 @@ pub(crate) struct GroupCreateArguments {
     /// IDs of the nodes for the witnesses. [default: chosen automatically]
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) witness_nodes: Vec<u64>,
+    #[command(flatten)]
+    pub(crate) preferences: preferences::PreferenceArguments,
     /// Freeze the group after this many consecutive traps. A frozen group refuses commands. [default:
     /// never]
     #[arg(long, value_name = "TRAPS")]
@@ -159,9 +169,13 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
         witnesses: arguments.witnesses.unwrap_or_default(),
         witness_nodes: arguments.witness_nodes,
         freeze_after_traps: arguments.freeze_after.unwrap_or_default(),
+        spread: arguments.preferences.spread,
+        lead: arguments.preferences.lead.unwrap_or_default(),
     };
-    let group = client.create_group(request).await?;
-    output.print(&GroupRow::from(group))
+    let (group, warnings) = client.create_group_with_warnings(request).await?;
+    let report = GroupCreated { group: group.into(), warnings: Note::all(warnings) };
+    warn(&report.warnings, output);
+    output.print(&report)
 }
 
 async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failure> {

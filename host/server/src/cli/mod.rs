@@ -28,10 +28,12 @@ mod man_pages;
 mod masking;
 mod nacos;
 mod new_plugin;
+mod node_label;
 mod node_wait;
 mod nodes;
 mod output;
 mod payload;
+mod placement;
 mod plugin_lines;
 mod plugin_test;
 mod plugins;
@@ -157,6 +159,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Plugin(command) => plugins::run(command, output).await?,
         Command::Group(command) => group::run(command, output).await?,
         Command::Node(command) => return nodes::run(command, output).await,
+        Command::Placement(command) => placement::run(command, output).await?,
         Command::Submit(arguments) => return submit::run(arguments, output).await,
         Command::Query(arguments) => return query::run(arguments, output).await,
         Command::Call(arguments) => return typed::call::run(&arguments, output).await,

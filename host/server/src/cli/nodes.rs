@@ -5,6 +5,7 @@ use super::{
     drain::{self, NodeActivateArguments, NodeDrainArguments},
     exit::Exit,
     failure::Failure,
+    node_label::{self, NodeLabelArguments},
     node_wait::{self, NodeWaitArguments},
     output::Output,
     reload::{NodeReloadArguments, reload},
@@ -13,7 +14,7 @@ use super::{
 };
 use clap::{Args, Subcommand};
 use futures::future::join_all;
-use quorate_client::ClientConfig;
+use quorate_client::{ClientConfig, ListNodesResponse};
 use quorate_proto::reason;
 
 /// `quorate node`
@@ -27,9 +28,11 @@ pub(crate) enum NodeCommand {
     Wait(NodeWaitArguments),
     /// Reload a running node's configuration file. Either all changes are applied, or none.
     Reload(NodeReloadArguments),
+    /// Show or change a node's labels, such as its zone and rack.
+    Label(NodeLabelArguments),
     /// Move all replicas off a node, and stop placing new ones on it.
     Drain(NodeDrainArguments),
-    /// Allow replicas to be placed on a drained node again.
+    /// End a node's drain, and allow replicas to be placed on it again.
     Activate(NodeActivateArguments),
     /// Permanently remove a node that has no replicas.
     Remove(NodeRemoveArguments),
@@ -70,6 +73,7 @@ pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Fa
         NodeCommand::Status(arguments) => status(&arguments, output).await,
         NodeCommand::Wait(arguments) => node_wait::run(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Reload(arguments) => reload(&arguments, output).await.map(|()| Exit::Done),
+        NodeCommand::Label(arguments) => node_label::run(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Drain(arguments) => drain::drain(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Activate(arguments) => drain::activate(&arguments, output).await.map(|()| Exit::Done),
         NodeCommand::Remove(arguments) => remove(&arguments, output).await.map(|()| Exit::Done),
@@ -90,7 +94,7 @@ async fn remove(arguments: &NodeRemoveArguments, output: Output) -> Result<(), F
 /// Asks each node itself: a node that does not answer is told as such and keeps nobody from the others.
 async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let mut nodes = client.list_nodes().await?.nodes;
+    let ListNodesResponse { mut nodes, placement, .. } = client.list_nodes().await?;
     if let Some(wanted) = arguments.node {
         nodes.retain(|node| node.id == wanted);
         if nodes.is_empty() {
@@ -107,7 +111,7 @@ async fn status(arguments: &NodeStatusArguments, output: Output) -> Result<Exit,
             }
         }
     });
-    let list = NodeStatusList { nodes: join_all(asked).await };
+    let list = NodeStatusList { nodes: join_all(asked).await, placement: placement.map(Into::into) };
     output.print(&list)?;
     Ok(list.exit())
 }

@@ -31,6 +31,9 @@ pub(crate) struct ServeArguments {
     /// it, or replace it.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+    /// A label of this node, such as zone=a. Repeatable. It overrides the same key in `placement.labels`.
+    #[arg(long = "label", value_name = "KEY=VALUE", value_delimiter = ',')]
+    pub(crate) labels: Vec<quorate_types::Label>,
     /// Cache directory for compiled plugins. Nodes that run as the same user can share it. [default: the
     /// environment variable QUORATE_COMPILED, or the node's data directory]
     #[arg(long, value_name = "FOLDER")]
@@ -57,7 +60,7 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// `quorate serve`
 pub(super) async fn serve(arguments: &ServeArguments) -> Result<(), Failure> {
-    let source = ConfigSource::of_process(arguments.config.clone())?;
+    let source = ConfigSource::of_process(arguments.config.clone())?.with_labels(arguments.labels.clone());
     let mut config = source.load()?;
     config.node.compiled_folder =
         arguments.compiled.clone().or_else(|| env::var_os(COMPILED_VARIABLE).map(PathBuf::from));

@@ -44,6 +44,23 @@ fn contradictory_options_of_events_and_keys_are_refused() {
 }
 
 #[test]
+fn malformed_placement_options_are_refused() {
+    for (line, kind) in [
+        ("placement pause --for 0s", ErrorKind::ValueValidation),
+        ("placement set --dead-after 10", ErrorKind::ValueValidation),
+        ("placement history --count 0", ErrorKind::ValueValidation),
+        ("node label 1 zone", ErrorKind::ValueValidation),
+        ("group placement a/b --pin --unpin", ErrorKind::ArgumentConflict),
+        ("group placement a/b --spread=", ErrorKind::ValueValidation),
+        ("group placement a/b --spread zone=a", ErrorKind::ValueValidation),
+        ("group create a/b --plugin a/b@1 --lead zone", ErrorKind::ValueValidation),
+    ] {
+        assert_eq!(refused(line), kind, "{line}");
+    }
+    command("group placement a/b --spread none --lead none");
+}
+
+#[test]
 fn every_command_and_argument_is_explained() {
     fn check(command: &clap::Command) {
         assert!(command.get_about().is_some(), "{}", command.get_name());

@@ -29,6 +29,14 @@ pub enum ConfigError {
         /// What is wrong with it.
         why: String,
     },
+    /// A command-line flag is invalid.
+    #[error("{name}: {why}")]
+    Flag {
+        /// The flag.
+        name: &'static str,
+        /// What is wrong with it.
+        why: String,
+    },
     /// There is no file, and the variables do not replace one.
     #[error("the configuration is incomplete: {why}")]
     Incomplete {

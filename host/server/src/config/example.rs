@@ -51,6 +51,17 @@ plain = "everybody"
 collector = ""
 # Sampling rate: traces started per million requests that have no trace context.
 begun_per_million = 0                    # 0 to 1000000
+
+[placement]
+# This node's labels, such as { zone = "a", rack = "7" } or "zone=a,rack=7". By default, replicas
+# are spread over zone, then rack. A label with an empty value is not set.
+labels = {}
+# The placement driver's mode in a new cluster: "act" or "advise". Use the same on all initial
+# nodes. In an existing cluster, use quorate placement set --mode.
+initial_mode = "act"
+# The space that placement assumes for the data directory, for example on a shared disk. It does
+# not limit writes. 0: the capacity and usage of the whole file system.
+disk_capacity_bytes = 0                  # at least 1048576, or 0
 "#;
 
 /// A file that says everything.

@@ -28,6 +28,9 @@ pub(super) struct ConfigFile {
     /// Which traces are recorded, and where.
     #[serde(default)]
     pub(super) traces: TracesSection,
+    /// What the placement driver needs to know about this node.
+    #[serde(default)]
+    pub(super) placement: PlacementSection,
     /// How long things may take.
     #[serde(default)]
     pub(super) timeouts: Section,
@@ -91,6 +94,15 @@ pub(super) struct TracesSection {
     pub(super) collector: Option<Spanned<String>>,
     /// Of a million requests that belong to no trace, so many begin one.
     pub(super) begun_per_million: Option<Spanned<u32>>,
+}
+
+/// The table `[placement]`.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PlacementSection {
+    pub(super) labels: Option<Spanned<toml::Value>>,
+    pub(super) initial_mode: Option<Spanned<String>>,
+    pub(super) disk_capacity_bytes: Option<Spanned<toml::Value>>,
 }
 
 /// One of `[[nodes]]`.

@@ -13,7 +13,7 @@ pub(super) const VARIABLE_PREFIX: &str = "QUORATE_CONFIG_";
 pub(super) enum Syntax {
     /// A string, even if it looks like a number.
     Text,
-    /// A number, a boolean or a word such as `auto`.
+    /// A TOML value, or else a string such as `auto`.
     Scalar,
     /// Comma-separated strings, or a TOML array.
     List,
@@ -46,7 +46,7 @@ const fn reloadable(key: Key) -> Key {
 }
 
 /// The keys of [`ConfigFile`](super::file::ConfigFile) that are not in [`NodeConfig::KEYS`].
-const STRUCTURED: [Row; 18] = [
+const STRUCTURED: [Row; 21] = [
     (key("", "cluster", Syntax::Text), |config| quoted(&config.node.cluster)),
     (key("", "node", Syntax::Scalar), |config| {
         if config.node.is_ordinal { quoted("ordinal") } else { config.node.node.to_string() }
@@ -88,6 +88,17 @@ const STRUCTURED: [Row; 18] = [
     }),
     (key("traces", "begun_per_million", Syntax::Scalar), |config| {
         config.node.traces_begun_per_million.to_string()
+    }),
+    (reloadable(key("placement", "labels", Syntax::Scalar)), |config| {
+        let labels =
+            config.node.labels.iter().map(|label| (label.key.to_string(), label.value.to_string().into()));
+        toml::Value::Table(labels.collect()).to_string()
+    }),
+    (key("placement", "initial_mode", Syntax::Text), |config| {
+        quoted(&format!("{:?}", config.node.initial_placement_mode).to_lowercase())
+    }),
+    (reloadable(key("placement", "disk_capacity_bytes", Syntax::Scalar)), |config| {
+        config.node.disk_capacity_bytes.unwrap_or(0).to_string()
     }),
 ];
 

@@ -2,8 +2,10 @@
 
 use super::{
     CONFIG_BYTES_MAX, Config, ConfigError, Source, environment::Environment, file::ConfigFile, keys::Key,
+    placement,
 };
 use crate::quotes::quotes_remedy;
+use quorate_types::Label;
 use serde::Deserialize;
 use std::{
     env,
@@ -21,6 +23,7 @@ const REQUIRED: [&str; 4] = ["cluster", "node", "folder", "nodes"];
 pub struct ConfigSource {
     file: Option<PathBuf>,
     environment: Environment,
+    labels: Vec<Label>,
 }
 
 impl ConfigSource {
@@ -36,7 +39,13 @@ impl ConfigSource {
         file: Option<PathBuf>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<Self, ConfigError> {
-        Ok(Self { file, environment: Environment::new(variables)? })
+        Ok(Self { file, environment: Environment::new(variables)?, labels: Vec::new() })
+    }
+
+    /// Adds labels that override the configured ones per key, also after a reload.
+    #[must_use]
+    pub fn with_labels(self, labels: Vec<Label>) -> Self {
+        Self { labels, ..self }
     }
 
     /// Reads the file anew, applies the variables, and validates the result. Writes nothing.
@@ -50,6 +59,7 @@ impl ConfigSource {
         let mut config = source.config(&document)?;
         config.node.plugin_instances_fixed =
             document.limits.get("plugin_instances_max").is_some_and(|count| count.get_ref().is_integer());
+        config.node.labels = placement::with_flags(&config.node.labels, &self.labels)?;
         Ok(config)
     }
 }

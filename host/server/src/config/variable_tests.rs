@@ -109,6 +109,14 @@ fn a_bad_variable_is_refused_by_name() {
         ("NODES", "1=one.example", "host:port"),
         ("NODES", "[{ id = 1 }]", "address"),
         ("HTTP__HOSTS", "[\"a\"", "write it as in"),
+        ("PLACEMENT__LABELS", "zone", "zone"),
+        ("PLACEMENT__LABELS", "zone=a,zone=b", "zone"),
+        ("PLACEMENT__LABELS", r#"{ zone = "a,rack=7" }"#, "a,rack=7"),
+        ("PLACEMENT__LABELS", r#"{ example.zone = "a" }"#, "quote the key"),
+        ("PLACEMENT__LABELS", "7", "zone=a,rack=7"),
+        ("PLACEMENT__INITIAL_MODE", "off", r#""act" or "advise""#),
+        ("PLACEMENT__DISK_CAPACITY_BYTES", "100", "at least 1048576"),
+        ("PLACEMENT__DISK_CAPACITY_BYTES", "100GB", "a number of bytes"),
         ("TLS__KEY", "node.key", "certificate"),
         ("TRACES__BEGUN_PER_MILLION", "-1", "-1"),
     ] {
@@ -159,4 +167,18 @@ fn an_ordinal_comes_from_the_host_name() {
         let error = load(host).expect_err("no ordinal").to_string();
         assert!(error.contains("QUORATE_CONFIG_NODE") && error.contains(&format!("{host:?}")), "{error}");
     }
+}
+
+#[test]
+fn labels_come_from_the_file_a_variable_or_flags() {
+    let file = format!("{FILE}[placement.labels]\nzone = \"a\"\nrack = 7\n");
+    let labels = |variables: &[_]| load(Some(&file), variables).expect("valid").node.labels;
+    assert_eq!(labels(&[]).to_string(), "rack=7,zone=a");
+    assert_eq!(labels(&[("PLACEMENT__LABELS", "zone=, host=h1\r")]).to_string(), "host=h1");
+    assert!(labels(&[("PLACEMENT__LABELS", "")]).is_empty());
+
+    let flags = ["zone=b", "zone=c"].map(|flag| flag.parse().expect("a label"));
+    assert_eq!(placement::with_flags(&labels(&[]), &flags[..1]).expect("valid").to_string(), "rack=7,zone=b");
+    let repeated = placement::with_flags(&labels(&[]), &flags).expect_err("two zones").to_string();
+    assert!(repeated.contains("--label") && repeated.contains("zone"), "{repeated}");
 }

@@ -12,6 +12,8 @@ use crate::{
     StorageError,
     disk::{create_folder, sync, sync_folder},
 };
+use quorate_consensus::RaftState;
+use quorate_proto::storage::v1::replica_update::Update;
 use rocksdb::WriteBatch;
 use std::{
     collections::VecDeque,
@@ -105,7 +107,12 @@ impl SegmentedLog {
 
     /// Has segments purged that these updates, which readers see by now, have left with little in them.
     pub(super) fn purge_after(&self, updates: &Updates<'_>) {
-        if each_update(&updates.write).any(|(_, update)| removed_before(update).is_some()) {
+        let frees_entries = |update: &Update| match update {
+            // A new replica has had no entries, and the check visits every group.
+            Update::Begun(replica) => replica.truncated_index > RaftState::BOOTSTRAP.index,
+            update => removed_before(update).is_some(),
+        };
+        if each_update(&updates.write).any(|(_, update)| frees_entries(update)) {
             self.purge.look();
         }
     }

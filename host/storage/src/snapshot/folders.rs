@@ -16,7 +16,7 @@ pub(crate) struct SnapshotFolders {
     path: PathBuf,
     /// How many snapshots each group keeps.
     pub(crate) kept: Arc<AtomicUsize>,
-    /// Groups whose snapshots somebody holds.
+    /// The groups that were opened and not closed since.
     stores: Mutex<BTreeMap<GroupId, Weak<GroupFolder>>>,
     lock: Arc<FolderLock>,
 }
@@ -33,7 +33,6 @@ impl SnapshotFolders {
         }
         let path = self.path.join(group.to_string());
         let store = Arc::new(GroupFolder::open(path, group, self.kept.clone(), self.lock.clone())?);
-        stores.retain(|_, store| store.strong_count() > 0);
         stores.insert(group, Arc::downgrade(&store));
         Ok(Arc::new(SnapshotStore::new(store)))
     }

@@ -34,6 +34,8 @@ const DAMAGED: &str = "DAMAGED";
 const VALUE_CACHE_BYTES_MAX: usize = 16 << 20;
 /// Table files held open of a database that is only looked into.
 const LOOKED_INTO_FILES_MAX: i32 = 64;
+/// A range with more keys, or more deleted ones, is removed with a range tombstone.
+const SINGLE_DELETES_MAX: u64 = 64;
 /// The end of the name of a database that was set aside.
 const ASIDE: &str = "damaged";
 /// The end of the name of the folder for table files that the database is to take in.
@@ -109,6 +111,40 @@ impl OpenDatabase {
 
     pub(super) fn write(&self, writes: WriteBatch) -> Result<(), StorageError> {
         self.db.write(writes).map_err(|error| self.failed("be written", error))
+    }
+
+    /// Adds the deletion of a range of a group's keys, to which nobody may write meanwhile.
+    ///
+    /// Few keys are deleted singly: after every new range tombstone, the next read of any group sorts all those in the
+    /// memtable again.
+    pub(super) fn delete_keys(
+        &self,
+        writes: &mut WriteBatch,
+        group: GroupId,
+        (first, end): (Vec<u8>, Vec<u8>),
+    ) {
+        // A crash can bring back a key that an unlogged commit has deleted, and that a scan does not find.
+        let is_logged = !self.unlogged().contains(&group);
+        match is_logged.then(|| self.few_keys(&first, &end)).flatten() {
+            Some(keys) => keys.iter().for_each(|key| writes.delete(key)),
+            None => writes.delete_range(first, end),
+        }
+    }
+
+    /// All keys of a range, unless there are many or they cannot be read.
+    fn few_keys(&self, first: &[u8], end: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(end);
+        options.set_max_skippable_internal_keys(SINGLE_DELETES_MAX);
+        let mut cursor = self.db.raw_iterator_opt(options);
+        cursor.seek(first);
+        let mut keys = Vec::new();
+        for _ in 0..=SINGLE_DELETES_MAX {
+            let Some(key) = cursor.key() else { return cursor.status().is_ok().then_some(keys) };
+            keys.push(key.to_vec());
+            cursor.next();
+        }
+        None
     }
 
     fn unlogged(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
@@ -191,7 +227,7 @@ pub(crate) fn ingest(database: &OpenDatabase, paths: Vec<PathBuf>) -> Result<(),
 /// The stores of all groups of a node.
 pub(crate) struct StateDatabase {
     database: Arc<OpenDatabase>,
-    /// States that somebody holds.
+    /// The states that were opened and not destroyed since.
     handles: Mutex<BTreeMap<GroupId, Weak<Handle>>>,
 }
 
@@ -242,7 +278,6 @@ impl StateDatabase {
             None => Incarnation::NONE.begin(&self.database, group, replica, false)?,
         };
         let handle = Arc::new(Handle::new(self.database.clone(), group, replica, incarnation));
-        handles.retain(|_, handle| handle.strong_count() > 0);
         handles.insert(group, Arc::downgrade(&handle));
         Ok(Arc::new(GroupState::new(handle)))
     }
@@ -275,8 +310,7 @@ impl StateDatabase {
         }
         let mut writes = WriteBatch::default();
         writes.delete(keys::group(group));
-        let (first, end) = keys::incarnations(group);
-        writes.delete_range(first, end);
+        self.database.delete_keys(&mut writes, group, keys::incarnations(group));
         self.database.write(writes)?;
         self.database.unlogged().remove(&group);
         Ok(())

@@ -66,8 +66,7 @@ impl Incarnation {
         let mut writes = WriteBatch::default();
         next.put(&mut writes, group, replica);
         if self != Self::NONE {
-            let (first, end) = keys::incarnations_before(group, number);
-            writes.delete_range(first, end);
+            database.delete_keys(&mut writes, group, keys::incarnations_before(group, number));
         }
         database.write(writes)?;
         Ok(next)

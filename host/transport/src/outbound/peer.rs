@@ -5,9 +5,14 @@ use super::{
     queue::LaneQueue,
     status::{LaneStatus, PeerStatus},
 };
-use crate::{Lane, lane::append_lane, snapshot::Throttle};
+use crate::{
+    Lane,
+    connection::{Client, Target},
+    lane::append_lane,
+    snapshot::Throttle,
+};
 use quorate_types::{GroupId, NodeId};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -22,6 +27,8 @@ pub(crate) struct Peer {
     /// How many snapshots may be sent there at once.
     pub(crate) snapshot_sends: Arc<Semaphore>,
     pub(crate) snapshot_throttle: Throttle,
+    /// The idle connection for placement surveys.
+    pub(crate) survey_client: Mutex<Option<(Target, Client)>>,
 }
 
 impl Peer {
@@ -43,6 +50,7 @@ impl Peer {
             places,
             snapshot_sends: Arc::new(Semaphore::new(inner.config.snapshot_sends_per_node_max.max(1))),
             snapshot_throttle: inner.snapshot_peer_throttle.with_same_rate(),
+            survey_client: Mutex::default(),
             _end: end.drop_guard(),
         }
     }

@@ -14,6 +14,7 @@ mod json_output;
 mod messages;
 mod metrics;
 mod nacos_states;
+mod placement_upgrade;
 mod plugin_files;
 mod released_nodes;
 mod restored_plugins;

@@ -79,8 +79,17 @@ def fit_together(operation, body):
             body["id"] = NOBODY
         case "Access.SetSecurity":
             body["step"] = "SECURITY_STEP_REQUIRED"
-        case "Nodes.Remove":
+        case "Nodes.Remove" | "Nodes.Drain":
             body["node"] = NOBODY
+        case "Nodes.SetLabels":
+            # A node has a limited number of labels, and no key can be both set and removed.
+            body["set"] = {"zone": value for value in (body.get("set") or {}).values()}
+            body.pop("remove", None)
+        case "Placement.Plan" if body.get("rebalance") is not None:
+            body.pop("drainNode", None)
+        case "Placement.Set" if body.get("settings"):
+            body.pop("pauseMs", None)
+            body["settings"] |= {"mode": "PLACEMENT_MODE_ADVISE", "diskFillPercent": 80, "diskEvictPercent": 90}
         case "Nodes.SetUse":
             body["use"] = "NODE_USE_ACTIVE"
 

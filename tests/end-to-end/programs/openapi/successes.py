@@ -120,6 +120,15 @@ json("Groups.Transfer", name=group, toNode=node)
 for paused in [True, False]:
     json("Access.PauseGroup", name=group, paused=paused)
 
+assert json("Nodes.SetLabels", node=node, set={"zone": "a"})["labels"] == {"zone": "a"}
+assert json("Groups.SetPlacement", name=group, spread={"keys": ["zone"]}, lead="zone=b")["warnings"]
+assert json("Placement.Set", settings={"movesMax": 5})["status"]["settings"]["movesMax"] == 5
+assert json("Placement.Plan")["cluster"]["nodes"]
+assert json("Placement.Plan", drainNode=GONE)["drain"]["moves"]
+assert "rebalance" in json("Placement.Plan", rebalance={"tenant": "test"})
+assert json("Placement.Explain", name=group)["placement"]["lead"] == "zone=b"
+json("Placement.History", group=group, count=1)
+
 # One of its nodes can never prepare it.
 json("Groups.Upgrade", name="test/wide", plugin="test/counter@next")
 json("Groups.CancelUpgrade", name="test/wide")
@@ -134,6 +143,7 @@ json("Groups.Recover", name="test/lost", survivorNodes=[status["id"]], acceptLos
 for wide in ["test/wide", "quorate/catalog"]:
     json("Groups.ChangeMembers", name=wide, set={"voters": left})
 json("Nodes.SetUse", node=GONE, use="NODE_USE_DRAINING")
+json("Nodes.Drain", node=GONE, atOnce=2)
 
 
 def is_removed():

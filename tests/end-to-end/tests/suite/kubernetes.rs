@@ -3,7 +3,7 @@
 //! Only what the cluster would provide is substituted: DNS names become loopback ports, and volumes directories.
 
 use quorate_cluster::Ports;
-use quorate_end_to_end::{Output, binary, component, plain_http, quorate, wait};
+use quorate_end_to_end::{DISK_CAPACITY, Output, binary, component, plain_http, quorate, wait};
 use std::{
     collections::BTreeMap,
     fs::{self, File, Permissions},
@@ -18,6 +18,8 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 const MANIFEST: &str = include_str!("../../../../packaging/kubernetes/quorate.yaml");
 const NAMESPACE: &str = "prod";
+/// Only the first pod has a zone.
+const ZONE: &str = "europe-west1-b";
 
 fn resources(kind: &str) -> Vec<Yaml> {
     let documents = YamlLoader::load_from_str(MANIFEST).expect("the manifest is YAML");
@@ -83,6 +85,9 @@ impl Pods {
             let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
                 Some("metadata.name") => self.name(ordinal),
                 Some("metadata.namespace") => NAMESPACE.to_owned(),
+                Some("metadata.labels['topology.kubernetes.io/zone']") => {
+                    if ordinal == 0 { ZONE } else { "" }.to_owned()
+                }
                 _ => variables.iter().fold(text(&variable["value"]).to_owned(), |value, (name, earlier)| {
                     value.replace(&format!("$({name})"), earlier)
                 }),
@@ -116,6 +121,7 @@ impl Pods {
             // So that no pod outlives the test.
             .arg("--stop-with-input")
             .envs(self.environment(ordinal))
+            .envs([DISK_CAPACITY])
             .envs(self.added.clone())
             .stdin(Stdio::piped())
             .stderr(log)
@@ -257,7 +263,15 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     assert_eq!(quorate(&pods.address(0), &["submit", "test/count", "add 7", "--timeout", "60s"], "").code, 0);
     let cluster_id = pods.run("node list --output json").await.json()["cluster_id"].clone();
 
-    pods.replace(0, 1).await;
+    // The placement driver replaces the first lost volume without a drain.
+    pods.lose_volume(0);
+    pods.start(0);
+    pods.runs_as(0, 1_001).await;
+    pods.run("placement set --dead-after 3s --warm-up 0s").await;
+    pods.run("node remove 1").await;
+    pods.run("placement set --mode advise --dead-after 10min").await;
+    assert!(pods.run("node list").await.stdout.contains(&format!("zone={ZONE}")));
+
     pods.replace(1, 2).await;
     // From here on no ID of QUORATE_CONFIG_NODES answers.
     pods.replace(2, 3).await;

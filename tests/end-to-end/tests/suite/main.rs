@@ -48,6 +48,7 @@ mod new_plugin;
 mod observability;
 mod openapi;
 mod pages;
+mod placement;
 mod plugin_logs;
 mod power_cuts;
 mod process;

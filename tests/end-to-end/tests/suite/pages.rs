@@ -4,7 +4,7 @@ use quorate_end_to_end::{Cluster, Output, Settings, Walk, commands_of, component
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// Pages on what runs: four nodes, of which one has joined.
-const RUNNING: [&str; 8] = [
+const RUNNING: [&str; 9] = [
     "README.md",
     "docs/http.md",
     "docs/operate/watch.md",
@@ -13,6 +13,7 @@ const RUNNING: [&str; 8] = [
     "docs/events.md",
     "docs/plugins/versions.md",
     "docs/operate/nodes.md",
+    "docs/operate/placement.md",
 ];
 /// What helps when two of three nodes are lost.
 const MAJORITY_LOST: [&str; 1] = ["docs/operate/trouble.md"];

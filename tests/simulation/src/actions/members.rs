@@ -150,7 +150,7 @@ impl Simulation {
     }
 
     /// Says how much a group prefers some of its members.
-    pub(super) fn change_priorities(&mut self, group: GroupId) {
+    pub(crate) fn change_priorities(&mut self, group: GroupId) {
         let Some(leader) = self.leader_of(group) else { return };
         let Some(current) = self.configuration(group).filter(|current| !current.members.is_empty()) else {
             return;

@@ -40,8 +40,11 @@ use crate::{
 };
 use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
 use quorate_consensus::{Input, Request};
-use quorate_placement::{NodeFacts, Wanted, place, place_witnesses};
-use quorate_types::{CheckpointMode, ExecutionVersion, GroupId, Level, MachineKind, NodeId, ReplicaId};
+use quorate_node::placement::creation_facts;
+use quorate_placement::{Wanted, place, place_witnesses};
+use quorate_types::{
+    CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind, NodeId, ReplicaId,
+};
 use std::{collections::BTreeSet, time::Duration};
 
 /// So often a machine is suspended when something goes wrong.
@@ -337,6 +340,10 @@ impl Simulation {
     pub(crate) fn move_leader(&mut self, group: GroupId, to: Option<ReplicaId>) {
         let Some(leader) = self.leader_of(group) else { return };
         self.coverage.transfers += 1;
+        let now = self.clocks(leader).monotonic;
+        if let Some(running) = self.running(leader) {
+            running.reporter.note_manual_transfer(now, group);
+        }
         let request = self.request(leader);
         self.tell(leader, [Input::request(group, request, Request::TransferLeader { to })]);
     }
@@ -355,7 +362,7 @@ impl Simulation {
     }
 
     /// Plugins are published, groups are created, and now and then one is deleted.
-    fn change_groups(&mut self) {
+    pub(crate) fn change_groups(&mut self) {
         let catalog = self.catalog();
         let unknown: Vec<PluginToPublish> =
             plugins().filter(|plugin| catalog.plugin(&plugin.reference).is_none()).collect();
@@ -378,26 +385,26 @@ impl Simulation {
 
     fn create_group(&mut self) {
         let catalog = self.catalog();
-        let held = catalog.replicas_by_node();
-        let facts: Vec<NodeFacts> = catalog
-            .nodes()
-            .map(|node| NodeFacts {
-                id: node.id,
-                is_live: self.nodes[&node.id].running.is_some(),
-                is_open: true,
-                engine_fingerprint: node.engine_fingerprint.clone(),
-                replicas: held.get(&node.id).copied().unwrap_or(0),
-                first_choices: 0,
-            })
-            .collect();
+        let live = self.nodes.values().filter(|node| node.running.is_some()).map(|node| node.id).collect();
+        let facts = creation_facts(&catalog, &live, &[]);
         let (replicas, witnesses) = match self.random.actions.below(100) {
+            0..35 if self.expects_deaths() => (3, 0),
             0..10 => (1, 0),
             10..35 => (2, 1),
             35..45 => (3, 1),
             _ => (3, 0),
         };
-        let Ok(nodes) = place(&facts, Wanted { replicas, engine_fingerprint: ENGINE }) else { return };
-        let Ok(witnesses) = place_witnesses(&facts, &nodes, witnesses) else { return };
+        let wanted = Wanted {
+            replicas,
+            engine_fingerprint: ENGINE,
+            placement: &GroupPlacement::default(),
+            bytes: 0,
+            disk_fill_percent: catalog.placement_settings().disk_fill_percent,
+        };
+        let Ok(nodes) = place(&facts, &[], wanted) else { return };
+        let Ok(witnesses) = place_witnesses(&facts, &nodes, Wanted { replicas: witnesses, ..wanted }) else {
+            return;
+        };
         self.groups_named += 1;
         let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
         let freeze_after_traps = self.freeze_after_traps();
@@ -425,6 +432,7 @@ impl Simulation {
             } else {
                 CheckpointMode::Inline
             },
+            placement: GroupPlacement::default(),
         }));
     }
 }

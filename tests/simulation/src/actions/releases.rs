@@ -2,7 +2,7 @@
 
 use crate::cluster::Simulation;
 use quorate_node::finalization::{blockers, raise_level};
-use quorate_types::{GroupId, Level, NodeId};
+use quorate_types::{GroupId, Level, NodeId, PlacementMode};
 
 /// How often a node of an older release restarts with the newest.
 const UPGRADED_PER_MILLE: u64 = 400;
@@ -36,7 +36,13 @@ impl Simulation {
         {
             self.may_roll_back = false;
             self.coverage.finalizations += 1;
-            self.change_catalog(raise_level(&catalog, Level::READ, self.nodes[&leader].cluster, "simulated"));
+            self.change_catalog(raise_level(
+                &catalog,
+                Level::READ,
+                self.nodes[&leader].cluster,
+                "simulated",
+                PlacementMode::Act,
+            ));
         }
     }
 }

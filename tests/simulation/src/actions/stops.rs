@@ -29,7 +29,7 @@ impl Simulation {
     }
 
     /// A node is told to stop, and starts again later.
-    pub(super) fn stop(&mut self, id: NodeId) {
+    pub(crate) fn stop(&mut self, id: NodeId) {
         let reachable = self.reachable(id);
         let Some(running) = self.running(id) else { return };
         let clocks = running.clocks.clone();

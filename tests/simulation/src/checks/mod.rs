@@ -147,6 +147,12 @@ invariants! {
     CompactedIsDurable = "compacted entries are durable";
     /// What is written to a log follows what is there.
     DiskOrder = "logs are written in order";
+    /// The placement driver's moves respect the bounds, pauses and disk limits.
+    MovesBounded = "moves respect their limits";
+    /// Rolling restarts, a stalled driver, and short or one-way partitions move no replica.
+    Restraint = "brief faults move no replica";
+    /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
+    DecisionsCease = "placement converges";
     /// Without faults a cluster heals and serves.
     Available = "a cluster without faults serves";
     /// Nothing panics.

@@ -49,18 +49,23 @@ impl Simulation {
         self.disturbed = self.now;
     }
 
-    pub(super) fn heal(&mut self) {
-        let began = self.now;
+    /// Stops injecting faults, and starts the nodes that are down.
+    pub(crate) fn end_faults(&mut self) {
         self.healing = true;
         self.faults = Faults::calm();
         self.network.heal();
-        self.history.begin_healing();
-        let last = self.number();
         for id in self.plan.node_ids() {
             self.start(id);
             self.fill(id, false);
-            self.node(id).stalled_until = began;
+            self.node(id).stalled_until = self.now;
         }
+    }
+
+    pub(super) fn heal(&mut self) {
+        let began = self.now;
+        self.history.begin_healing();
+        let last = self.number();
+        self.end_faults();
         let mut groups: BTreeMap<GroupId, Recovery> = BTreeMap::new();
         let mut sick = String::new();
         while self.now < began + HEAL_MAX {
@@ -240,7 +245,7 @@ impl Simulation {
         members.unwrap_or_else(|| self.plan.node_ids().filter(|id| !catalog.was_removed(*id)).collect())
     }
 
-    fn describe(&self, group: GroupId) -> String {
+    pub(crate) fn describe(&self, group: GroupId) -> String {
         let line = |id: NodeId, local: &Local| {
             let status = self.nodes[&id].running.as_ref().and_then(|running| running.shards.status(group));
             let applied = local.applied().index;

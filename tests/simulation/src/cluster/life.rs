@@ -2,6 +2,7 @@
 
 use super::Simulation;
 use crate::{
+    Scenario,
     actions::plugins,
     checks::Invariant,
     clock::Clock,
@@ -13,8 +14,11 @@ use crate::{
     planted::Bug,
 };
 use quorate_consensus::Input;
-use quorate_node::control::{Controller, HeldReplica, NodeIdentity};
-use quorate_types::{FolderId, GroupId, Level, MachineKind, NodeId, ReplicaId};
+use quorate_node::{
+    control::{Controller, HeldReplica, NodeIdentity},
+    placement::Reporter,
+};
+use quorate_types::{FolderId, GroupId, Labels, Level, MachineKind, NodeId, ReplicaId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -25,7 +29,7 @@ const TORN_PER_MILLE: u64 = 600;
 
 impl Simulation {
     /// A node with an empty disk, which starts.
-    pub(super) fn add_node(&mut self, id: NodeId) {
+    pub(crate) fn add_node(&mut self, id: NodeId) {
         let clock = Clock::draw(&mut self.random.clocks, &self.faults);
         let disk = Disk::new(self.plan.snapshots_kept, self.settings.bug);
         // Uploads come to the first node.
@@ -90,6 +94,10 @@ impl Simulation {
             folder: FolderId(id.0),
             cluster: "simulated".to_owned(),
             listed: self.plan.listed(),
+            labels: match self.settings.scenario {
+                Scenario::General => Labels::default(),
+                Scenario::Placement => self.placement.profile.labels(id),
+            },
         };
         let log = LogQueue::new(self.plan.log_write_bytes());
         let controller = Controller::new(identity, self.plan.control.clone(), self.held_replicas(id));
@@ -109,6 +117,9 @@ impl Simulation {
             busy: BTreeSet::new(),
             failed: BTreeSet::new(),
             controller,
+            reporter: Reporter::new(life + 1),
+            driver: None,
+            is_disk_stalled: false,
             refresh: None,
             holds: Default::default(),
             clocks: Default::default(),

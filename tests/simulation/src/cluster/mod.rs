@@ -6,6 +6,7 @@ mod heal;
 mod life;
 
 use crate::{
+    Scenario,
     actions::{Backups, Disaster, Reads, Recreation, RetainedWatchers, Sessions, Watcher},
     checks::{Checks, Invariant},
     control::Asked,
@@ -14,6 +15,7 @@ use crate::{
     history::History,
     network::Network,
     node::{Node, Running, Transfers},
+    placement::Placement,
     plan::Plan,
     random::Randoms,
     report::{Coverage, Outcome, Settings},
@@ -59,6 +61,7 @@ pub(crate) struct Simulation {
     pub(crate) reads: Reads,
     pub(crate) recreation: Recreation,
     pub(crate) backups: Backups,
+    pub(crate) placement: Placement,
     /// Watchers that will resume.
     pub(crate) disconnected: Vec<Watcher>,
     pub(crate) retained_watchers: RetainedWatchers,
@@ -97,7 +100,13 @@ pub(crate) struct Simulation {
 impl Simulation {
     pub(crate) fn new(settings: Settings) -> Self {
         let mut plan = Plan::draw(settings.seed);
-        let faults = Faults::draw(settings.seed, &settings.without);
+        let placement = Placement::new(settings.seed);
+        let mut without = settings.without.clone();
+        if settings.scenario == Scenario::Placement {
+            placement.profile.adapt(&mut plan);
+            without.extend(placement.profile.excluded_faults());
+        }
+        let faults = Faults::draw(settings.seed, &without);
         plan.backups = plan.backups.filter(|_| faults.has(FaultKind::Backups));
         let mut simulation = Self {
             drift_ppm_max: faults.drift_ppm_max,
@@ -113,6 +122,7 @@ impl Simulation {
             reads: Reads::default(),
             recreation: Recreation::default(),
             backups: Backups::default(),
+            placement,
             disconnected: Vec::new(),
             retained_watchers: RetainedWatchers::new(),
             transfers: Transfers::default(),
@@ -144,6 +154,9 @@ impl Simulation {
         if simulation.plan.backups.is_some() {
             simulation.push(Duration::ZERO, Event::BackupRound);
         }
+        if simulation.settings.scenario == Scenario::Placement {
+            simulation.push(Duration::ZERO, Event::OperatePlacement);
+        }
         simulation
     }
 
@@ -151,12 +164,16 @@ impl Simulation {
     pub(crate) fn run(mut self) -> Outcome {
         for step in 1..=self.settings.steps {
             self.checks.step = step;
-            if self.checks.violation().is_some() || !self.next_event() {
+            let mut events = 0..self.settings.scenario.events_per_step();
+            if events.any(|_| self.checks.violation().is_some() || !self.next_event()) {
                 break;
             }
         }
         if self.checks.violation().is_none() {
             self.end_alone();
+        }
+        if self.checks.violation().is_none() && self.settings.scenario == Scenario::Placement {
+            self.finish_placement();
         }
         if self.checks.violation().is_none() {
             self.heal();
@@ -253,6 +270,8 @@ impl Simulation {
             Event::ReadDue { read, turn, .. } => self.read_due(read, turn),
             Event::Operate => self.operate(),
             Event::BackupRound => self.backup_round(),
+            Event::Driver { node, event } => self.handle_driver_event(node, *event),
+            Event::OperatePlacement => self.operate_placement(),
             Event::Act => self.act(),
             Event::Upset => self.upset(),
             // Of a life that is over.

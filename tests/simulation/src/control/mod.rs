@@ -31,7 +31,7 @@ impl Simulation {
     /// The controller of a node looks at everything, and says after how long to look again. None: the
     /// node has stopped. `is_fresh`: it has just learned how the catalog is now.
     pub(crate) fn run_controller(&mut self, id: NodeId, is_fresh: bool) -> Option<Duration> {
-        let (catalog, leading) = (self.known_catalog(id), self.leading(id));
+        let (catalog, mut leading) = (self.known_catalog(id), self.leading(id));
         let reachable = self.reachable(id);
         let reads = reachable.iter().map(|other| (*other, self.nodes[other].reads)).collect();
         let statuses = leading.iter().filter(|_| is_fresh);
@@ -41,11 +41,14 @@ impl Simulation {
         let node = self.node(id);
         let (now, wall_ms) = (node.clock.monotonic(now), node.clock.wall_ms(now));
         let running = node.running.as_mut()?;
+        let groups = running.controller.agenda(now, &catalog);
+        leading.retain(|replica| groups.contains(&replica.group));
         let view = View {
             node: id,
             wall_ms,
             catalog: &catalog,
             is_fresh,
+            groups: &groups,
             leading: &leading,
             statuses: &statuses,
             reachable: &reachable,

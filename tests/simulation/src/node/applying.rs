@@ -77,6 +77,9 @@ impl Simulation {
             }
         }
         self.save_outside_checkpoint(id, group);
+        if group.is_catalog() {
+            self.drive(id);
+        }
     }
 
     /// Bugs of a host that hands over something else than what was committed.
@@ -186,6 +189,7 @@ impl Simulation {
         self.check_changes(id, group, &applied.entry.body);
         if group.is_catalog() {
             self.check_lifecycles(id, &applied.entry.body, &point);
+            self.check_decisions(&applied.entry.body, point.index);
         }
         if !self.is_excused(id, group) {
             let calls: Vec<Call> = applied.result.commands.clone();
@@ -216,6 +220,7 @@ impl Simulation {
         };
         let is_corrupted = self.is_corrupted(id, group);
         for (request, answer) in applied.into_answers(|output| self.publish_events(id, group, &output)) {
+            self.answer_driver(id, request, &answer);
             match answer {
                 // What the machine answers is worth nothing. That the command is in the log is true all the
                 // same.

@@ -177,7 +177,12 @@ impl Simulation {
             Effect::SnapshotWanted { group, index_min } => {
                 self.work(id, group, ApplyInput::SnapshotWanted { index_min });
             }
-            Effect::DiskStalled(is_stalled) => self.coverage.stalls_seen += u64::from(is_stalled),
+            Effect::DiskStalled(is_stalled) => {
+                self.coverage.stalls_seen += u64::from(is_stalled);
+                if let Some(running) = self.running(id) {
+                    running.is_disk_stalled = is_stalled;
+                }
+            }
             Effect::ClocksJudged(report) => {
                 self.coverage.clocks_wrong += u64::from(report.is_wrong(id));
                 if let Some(running) = self.running(id) {

@@ -32,6 +32,7 @@ use crate::{
     control::Refresh,
     disk::{Disk, LogHistory, LogQueue, SnapshotIndex, State},
     machine::{Compiled, HeldPlugin},
+    placement::LocalDriver,
 };
 use quorate_catalog::CatalogHandle;
 use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role};
@@ -39,6 +40,7 @@ use quorate_node::{
     ObserverDriver,
     applying::{Applier, LocalSnapshotPolicy, Wake},
     control::Controller,
+    placement::Reporter,
     requests::Freshness,
 };
 use quorate_replica::{
@@ -100,6 +102,11 @@ pub(crate) struct Running {
     pub(crate) failed: BTreeSet<GroupId>,
     /// What it decides.
     pub(crate) controller: Controller,
+    pub(crate) reporter: Reporter,
+    /// The placement driver, while the node leads the catalog in the placement scenario.
+    pub(crate) driver: Option<LocalDriver>,
+    /// Whether the node has noticed that its disk is stalled.
+    pub(crate) is_disk_stalled: bool,
     /// What it asks the catalog, until that answers.
     pub(crate) refresh: Option<Refresh>,
     /// What it thinks of all wall clocks.

@@ -4,6 +4,7 @@
 //! Most are in the simulator's host, in the way it carries out effects. Those in what a node decides stand in
 //! the source of `host/node`, and exist only in the package that is built of it for the simulator.
 
+use crate::Scenario;
 use quorate_node::planted::PlantedBug;
 use std::{fmt, str::FromStr};
 
@@ -202,9 +203,35 @@ bugs! {
     SyncBeforeFinalized = "sync-before-finalized";
     /// The only data replica of a group keeps no local snapshots.
     SoleReplicaUnsaved = "sole-replica-unsaved";
+    /// The placement driver plans on an outdated catalog.
+    StaleDriver = "stale-driver";
+    /// The placement driver plans as if no move were in flight.
+    ForgetMovesUnderWay = "forget-moves-under-way";
+    /// The time during which the placement driver did not run counts as a node's silence.
+    CountOwnStall = "count-own-stall";
+    /// A node that the placement driver cannot reach is declared dead, although others hear it.
+    TrustOwnView = "trust-own-view";
+    /// Balancing has neither a tolerance nor a cooldown.
+    NoMargin = "no-margin";
+    /// Leaders are transferred to voters with a lower priority.
+    IgnorePriorities = "ignore-priorities";
 }
 
 impl Bug {
+    /// The scenario that exposes the bug.
+    #[must_use]
+    pub fn scenario(self) -> Scenario {
+        match self {
+            Self::StaleDriver
+            | Self::ForgetMovesUnderWay
+            | Self::CountOwnStall
+            | Self::TrustOwnView
+            | Self::NoMargin
+            | Self::IgnorePriorities => Scenario::Placement,
+            _ => Scenario::General,
+        }
+    }
+
     /// The bug in what a node decides that this one is, if it is one.
     pub(crate) fn in_node(self) -> Option<PlantedBug> {
         match self {
@@ -241,6 +268,11 @@ impl Bug {
             Self::CutBeforeSync => Some(PlantedBug::CutBeforeSync),
             Self::SyncBeforeFinalized => Some(PlantedBug::SyncBeforeFinalized),
             Self::SoleReplicaUnsaved => Some(PlantedBug::SoleReplicaUnsaved),
+            Self::ForgetMovesUnderWay => Some(PlantedBug::ForgetMovesUnderWay),
+            Self::CountOwnStall => Some(PlantedBug::CountOwnStall),
+            Self::TrustOwnView => Some(PlantedBug::TrustOwnView),
+            Self::NoMargin => Some(PlantedBug::NoMargin),
+            Self::IgnorePriorities => Some(PlantedBug::IgnorePriorities),
             _ => None,
         }
     }

@@ -64,7 +64,7 @@ REPLICA_ROLE_LEARNER: ReplicaRole
 REPLICA_ROLE_WITNESS: ReplicaRole
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ("name", "plugin", "replicas", "limits", "nodes", "witnesses", "witness_nodes", "checkpoints", "freeze_after_traps")
+    __slots__ = ("name", "plugin", "replicas", "limits", "nodes", "witnesses", "witness_nodes", "checkpoints", "freeze_after_traps", "spread", "lead")
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLUGIN_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -74,6 +74,8 @@ class CreateGroupRequest(_message.Message):
     WITNESS_NODES_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
     FREEZE_AFTER_TRAPS_FIELD_NUMBER: _ClassVar[int]
+    SPREAD_FIELD_NUMBER: _ClassVar[int]
+    LEAD_FIELD_NUMBER: _ClassVar[int]
     name: str
     plugin: str
     replicas: int
@@ -83,13 +85,17 @@ class CreateGroupRequest(_message.Message):
     witness_nodes: _containers.RepeatedScalarFieldContainer[int]
     checkpoints: _quorate_pb2.CheckpointMode
     freeze_after_traps: int
-    def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ..., replicas: _Optional[int] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., nodes: _Optional[_Iterable[int]] = ..., witnesses: _Optional[int] = ..., witness_nodes: _Optional[_Iterable[int]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., freeze_after_traps: _Optional[int] = ...) -> None: ...
+    spread: Spread
+    lead: str
+    def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ..., replicas: _Optional[int] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., nodes: _Optional[_Iterable[int]] = ..., witnesses: _Optional[int] = ..., witness_nodes: _Optional[_Iterable[int]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., freeze_after_traps: _Optional[int] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
-    __slots__ = ("group",)
+    __slots__ = ("group", "warnings")
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     group: Group
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
+    warnings: _containers.RepeatedCompositeFieldContainer[PlacementNote]
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., warnings: _Optional[_Iterable[_Union[PlacementNote, _Mapping]]] = ...) -> None: ...
 
 class ListGroupsRequest(_message.Message):
     __slots__ = ("tenant", "page_size", "page_token", "include_detached")
@@ -440,8 +446,52 @@ class SetCheckpointsResponse(_message.Message):
     group: Group
     def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
 
+class Spread(_message.Message):
+    __slots__ = ("keys",)
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, keys: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class GroupPlacement(_message.Message):
+    __slots__ = ("spread", "lead", "pinned")
+    SPREAD_FIELD_NUMBER: _ClassVar[int]
+    LEAD_FIELD_NUMBER: _ClassVar[int]
+    PINNED_FIELD_NUMBER: _ClassVar[int]
+    spread: Spread
+    lead: str
+    pinned: bool
+    def __init__(self, spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ...) -> None: ...
+
+class PlacementNote(_message.Message):
+    __slots__ = ("name", "text")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    text: str
+    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
+
+class SetGroupPlacementRequest(_message.Message):
+    __slots__ = ("name", "spread", "lead", "pinned")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SPREAD_FIELD_NUMBER: _ClassVar[int]
+    LEAD_FIELD_NUMBER: _ClassVar[int]
+    PINNED_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    spread: Spread
+    lead: str
+    pinned: bool
+    def __init__(self, name: _Optional[str] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ...) -> None: ...
+
+class SetGroupPlacementResponse(_message.Message):
+    __slots__ = ("placement", "warnings")
+    PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    placement: GroupPlacement
+    warnings: _containers.RepeatedCompositeFieldContainer[PlacementNote]
+    def __init__(self, placement: _Optional[_Union[GroupPlacement, _Mapping]] = ..., warnings: _Optional[_Iterable[_Union[PlacementNote, _Mapping]]] = ...) -> None: ...
+
 class Group(_message.Message):
-    __slots__ = ("name", "id", "plugin", "plugin_digest", "kind", "members", "limits", "leader_node", "changes", "change", "checkpoints", "upgrades_asked", "alarms", "node_alarms", "paused", "execution", "engine", "source", "start_index", "phase", "expires_ms", "epoch", "created_ms")
+    __slots__ = ("name", "id", "plugin", "plugin_digest", "kind", "members", "limits", "leader_node", "changes", "change", "checkpoints", "upgrades_asked", "alarms", "node_alarms", "paused", "execution", "engine", "source", "start_index", "phase", "expires_ms", "epoch", "created_ms", "placement")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     PLUGIN_FIELD_NUMBER: _ClassVar[int]
@@ -465,6 +515,7 @@ class Group(_message.Message):
     EXPIRES_MS_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     CREATED_MS_FIELD_NUMBER: _ClassVar[int]
+    PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     plugin: str
@@ -488,7 +539,8 @@ class Group(_message.Message):
     expires_ms: int
     epoch: int
     created_ms: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: bool = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ...) -> None: ...
+    placement: GroupPlacement
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: bool = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ..., placement: _Optional[_Union[GroupPlacement, _Mapping]] = ...) -> None: ...
 
 class GroupSource(_message.Message):
     __slots__ = ("cluster", "group", "name", "index", "term", "time_ms", "digest")

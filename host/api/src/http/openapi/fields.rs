@@ -4,7 +4,10 @@
 use crate::{PAGE_SIZE_MAX, tenancy::WEIGHTS, validate};
 use quorate_catalog::limits::DELETE_RETENTION_MS_MAX;
 use quorate_replica::ports::GroupLimits;
-use quorate_types::{ConsumerName, IdempotencyKey, NAME_PART_BYTES_MAX, VERSION_BYTES_MAX};
+use quorate_types::{
+    ConsumerName, IdempotencyKey, LabelKey, LabelValue, Labels, NAME_PART_BYTES_MAX, VERSION_BYTES_MAX,
+    placement_limits,
+};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
@@ -70,6 +73,44 @@ pub(super) fn key_header() -> Value {
     json!({ "type": "string", "pattern": pattern })
 }
 
+fn label_key() -> String {
+    format!("[a-z0-9][a-z0-9_./-]{{0,{}}}", LabelKey::BYTES_MAX - 1)
+}
+
+fn label_value() -> String {
+    format!("[A-Za-z0-9][A-Za-z0-9_.-]{{0,{}}}", LabelValue::BYTES_MAX - 1)
+}
+
+fn placement_rule(message: &str, field: &str) -> Rule {
+    use placement_limits::{
+        DEAD_AFTER_MS, DELAY_MS, DRAIN_AT_ONCE, MOVES, PAUSE_MS, PERCENT, SPREAD_KEYS_MAX,
+        TRANSFERS_PER_SECOND,
+    };
+    let text = |pattern: String| json!({ "type": "string", "pattern": format!("^{pattern}$") });
+    match (message, field) {
+        ("PlacementSettings", "dead_after_ms") => Rule::range(DEAD_AFTER_MS),
+        ("PlacementSettings", "settle_ms" | "warm_up_ms" | "cooldown_ms") => Rule::range(DELAY_MS),
+        ("PlacementSettings", "moves_max" | "moves_per_node_max") => Rule::range(MOVES),
+        ("PlacementSettings", "transfers_per_second_max") => Rule::range(TRANSFERS_PER_SECOND),
+        ("PlacementSettings", _) if field.ends_with("_percent") => Rule::range(PERCENT),
+        ("SetPlacementRequest", "pause_ms") => Rule::range(0..=*PAUSE_MS.end()),
+        ("DrainNodeRequest", "at_once") => Rule::range(0..=*DRAIN_AT_ONCE.end()),
+        ("SetNodeLabelsRequest", "set") => Rule::said(json!({
+            "propertyNames": text(label_key()),
+            "additionalProperties": text(label_value()),
+            "maxProperties": Labels::COUNT_MAX,
+        })),
+        ("SetNodeLabelsRequest", "remove") => {
+            Rule::said(json!({ "items": text(label_key()), "maxItems": Labels::COUNT_MAX }))
+        }
+        ("Spread", "keys") => Rule::said(
+            json!({ "items": text(label_key()), "maxItems": SPREAD_KEYS_MAX, "uniqueItems": true }),
+        ),
+        (_, "lead") => Rule::said(text(format!("({}={})?", label_key(), label_value()))),
+        _ => Rule::default(),
+    }
+}
+
 fn limit(name: &str) -> Option<RangeInclusive<u64>> {
     GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name).map(|(_, bounds)| bounds.clone())
 }
@@ -96,6 +137,9 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
             let names: Vec<&str> = GroupLimits::BOUNDS.iter().map(|(name, _)| *name).collect();
             Rule::required().with(json!({ "enum": names }))
         }
+        ("PlacementHistoryRequest", "group") => {
+            Rule::said(pattern(format!("^({0}/{0}(~(0|[1-9][0-9]{{0,18}}))?)?$", part())))
+        }
         ("CreateGroupRequest", "name") | (_, "group") => {
             Rule::required().with(pattern(format!("^{0}/{0}$", part())))
         }
@@ -113,7 +157,7 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("CreateGroupRequest", "nodes" | "witness_nodes") => {
             Rule::range(1..=u64::MAX).with(json!({ "maxItems": validate::REPLICAS_MAX, "uniqueItems": true }))
         }
-        (_, "page_size") => Rule::range(0..=number(PAGE_SIZE_MAX)),
+        (_, "page_size") | ("PlacementHistoryRequest", "count") => Rule::range(0..=number(PAGE_SIZE_MAX)),
         ("NodeStatusRequest", "page_token") => Rule::said(pattern("^[0-9]{0,19}$".to_owned())),
         ("SetPriorityRequest", "priority") => Rule::range(0..=validate::PRIORITY_MAX.into()),
         ("RecoverGroupRequest", "accept_loss") => Rule::required().with(json!({ "const": true })),
@@ -123,6 +167,6 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("Quotas", "commands_per_second_max" | "fuel_per_second_max") => Rule::range(1..=u64::MAX),
         ("Quotas", "weight") => Rule::range((*WEIGHTS.start()).into()..=(*WEIGHTS.end()).into()),
         ("GroupLimits", name) => Rule { range: limit(name), ..Rule::default() },
-        _ => Rule::default(),
+        _ => placement_rule(message, field),
     }
 }

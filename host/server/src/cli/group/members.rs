@@ -156,6 +156,12 @@ async fn change(
     let client = server::client(server, ClientConfig::default())?;
     let name = request.name.clone();
     let taken = client.change_members(request).await?;
+    if !output.is_json() && taken.placement.as_ref().is_some_and(|placement| placement.pinned) {
+        note(&format!(
+            "{name} is pinned: its replicas move only for repair or a drain; undo that with `quorate group \
+             placement {name} --unpin`"
+        ));
+    }
     if wait.no_wait {
         return output.print(&MembersTaken::new(&taken));
     }

@@ -4,19 +4,14 @@ use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
     output::{Output, Report, note, table, table_text},
+    placement::fallback,
     server,
 };
 use clap::Args;
-use futures::future::join_all;
-use quorate_client::{
-    Client, ClientConfig, MemberRole, Node, NodeStatusResponse, ReplicaRole, ReplicaStatus,
-};
-use quorate_placement::{LeaderFacts, balance_leaders};
+use quorate_client::{Client, ClientConfig, LeaderCount, LeaderTransfer, RebalancePlan, RebalanceScope};
 use quorate_proto::reason;
-use quorate_types::{GroupId, NodeId};
 use serde::Serialize;
 use std::{
-    collections::BTreeMap,
     fmt::Write,
     io::{self, IsTerminal},
 };
@@ -40,28 +35,21 @@ pub(crate) struct RebalanceArguments {
 /// One hand-over after the other: each costs its group a moment, and what goes wrong goes wrong with one.
 pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let nodes = client.list_nodes().await?.nodes;
-    let (led, silent_nodes) = led_groups(&client, &nodes, arguments.tenant.as_deref()).await;
-    let facts: Vec<LeaderFacts> = led.iter().map(|leader| facts(leader, &nodes)).collect();
-    let names: BTreeMap<GroupId, &String> =
-        led.iter().map(|replica| (GroupId(replica.group), &replica.group_name)).collect();
-    let hand_overs = balance_leaders(&facts, usize::try_from(arguments.max).unwrap_or(usize::MAX));
-    let tells = !output.is_json() && io::stderr().is_terminal();
-    let mut report = RebalanceReport::new(&facts, silent_nodes, arguments.dry_run);
-    for hand_over in hand_overs {
-        let name = names.get(&hand_over.group).map(ToString::to_string).unwrap_or_default();
+    let scope =
+        RebalanceScope { tenant: arguments.tenant.clone().unwrap_or_default(), transfers_max: arguments.max };
+    let RebalancePlan { transfers, nodes, silent_nodes } = plan(&client, scope).await?;
+    let shows_progress = !output.is_json() && io::stderr().is_terminal();
+    let mut report = RebalanceReport::new(&nodes, silent_nodes, arguments.dry_run);
+    for LeaderTransfer { group: name, from_node, to_node } in transfers {
         let error = if arguments.dry_run {
             None
         } else {
-            if tells {
-                note(&format!(
-                    "transferring leadership of {name} from node {} to node {}",
-                    hand_over.from, hand_over.to
-                ));
+            if shows_progress {
+                note(&format!("transferring leadership of {name} from node {from_node} to node {to_node}"));
             }
-            client.transfer_group(&name, Some(hand_over.to.0)).await.err().map(Failure::from)
+            client.transfer_group(&name, Some(to_node)).await.err().map(Failure::from)
         };
-        report.add(HandOverReport { name, from_node: hand_over.from.0, to_node: hand_over.to.0, error });
+        report.add(HandOverReport { name, from_node, to_node, error });
     }
     output.print(&report)?;
     match report.failed() {
@@ -75,41 +63,16 @@ pub(super) async fn run(arguments: &RebalanceArguments, output: Output) -> Resul
     }
 }
 
-/// The replicas that lead, as their nodes say, and the nodes that did not answer.
-async fn led_groups(client: &Client, nodes: &[Node], tenant: Option<&str>) -> (Vec<ReplicaStatus>, Vec<u64>) {
-    let asked = nodes.iter().map(|node| server::answer(node, client.node_status_at(&node.address)));
-    let answers: Vec<Result<NodeStatusResponse, Failure>> = join_all(asked).await;
-    let silent =
-        nodes.iter().zip(&answers).filter(|(_, answer)| answer.is_err()).map(|(node, _)| node.id).collect();
-    let is_asked_for = |replica: &ReplicaStatus| {
-        let of_tenant = |tenant: &str| replica.group_name.split('/').next() == Some(tenant);
-        replica.group != 0 && tenant.is_none_or(of_tenant)
-    };
-    // Of two that both take themselves for the leader, the later one.
-    let mut led: BTreeMap<u64, ReplicaStatus> = BTreeMap::new();
-    for replica in answers.into_iter().flatten().flat_map(|status| status.replicas) {
-        let is_later = led.get(&replica.group).is_none_or(|other| other.term < replica.term);
-        if replica.role() == ReplicaRole::Leader && is_asked_for(&replica) && is_later {
-            led.insert(replica.group, replica);
+async fn plan(client: &Client, scope: RebalanceScope) -> Result<RebalancePlan, Failure> {
+    let listed = client.list_nodes().await?;
+    if listed.placement.is_some() {
+        match client.plan_rebalance(scope.clone()).await {
+            // Transfers need no catalog quorum, and a tenant may preview the rebalancing of its own groups.
+            Err(error) if error.is_transient() || error.reason == reason::PERMISSION_DENIED => {}
+            planned => return Ok(planned?),
         }
     }
-    (led.into_values().collect(), silent)
-}
-
-/// Only voters with the highest priority and a correct clock are candidates: others would hand the leadership back.
-fn facts(leader: &ReplicaStatus, nodes: &[Node]) -> LeaderFacts {
-    let is_right = |id: u64| !nodes.iter().any(|node| node.id == id && node.clock_wrong);
-    let alive = leader.members.iter().filter(|status| status.alive && status.priority > 0);
-    let voters = alive
-        .filter_map(|status| Some((status.member?, status.priority)))
-        .filter(|(member, _)| member.role() == MemberRole::Voter && is_right(member.node));
-    let highest = voters.clone().map(|(_, priority)| priority).max();
-    let preferred = voters.filter(|(_, priority)| Some(*priority) == highest);
-    LeaderFacts {
-        group: GroupId(leader.group),
-        leader: NodeId(leader.node),
-        candidates: preferred.map(|(member, _)| NodeId(member.node)).collect(),
-    }
+    Ok(fallback::plan_rebalance(client, &listed.nodes, &scope).await)
 }
 
 /// `group rebalance`
@@ -147,15 +110,9 @@ pub(crate) struct HandOverReport {
 }
 
 impl RebalanceReport {
-    pub(crate) fn new(facts: &[LeaderFacts], silent_nodes: Vec<u64>, dry_run: bool) -> Self {
-        let mut led: BTreeMap<u64, u64> = BTreeMap::new();
-        for group in facts {
-            *led.entry(group.leader.0).or_default() += 1;
-            for node in &group.candidates {
-                led.entry(node.0).or_default();
-            }
-        }
-        let nodes = led.into_iter().map(|(node, before)| LedByNode { node, before, after: before });
+    pub(crate) fn new(nodes: &[LeaderCount], silent_nodes: Vec<u64>, dry_run: bool) -> Self {
+        let nodes =
+            nodes.iter().map(|led| LedByNode { node: led.node, before: led.leaders, after: led.leaders });
         Self { hand_overs: Vec::new(), nodes: nodes.collect(), silent_nodes, dry_run }
     }
 
@@ -208,28 +165,12 @@ impl Report for RebalanceReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_client::{Member, MemberStatus};
     use serde_json::json;
 
     #[test]
-    fn a_node_whose_clock_is_wrong_is_handed_nothing() {
-        let member = |node| {
-            let member = Member { node, replica: node, role: MemberRole::Voter.into() };
-            MemberStatus { member: Some(member), alive: true, priority: 100, ..MemberStatus::default() }
-        };
-        let leader = ReplicaStatus { node: 1, members: [1, 2, 3].map(member).to_vec(), ..Default::default() };
-        let nodes = [1, 2, 3].map(|id| Node { id, clock_wrong: id == 2, ..Node::default() });
-        assert_eq!(facts(&leader, &nodes).candidates, [NodeId(1), NodeId(3)]);
-    }
-
-    #[test]
     fn a_rebalance_tells_what_was_handed_over_and_what_was_not() {
-        let facts = |leader: u64| LeaderFacts {
-            group: GroupId(1),
-            leader: leader.into(),
-            candidates: vec![1.into(), 2.into()],
-        };
-        let mut report = RebalanceReport::new(&[facts(1), facts(1), facts(1)], vec![3], false);
+        let nodes = [(1, 3), (2, 0)].map(|(node, leaders)| LeaderCount { node, leaders });
+        let mut report = RebalanceReport::new(&nodes, vec![3], false);
         assert!(report.human().contains("nothing to transfer"));
         for error in [None, Some(Failure::new(reason::TRANSFER_FAILED, "node 2 lags"))] {
             report.add(HandOverReport { name: "acme/a".to_owned(), from_node: 1, to_node: 2, error });
@@ -244,20 +185,5 @@ mod tests {
         for part in ["transferred", "node 2 lags", "node 3 did not answer"] {
             assert!(text.contains(part), "{part}: {text}");
         }
-    }
-
-    #[test]
-    fn only_live_voters_with_the_highest_priority_are_candidates() {
-        let candidates = |members: [(u32, bool); 3]| {
-            let members = (1..).zip(members).map(|(node, (priority, alive))| {
-                let member = Some(Member { node, replica: node, role: MemberRole::Voter.into() });
-                MemberStatus { member, alive, priority, ..MemberStatus::default() }
-            });
-            facts(&ReplicaStatus { node: 1, members: members.collect(), ..Default::default() }, &[])
-                .candidates
-        };
-        assert_eq!(candidates([(100, true), (0, true), (100, true)]), [NodeId(1), NodeId(3)]);
-        assert_eq!(candidates([(200, true), (100, true), (100, true)]), [NodeId(1)]);
-        assert_eq!(candidates([(100, true), (100, true), (200, false)]), [NodeId(1), NodeId(2)]);
     }
 }

@@ -1,4 +1,7 @@
+use super::{role_name, some_node};
 use crate::{cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text};
+use quorate_client::{DrainMove, DrainState};
+use quorate_proto::reason;
 use serde::Serialize;
 use std::fmt::Write;
 
@@ -27,10 +30,27 @@ pub(crate) struct MoveReport {
     pub(crate) error: Option<Failure>,
 }
 
+impl From<&DrainMove> for MoveReport {
+    /// The outcome that the plan predicts.
+    fn from(planned: &DrainMove) -> Self {
+        let reason = match planned.state() {
+            DrainState::NoTarget => Some(reason::NOT_ENOUGH_NODES),
+            DrainState::NoQuorum => Some(reason::MEMBERS_CHANGING),
+            DrainState::Planned | DrainState::InFlight | DrainState::Unspecified => None,
+        };
+        Self {
+            group: planned.group.clone(),
+            role: role_name(planned.role()),
+            to_node: some_node(planned.to_node),
+            error: reason.map(|reason| Failure::new(reason, &planned.problem)),
+        }
+    }
+}
+
 impl DrainReport {
-    /// Why replicas are still there: the first failure.
-    pub(crate) fn failure(&self) -> Option<&Failure> {
-        self.moves.iter().find_map(|one| one.error.as_ref())
+    /// The first group whose replica stays, and why.
+    pub(crate) fn failure(&self) -> Option<(&str, &Failure)> {
+        self.moves.iter().find_map(|one| Some((one.group.as_str(), one.error.as_ref()?)))
     }
 
     /// How many replicas are still there, or would be.
@@ -47,6 +67,8 @@ impl Report for DrainReport {
             for one in &self.moves {
                 let result = match &one.error {
                     Some(error) => error.message.as_str(),
+                    None if one.to_node.is_none() && self.dry_run => "would be removed",
+                    None if one.to_node.is_none() => "removed",
                     None if self.dry_run => "would be moved",
                     None => "moved",
                 };

@@ -3,6 +3,7 @@ use super::{
     lifecycle::{Detached, Source},
     members::role_name,
     or_dash,
+    placement::{Note, Preferences},
     replica::time,
     some_node,
 };
@@ -40,6 +41,7 @@ pub(crate) struct GroupRow {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     node_alarms: Vec<NodeAlarmRow>,
     members: Vec<MemberRow>,
+    placement: Preferences,
     limits: BTreeMap<&'static str, u64>,
 }
 
@@ -113,6 +115,7 @@ impl From<v1::Group> for GroupRow {
                 .map(|v1::NodeAlarm { node, what }| NodeAlarmRow { node, what })
                 .collect(),
             members,
+            placement: group.placement.unwrap_or_default().into(),
             limits: limits::all(&group.limits.unwrap_or_default()).into_iter().collect(),
             name: group.name,
             plugin: group.plugin,
@@ -162,6 +165,20 @@ impl Report for GroupRow {
             if self.members.len() == 1 { "node" } else { "nodes" },
             self.nodes()
         )
+    }
+}
+
+/// `group create`
+#[derive(Debug, Serialize)]
+pub(crate) struct GroupCreated {
+    #[serde(flatten)]
+    pub(crate) group: GroupRow,
+    pub(crate) warnings: Vec<Note>,
+}
+
+impl Report for GroupCreated {
+    fn human(&self) -> String {
+        self.group.human()
     }
 }
 
@@ -258,6 +275,7 @@ impl Report for GroupReport {
             group.plugin_digest,
             group.leader_node.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
         );
+        let _ = writeln!(text, "placed  {}", group.placement);
         if let Some(source) = &group.source {
             let _ = writeln!(text, "source  {}", source.text());
         }

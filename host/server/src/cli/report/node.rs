@@ -1,4 +1,8 @@
-use super::{ReplicaReport, some_node, time};
+use super::{
+    ReplicaReport,
+    placement::{DriverStatus, NodeLabels},
+    some_node, time,
+};
 use crate::{
     cli::exit::Exit, cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text,
 };
@@ -13,6 +17,9 @@ pub(crate) struct NodeRow {
     address: String,
     reachable: bool,
     draining: bool,
+    /// Whether the driver moves its replicas away, in addition to placing no new ones.
+    drain_requested: bool,
+    labels: NodeLabels,
     replicas: u64,
     engine: String,
     /// Why it takes no part.
@@ -47,6 +54,8 @@ pub(crate) struct NodeList {
     #[serde(skip_serializing_if = "String::is_empty")]
     cluster_id: String,
     nodes: Vec<NodeRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    placement: Option<DriverStatus>,
 }
 
 impl From<v1::ListNodesResponse> for NodeList {
@@ -54,6 +63,8 @@ impl From<v1::ListNodesResponse> for NodeList {
         let nodes = response.nodes.into_iter().map(|node| NodeRow {
             id: node.id,
             draining: node.r#use() == v1::NodeUse::Draining,
+            drain_requested: node.drain_requested,
+            labels: node.labels.into(),
             address: node.address,
             reachable: node.reachable,
             replicas: node.replicas,
@@ -61,7 +72,12 @@ impl From<v1::ListNodesResponse> for NodeList {
             failure: node.failure.map(failure_of),
             alarms: node.alarms,
         });
-        Self { cluster: response.cluster, cluster_id: response.cluster_id, nodes: nodes.collect() }
+        Self {
+            cluster: response.cluster,
+            cluster_id: response.cluster_id,
+            nodes: nodes.collect(),
+            placement: response.placement.map(Into::into),
+        }
     }
 }
 
@@ -87,9 +103,13 @@ fn alarm_lines(id: u64, alarms: &[String]) -> String {
     alarms.iter().fold(String::new(), |text, alarm| text + &format!("\nalarm: node {id}: {alarm}"))
 }
 
+fn pause_paragraph(placement: Option<&DriverStatus>) -> String {
+    placement.and_then(DriverStatus::pause_notice).map(|notice| format!("\n\n{notice}")).unwrap_or_default()
+}
+
 impl Report for NodeList {
     fn human(&self) -> String {
-        let mut table = table(&["NODE", "ADDRESS", "REACHABLE", "STATE", "REPLICAS", "ENGINE"]);
+        let mut table = table(&["NODE", "ADDRESS", "REACHABLE", "STATE", "REPLICAS", "LABELS", "ENGINE"]);
         for node in &self.nodes {
             table.add_row([
                 node.id.to_string().as_str(),
@@ -97,6 +117,7 @@ impl Report for NodeList {
                 if node.reachable { "yes" } else { "no" },
                 if node.draining { "draining" } else { "active" },
                 &node.replicas.to_string(),
+                &node.labels.to_string(),
                 &node.engine,
             ]);
         }
@@ -105,7 +126,12 @@ impl Report for NodeList {
             let _ = write!(text, "\n{}", no_part(id, failure));
         }
         text.extend(self.nodes.iter().map(|node| alarm_lines(node.id, &node.alarms)));
-        text
+        if self.nodes.iter().any(|node| !node.reachable)
+            && let Some(notice) = self.placement.as_ref().and_then(DriverStatus::advise_notice)
+        {
+            let _ = write!(text, "\n\n{notice}");
+        }
+        text + &pause_paragraph(self.placement.as_ref())
     }
 }
 
@@ -175,6 +201,8 @@ impl From<v1::NodeStatusResponse> for NodeReport {
 pub(crate) struct NodeStatusList {
     /// In the order of their numbers.
     pub(crate) nodes: Vec<NodeReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) placement: Option<DriverStatus>,
 }
 
 impl NodeStatusList {
@@ -189,7 +217,7 @@ impl NodeStatusList {
 impl Report for NodeStatusList {
     fn human(&self) -> String {
         let texts: Vec<String> = self.nodes.iter().map(node_text).collect();
-        texts.join("\n\n")
+        texts.join("\n\n") + &pause_paragraph(self.placement.as_ref())
     }
 }
 

@@ -231,10 +231,10 @@ fn nodes_are_shown_also_when_one_does_not_answer() {
         alarms: vec!["its clock is wrong".to_owned()],
         ..v1::NodeStatusResponse::default()
     };
-    assert_eq!(NodeStatusList { nodes: vec![status.clone().into()] }.exit(), Exit::Done);
+    assert_eq!(NodeStatusList { nodes: vec![status.clone().into()], placement: None }.exit(), Exit::Done);
     let error = Failure::new(reason::UNREACHABLE, "nobody listens");
     let silent = NodeReport::Silent { id: 2, address: "two:1".to_owned(), error };
-    let list = NodeStatusList { nodes: vec![status.into(), silent] };
+    let list = NodeStatusList { nodes: vec![status.into(), silent], placement: None };
     let text = list.human();
     assert!(text.starts_with("node 1 of c at one:1, version 0.1.0, up 1m 1s\n"), "{text}");
     assert!(text.contains("(catalog)"), "{text}");
@@ -262,7 +262,7 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
         certificate_ends_ms: 86_400_000,
         ..Default::default()
     };
-    let list = NodeStatusList { nodes: vec![status.into()] };
+    let list = NodeStatusList { nodes: vec![status.into()], placement: None };
     assert!(list.human().contains(", certificate valid until 1970-01-02"), "{}", list.human());
     assert!(list.human().contains(said) && !list.human().contains("not in the catalog"), "{}", list.human());
     assert_eq!(json_of(&list)["nodes"][0]["failure"]["reason"], reason::FOLDER_LOST);

@@ -197,3 +197,19 @@ fn keys_of_a_large_load_must_ascend() {
     assert!(told.is_err());
     assert_eq!(state.applied().unwrap(), None);
 }
+
+#[test]
+fn a_destroyed_state_of_any_size_leaves_no_key_to_its_successor() {
+    let disk = Disk::new();
+    let folder = disk.open();
+    for count in [1, 62, 63, 64, 65, 200] {
+        let keys: Vec<_> = (0..count).map(|number| number.to_string()).collect();
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        folder.state(G, R).unwrap().commit(puts(&keys), &point(2)).unwrap();
+        // Without the tombstones of earlier rounds, the number of keys decides how they are deleted.
+        folder.state(G, R).unwrap().database().db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        folder.destroy(G).unwrap();
+        let successor = folder.state(G, R).unwrap();
+        assert_eq!((all_keys(&successor), successor.applied().unwrap()), (Vec::new(), None), "{count} keys");
+    }
+}

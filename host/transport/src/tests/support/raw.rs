@@ -3,8 +3,9 @@ use crate::connection::{Client, Target};
 use futures::stream::BoxStream;
 use quorate_proto::peer::v1::{
     AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, FetchPluginRequest, LaneFrame,
-    LaneWelcome, MeetReply, MeetRequest, PluginFrame, PushPluginReply, ShareQuotasReply, ShareQuotasRequest,
-    SnapshotFrame, SnapshotReply, TroublesReply, TroublesRequest, peer_server::Peer,
+    LaneWelcome, MeetReply, MeetRequest, PluginFrame, PushPluginReply, ReportReply, ReportRequest,
+    ShareQuotasReply, ShareQuotasRequest, SnapshotFrame, SnapshotReply, TroublesReply, TroublesRequest,
+    peer_server::Peer,
 };
 use std::sync::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -101,6 +102,10 @@ impl Peer for Script {
         _request: Request<ShareQuotasRequest>,
     ) -> Result<Response<ShareQuotasReply>, Status> {
         Err(Status::unimplemented("as before there were quotas of rates"))
+    }
+
+    async fn report(&self, _request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
+        Err(Status::unimplemented("not scripted"))
     }
 
     async fn change_catalog(

@@ -12,7 +12,7 @@ use crate::{
 use quorate_backup_plan::{History, HistoryId, Selector, Target};
 use quorate_catalog::{CatalogState, Group, LifecycleChange, NewGroup, NewImport, Phase, Source};
 use quorate_replica::{ports::SnapshotTail, replayer::StateSummary};
-use quorate_types::{CheckpointMode, NodeId};
+use quorate_types::{CheckpointMode, GroupPlacement, NodeId};
 use std::{mem, time::Duration};
 
 /// Imports stop when the catalog has this many more groups than planned.
@@ -122,6 +122,7 @@ impl Simulation {
             limits: settings.limits.clone(),
             checkpoints: random.pick(&[CheckpointMode::Inline, CheckpointMode::Background])?,
             freeze_after_traps: freeze_after,
+            placement: GroupPlacement::default(),
         };
         // The catalog only stores the cluster's ID, so a unique one lets the client recognize its import.
         let source = Source {

@@ -1,0 +1,157 @@
+//! Accepts or rejects the placement driver's decisions.
+//!
+//! The driver may have planned on an outdated state, so everything that the catalog knows is checked again in log
+//! order. Node health, disk usage and the transfer rate are known only to the driver.
+
+use super::{
+    CatalogState,
+    apply::{Changed, cut},
+};
+use crate::{
+    AuditRecord, CatalogError, CatalogReply, DrivenMove, Group, MembersEdit, PlacementRecord, catalog_group,
+    limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
+};
+use quorate_types::{
+    GroupName, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, Position,
+};
+
+impl CatalogState {
+    pub(super) fn decide(
+        &mut self,
+        decisions: &[PlacementDecision],
+        actor: &str,
+        position: Position,
+    ) -> Changed {
+        if decisions.len() > DECISIONS_PER_CHANGE_MAX {
+            let cause = format!("a change has at most {DECISIONS_PER_CHANGE_MAX} placement decisions");
+            return Err(CatalogError::Malformed { cause });
+        }
+        let mut accepted = Vec::with_capacity(decisions.len());
+        for decision in decisions {
+            let executed = self.execute(decision, position.time_ms);
+            accepted.push(executed.is_some());
+            if let Some((name, action)) = executed {
+                self.record_decision(decision, name, &action, actor, position);
+            }
+        }
+        Ok((CatalogReply::Decided { accepted }, None))
+    }
+
+    /// Returns the group's name and a description of the action. A rejected decision changes nothing.
+    fn execute(&mut self, decision: &PlacementDecision, time_ms: u64) -> Option<(GroupName, String)> {
+        let is_enabled = self.placement.settings.mode == PlacementMode::Act
+            || decision.rule == PlacementRule::Drain
+            || decision.action == PlacementAction::CancelMove;
+        if !is_enabled || self.placement_paused_until(time_ms).is_some() {
+            return None;
+        }
+        if decision.group.is_catalog() {
+            return Some((catalog_group().name, self.set_own_voters(decision)?));
+        }
+        let group = self.group(decision.group).filter(|group| group.changes == decision.changes)?.clone();
+        let action = match decision.action {
+            PlacementAction::Move { from, to } => {
+                self.start_move(&group, DrivenMove { from, to, rule: decision.rule }, time_ms)
+            }
+            PlacementAction::CancelMove => self.cancel_move(&group, time_ms),
+            PlacementAction::TransferLeader { from, to } => {
+                let can_lead =
+                    group.members.iter().any(|member| (member.node, member.role) == (to, MemberRole::Voter));
+                let is_due = decision.rule != PlacementRule::Drain || self.node(from)?.drain.is_some();
+                (can_lead && is_due).then(|| format!("transfer the leadership from node {from} to node {to}"))
+            }
+            PlacementAction::SetCatalogVoters(_) => None,
+        }?;
+        Some((group.name, action))
+    }
+
+    fn start_move(&mut self, group: &Group, driven: DrivenMove, time_ms: u64) -> Option<String> {
+        let DrivenMove { from, to, rule } = driven;
+        let may_move = match rule {
+            // These may amend another change, which could otherwise wait for a dead node indefinitely.
+            PlacementRule::Repair | PlacementRule::Drain => {
+                group.driven_move().is_none() && !group.phase.awaits_state()
+            }
+            _ => group.change.is_none() && group.phase.is_active() && !group.placement.is_pinned,
+        };
+        if !may_move || group.replica_on(to).is_some() || !self.has_slot(driven) {
+            return None;
+        }
+        let mut group = self.replace_member(group, from, to, time_ms)?;
+        // Replacing a newcomer adds no copy to an operator's change. It holds no slot, so that the change's other
+        // dead newcomers can be replaced too.
+        let replaces_member = group.members.iter().any(|member| member.node == from);
+        if let Some(change) = group.change.as_mut().filter(|_| replaces_member) {
+            change.driven = Some(driven);
+        }
+        group.moved_ms = time_ms;
+        self.put_group(&group);
+        Some(format!("move the replica on node {from} to node {to}"))
+    }
+
+    /// The bounds apply to every rule alike, and count only the driver's moves. Precedence is the planner's job.
+    fn has_slot(&self, new: DrivenMove) -> bool {
+        let (mut all, mut incoming, mut outgoing) = (0, 0, 0);
+        for other in self.changing_groups().filter_map(Group::driven_move) {
+            all += 1;
+            incoming += u32::from(other.to == new.to);
+            outgoing += u32::from(other.from == new.from);
+        }
+        let (settings, drain) = (&self.placement.settings, self.node(new.from).and_then(|node| node.drain));
+        all < settings.moves_max
+            && incoming < settings.moves_per_node_max
+            && (new.rule != PlacementRule::Drain || drain.is_some_and(|drain| outgoing < drain.at_once))
+    }
+
+    /// The reverse change holds no slot, because a group without a quorum would never release it.
+    fn cancel_move(&mut self, group: &Group, time_ms: u64) -> Option<String> {
+        let DrivenMove { from, to, .. } = group.driven_move()?;
+        self.replace_member(group, to, from, time_ms)?;
+        Some(format!("cancel the move from node {from} to node {to}"))
+    }
+
+    fn replace_member(&mut self, group: &Group, old: NodeId, new: NodeId, time_ms: u64) -> Option<Group> {
+        let role = group.wanted().iter().find(|member| member.node == old)?.role;
+        let edit = MembersEdit::Some { add: vec![(new, role)], remove: vec![old], promote: Vec::new() };
+        self.change_members(&group.name, &edit, None, time_ms).ok().map(|(group, _)| group)
+    }
+
+    fn set_own_voters(&mut self, decision: &PlacementDecision) -> Option<String> {
+        let PlacementAction::SetCatalogVoters(voters) = &decision.action else { return None };
+        // The initial voters are not recorded, so any node may be one of them.
+        let loses_vote =
+            |node| (self.own.voters.is_empty() || self.own.voters.contains(&node)) && !voters.contains(&node);
+        let is_allowed = match decision.rule {
+            PlacementRule::Repair => true,
+            PlacementRule::Drain => self.nodes().any(|node| node.drain.is_some() && loses_vote(node.id)),
+            _ => !self.own.is_pinned,
+        };
+        if !is_allowed {
+            return None;
+        }
+        let (_, changed) = self.change_own_voters(voters, decision.changes).ok()?;
+        let nodes: Vec<String> = self.own.voters.iter().map(NodeId::to_string).collect();
+        changed.map(|_| format!("set the voters to nodes {}", nodes.join(", ")))
+    }
+
+    fn record_decision(
+        &mut self,
+        decision: &PlacementDecision,
+        name: GroupName,
+        action: &str,
+        actor: &str,
+        position: Position,
+    ) {
+        let reason = cut(&decision.reason, DECISION_REASON_BYTES_MAX);
+        self.remember(AuditRecord {
+            position,
+            actor: format!("placement driver on {actor}"),
+            change: format!("group {name}: {action} ({}: {reason})", decision.rule),
+            requester: None,
+            tenant: if decision.group.is_catalog() { String::new() } else { name.tenant().to_owned() },
+        });
+        let decision = PlacementDecision { reason, ..decision.clone() };
+        let record = PlacementRecord { time_ms: position.time_ms, name, decision };
+        self.placement.history.push_bounded(record, PLACEMENT_HISTORY_MAX);
+    }
+}

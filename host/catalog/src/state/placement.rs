@@ -1,0 +1,184 @@
+//! The placement driver's inputs: settings, pauses, labels, drains and preferences.
+
+use super::{CatalogState, apply::Changed, journal::Journal};
+use crate::{
+    CatalogError, CatalogReply, Drain, Group, MembersEdit, Node, NodeStatus, PlacementChange,
+    PlacementRecord, catalog_group,
+};
+use quorate_types::{
+    GroupName, GroupPlacementEdit, LabelKey, Labels, Level, NodeId, PlacementMode, PlacementSettings,
+    PlacementSettingsEdit, Position,
+    placement_limits::{DRAIN_AT_ONCE, PAUSE_MS, check},
+};
+use std::{fmt::Display, mem, sync::Arc};
+
+/// The driver's cluster-wide state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct PlacementState {
+    pub(super) settings: PlacementSettings,
+    pub(super) paused_until_ms: u64,
+    pub(super) history: Journal<PlacementRecord>,
+}
+
+pub(super) fn invalid(cause: impl Display) -> CatalogError {
+    CatalogError::InvalidPlacement { cause: cause.to_string() }
+}
+
+impl CatalogState {
+    /// The driver's settings. Below [`Level::PLACEMENT`], these are the defaults.
+    #[must_use]
+    pub fn placement_settings(&self) -> PlacementSettings {
+        self.placement.settings
+    }
+
+    /// The end of the pause, if the driver is paused at `now_ms`. Both are in milliseconds since the Unix epoch.
+    #[must_use]
+    pub fn placement_paused_until(&self, now_ms: u64) -> Option<u64> {
+        (now_ms < self.placement.paused_until_ms).then_some(self.placement.paused_until_ms)
+    }
+
+    /// The most recent accepted decisions, the oldest first.
+    pub fn placement_history(&self) -> impl DoubleEndedIterator<Item = &PlacementRecord> {
+        self.placement.history.iter()
+    }
+
+    /// Until this holds, every command must have the same effect as in the releases without a driver.
+    pub(super) fn has_placement(&self) -> bool {
+        self.level >= Level::PLACEMENT
+    }
+
+    pub(super) fn start_placement(&mut self, mode: PlacementMode) {
+        self.placement.settings.mode = mode;
+        // Earlier releases did not record who changed the voters, so assume that an operator did.
+        self.set_own_pin(self.own.changes > 0);
+    }
+
+    pub(super) fn change_placement(
+        &mut self,
+        change: &PlacementChange,
+        actor: &str,
+        position: Position,
+    ) -> Changed {
+        if !self.has_placement() {
+            return Err(CatalogError::Malformed { cause: "placement requires a finalized cluster".into() });
+        }
+        match change {
+            PlacementChange::ConfigureLabels { node, labels } => {
+                let text = format!("configured labels of node {node} set to [{labels}]");
+                Ok(self.put_node(
+                    Node { configured_labels: labels.clone(), ..self.known_node(*node)?.clone() },
+                    text,
+                ))
+            }
+            PlacementChange::EditLabels { node, set, remove } => self.edit_labels(*node, set, remove),
+            PlacementChange::EditSettings(edit) => self.edit_placement_settings(*edit),
+            PlacementChange::Pause { duration_ms } => {
+                check("pause_ms", *duration_ms, &PAUSE_MS).map_err(invalid)?;
+                self.placement.paused_until_ms = position.time_ms.saturating_add(*duration_ms);
+                Ok((CatalogReply::Acknowledged, Some(format!("placement paused for {duration_ms} ms"))))
+            }
+            PlacementChange::Resume => {
+                let was_paused = mem::take(&mut self.placement.paused_until_ms) > position.time_ms;
+                Ok((CatalogReply::Acknowledged, was_paused.then(|| "placement resumed".to_owned())))
+            }
+            PlacementChange::EditGroup { name, edit } if *name == catalog_group().name => {
+                self.edit_own_placement(edit)
+            }
+            PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
+            PlacementChange::Drain { node, at_once } => self.request_drain(*node, *at_once),
+            PlacementChange::GrowOwnVoters { voters, changes } => self.change_own_voters(voters, *changes),
+            PlacementChange::Decide(decisions) => self.decide(decisions, actor, position),
+        }
+    }
+
+    fn edit_labels(&mut self, id: NodeId, set: &Labels, remove: &[LabelKey]) -> Changed {
+        let node = self.known_node(id)?;
+        for key in remove.iter().map(LabelKey::as_str) {
+            if set.get(key).is_some() {
+                return Err(invalid(format_args!("label {key} is both set and removed")));
+            }
+            if node.assigned_labels.get(key).is_none() && node.configured_labels.get(key).is_some() {
+                return Err(invalid(format_args!(
+                    "label {key} comes from the configuration of node {id}, and can only be removed there"
+                )));
+            }
+        }
+        let merged = node.assigned_labels.overridden_by(set);
+        let kept = merged.iter().filter(|label| !remove.contains(&label.key));
+        let node = Node { assigned_labels: Labels::new(kept.cloned()).map_err(invalid)?, ..node.clone() };
+        let text = format!("labels of node {id} set to [{}]", node.labels());
+        Ok(self.put_node(node, text))
+    }
+
+    fn request_drain(&mut self, id: NodeId, at_once: u32) -> Changed {
+        check("at_once", at_once.into(), &DRAIN_AT_ONCE).map_err(invalid)?;
+        let node = Node {
+            status: NodeStatus::Draining,
+            drain: Some(Drain { at_once }),
+            ..self.known_node(id)?.clone()
+        };
+        Ok(self.put_node(node, format!("drain of node {id} requested, {at_once} at once")))
+    }
+
+    fn edit_placement_settings(&mut self, edit: PlacementSettingsEdit) -> Changed {
+        let after = edit.applied_to(self.placement.settings).map_err(invalid)?;
+        let before = mem::replace(&mut self.placement.settings, after);
+        Ok((
+            CatalogReply::Acknowledged,
+            (after != before).then(|| format!("placement settings changed: {edit}")),
+        ))
+    }
+
+    fn edit_group_placement(&mut self, name: &GroupName, edit: &GroupPlacementEdit) -> Changed {
+        let before = self.known_group_named(name)?;
+        let group =
+            Group { placement: edit.applied_to(&before.placement).map_err(invalid)?, ..before.clone() };
+        let text = (group.placement != before.placement)
+            .then(|| format!("placement of group {name} changed: {edit}"));
+        if text.is_some() {
+            self.put_group(&group);
+        }
+        Ok((CatalogReply::Group(group), text))
+    }
+
+    fn edit_own_placement(&mut self, edit: &GroupPlacementEdit) -> Changed {
+        if edit.spread.is_some() || edit.lead.is_some() {
+            return Err(invalid(
+                "the catalog takes no spread or leader preference; it can only be pinned or unpinned",
+            ));
+        }
+        let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_own_pin(is_pinned));
+        let text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
+        Ok((CatalogReply::OwnMembers(self.own_members().clone()), text))
+    }
+
+    /// Returns whether the pin changed.
+    fn set_own_pin(&mut self, is_pinned: bool) -> bool {
+        mem::replace(&mut Arc::make_mut(&mut self.own).is_pinned, is_pinned) != is_pinned
+    }
+
+    /// An operator's membership change pins the group, so that the driver does not undo it.
+    pub(super) fn change_members_manually(
+        &mut self,
+        name: &GroupName,
+        edit: &MembersEdit,
+        time_ms: u64,
+    ) -> Changed {
+        self.check_has_state(name)?;
+        let (mut group, text) = self.change_members(name, edit, None, time_ms)?;
+        if text.is_some() && self.has_placement() {
+            group.placement.is_pinned = true;
+            self.put_group(&group);
+        }
+        Ok((CatalogReply::Group(group), text))
+    }
+
+    /// Likewise for the catalog's voters.
+    pub(super) fn change_own_voters_manually(&mut self, voters: &[NodeId], changes: u64) -> Changed {
+        let (_, text) = self.change_own_voters(voters, changes)?;
+        if text.is_some() && self.has_placement() {
+            self.set_own_pin(true);
+        }
+        Ok((CatalogReply::OwnMembers(self.own_members().clone()), text))
+    }
+}

@@ -1,0 +1,49 @@
+//! The indexes of the groups, compared with scans.
+
+use super::fixtures::{complete, create, delete, edit, furnished, must, voters};
+use crate::{CatalogState, Change, Group, LifecycleChange};
+use quorate_types::GroupId;
+
+/// Enough for several pages.
+const GROUPS: u64 = 260;
+
+fn check(state: &CatalogState, older: &CatalogState) {
+    let changed = (1..=GROUPS).map(GroupId).filter(|id| state.group(*id) != older.group(*id));
+    assert_eq!(state.changed_groups(older), changed.collect::<Vec<_>>());
+    for (node, count) in state.replicas_by_node() {
+        assert_eq!(
+            count,
+            state.groups().flat_map(Group::placed).filter(|member| member.node == node).count()
+        );
+    }
+    for (node, count) in state.first_choices_by_node() {
+        assert_eq!(count, state.groups().filter(|group| group.members[0].node == node).count());
+    }
+    assert!(state.changing_groups().eq(state.groups().filter(|group| group.change.is_some())));
+    assert_eq!(state.next_expiry_ms(), state.groups().filter_map(|group| group.phase.expires_ms()).min());
+    let deleted = state.groups().filter(|group| group.phase.is_deleted()).count();
+    assert_eq!(state.deleted_groups("acme").len(), deleted);
+    assert_eq!(state.deleted_groups("acm"), []);
+    assert_eq!(state.usage("acme").0, (state.groups().count() - deleted) as u64);
+}
+
+#[test]
+fn indexes_and_differences_follow_every_change_and_survive_a_snapshot() {
+    let mut state = furnished();
+    must(&mut state, [Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 1_000 })]);
+    must(&mut state, (1..=GROUPS).map(|id| create(&format!("acme/g{id}"), "acme/kv@1", &[1, 2, 3])));
+    check(&state, &furnished());
+    assert!(state.has_same_groups(&state.clone()));
+    for id in [1, 127, 128].into_iter().chain(256..=GROUPS) {
+        let name = format!("acme/g{id}");
+        let soft_delete = Change::Lifecycle(LifecycleChange::SoftDelete(name.parse().expect("a name")));
+        for change in [edit(&name, &voters(&[4]), &[1], &[]), complete(id, 1), soft_delete, delete(&name)] {
+            let older = state.clone();
+            must(&mut state, [change]);
+            check(&state, &older);
+            let restored = CatalogState::decode(&state.encode()).expect("a snapshot");
+            assert!(restored == state);
+            check(&restored, &older);
+        }
+    }
+}

@@ -1,0 +1,58 @@
+use super::{Catalog, pause, raise};
+use crate::{
+    Change,
+    tests::fixtures::{complete, create, drain, edit, ids, note_broken, register, voters},
+};
+use quorate_types::{
+    Level,
+    PlacementMode::{Act, Advise},
+    PluginDigest,
+};
+
+/// The digest of the replies and snapshots that a build without the driver produces for the log below.
+const LEVEL_14_DIGEST: &str = "466c3da5787e69d16b8c9db645c721f1d4d9a7c6b715a30990a82bba9e2edb51";
+
+#[test]
+fn a_log_below_the_level_gives_the_same_bytes_as_in_earlier_builds() {
+    let mut catalog = Catalog::unfinalized();
+    let Change::CreateGroup(mut pinned) = create("acme/5", "acme/kv@1", &[1]) else { unreachable!() };
+    pinned.placement.is_pinned = true;
+    let mut bytes = Vec::new();
+    for change in [
+        raise(Level::SYNCED_STATE, true, Act),
+        Change::CreateGroup(pinned),
+        edit("acme/2", &voters(&[4]), &[3], &[]),
+        complete(2, 1),
+        Change::ChangeOwnVoters { voters: ids(&[1, 2, 4]), changes: 0 },
+        drain(3),
+        drain(3),
+        register(3),
+        note_broken(3, 3, true),
+        complete(1, 1),
+    ] {
+        bytes.extend(catalog.apply(change).expect("a valid change").encode());
+        bytes.extend(catalog.state.encode());
+    }
+    assert_eq!(PluginDigest::of(&bytes).to_string(), LEVEL_14_DIGEST);
+    assert_eq!(pause(1).level(), Level::PLACEMENT);
+    assert!(catalog.apply(pause(1)).is_err());
+}
+
+#[test]
+fn only_a_new_cluster_starts_in_act_mode_and_later_levels_keep_the_mode() {
+    for (is_new, requested, expected) in [(true, Act, Act), (true, Advise, Advise), (false, Act, Advise)] {
+        let mut catalog = Catalog::unfinalized();
+        catalog.must(raise(Level::PLACEMENT, is_new, requested));
+        catalog.must(raise(Level(Level::PLACEMENT.0 + 1), false, Advise));
+        assert_eq!(catalog.state.placement_settings().mode, expected);
+        assert!(!catalog.state.own_members().is_pinned);
+    }
+}
+
+#[test]
+fn finalization_pins_voters_that_were_changed_before() {
+    let mut catalog = Catalog::unfinalized();
+    catalog.must(Change::ChangeOwnVoters { voters: ids(&[1, 2, 4]), changes: 0 });
+    catalog.must(raise(Level::PLACEMENT, false, Advise));
+    assert!(catalog.state.own_members().is_pinned);
+}

@@ -1,0 +1,109 @@
+//! Permissions, the audit log and the history.
+
+use super::{Catalog, command, label, moving, pause, pin, request_drain, settings, spread, transfer};
+use crate::{
+    AccessChange, Act, At, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange, Requester,
+    TenantRole, Who,
+    limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
+    tests::fixtures::{create, ids},
+};
+use quorate_types::{
+    PlacementAction::SetCatalogVoters,
+    PlacementDecision,
+    PlacementRule::{BalanceLeaders, Repair},
+    PlacementSettingsEdit, Position, Secret, TenantName, TokenId,
+};
+
+const TENANT: TokenId = TokenId(1);
+const OPERATOR: TokenId = TokenId(2);
+
+fn with_tokens() -> Catalog {
+    let mut catalog = Catalog::acting();
+    let tenant: TenantName = "acme".parse().expect("a name");
+    catalog.must(Change::Access(AccessChange::CreateTenant { name: tenant.clone() }));
+    for grant in [Grant::Tenant { tenant, role: TenantRole::Admin }, Grant::Operator] {
+        let secret = Secret::new([7; 32]).digest();
+        let token = NewToken { name: "test".into(), grant, secret, expires_ms: None, replaces: None };
+        catalog.must(Change::Access(AccessChange::CreateToken(token)));
+    }
+    catalog.must(create("other/5", "acme/kv@1", &[1, 2, 3]));
+    catalog
+}
+
+fn by(token: TokenId, change: Change) -> CatalogCommand {
+    CatalogCommand {
+        requester: Some(Requester { token: Some(token), from: String::new() }),
+        ..command(change)
+    }
+}
+
+#[test]
+fn a_tenant_may_only_set_preferences_of_its_own_groups_and_explain_them() {
+    let (catalog, at) = (with_tokens(), At::default());
+    let may = |token, change| catalog.state.allow_change(&by(token, change), &at).is_ok();
+    assert!(may(TENANT, spread("acme/1", &["rack"])));
+    for change in [
+        spread("other/5", &["rack"]),
+        pin("acme/1", false),
+        pin("quorate/catalog", false),
+        label("zone=a", &[]),
+        request_drain(1, 1),
+        pause(1),
+        settings(PlacementSettingsEdit::default()),
+    ] {
+        assert!(may(OPERATOR, change.clone()) && !may(TENANT, change.clone()), "{change:?}");
+    }
+    let caller = Caller { who: Who::Token(TENANT), from: None };
+    let may = |act, id| catalog.state.allow(&caller, act, catalog.group(id).name.clone(), &at).is_ok();
+    assert!(may(Act::ExplainPlacement, 1) && !may(Act::ExplainPlacement, 5) && !may(Act::PlanPlacement, 1));
+}
+
+#[test]
+fn a_tenant_sees_the_decisions_about_its_own_groups() {
+    let mut catalog = with_tokens();
+    assert!(catalog.accepts(0, Repair, SetCatalogVoters(ids(&[1, 2, 4]))));
+    assert_eq!(catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, moving(3, 4))).into()), [true, true]);
+    let view = catalog.state.audit_view(Who::Token(TENANT));
+    let shown = catalog.state.audit().filter(|record| view.shows(record));
+    assert_eq!(
+        shown.map(|record| (&*record.actor, &*record.change)).collect::<Vec<_>>(),
+        [(
+            "placement driver on node 1",
+            "group acme/1: move the replica on node 3 to node 4 (repair: figures)"
+        )]
+    );
+}
+
+#[test]
+fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
+    let mut catalog = with_tokens();
+    let transfers = [1, 2, 3].map(|id| catalog.plan(id, BalanceLeaders, transfer(1, 2)));
+    let decide = command(Change::Placement(PlacementChange::Decide(transfers.into())));
+    for (ordinal, command) in (0..).zip([&decide, &by(OPERATOR, label("zone=a", &[])), &decide]) {
+        catalog
+            .state
+            .apply(Position { index: 100, ordinal, ..catalog.position }, command)
+            .expect("a valid change");
+    }
+    let (mut seen, mut by_operator) = ((99, 0), Vec::new());
+    while let Some(next) = catalog.state.audit_behind(Some(seen)).first() {
+        seen = (next.position.index, next.position.ordinal);
+        by_operator.push(next.requester.is_some());
+    }
+    assert_eq!(by_operator, [false, false, false, true, false, false, false]);
+}
+
+#[test]
+fn the_history_is_bounded() {
+    let mut catalog = Catalog::acting();
+    let decision = catalog.plan(1, BalanceLeaders, transfer(1, 2));
+    let too_many = PlacementChange::Decide(vec![decision.clone(); DECISIONS_PER_CHANGE_MAX + 1]);
+    assert!(catalog.apply(Change::Placement(too_many)).is_err());
+    for batch in vec![decision.clone(); PLACEMENT_HISTORY_MAX].chunks(DECISIONS_PER_CHANGE_MAX) {
+        catalog.decide(batch.to_vec());
+    }
+    catalog.decide(vec![PlacementDecision { reason: "€".repeat(DECISION_REASON_BYTES_MAX), ..decision }]);
+    assert_eq!(catalog.state.placement_history().count(), PLACEMENT_HISTORY_MAX);
+    let newest = catalog.state.placement_history().next_back().expect("a record");
+    assert_eq!(newest.decision.reason, "€".repeat(DECISION_REASON_BYTES_MAX / 3));
+}

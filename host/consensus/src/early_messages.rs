@@ -1,0 +1,42 @@
+//! Messages of a group's first election that arrive before the local replica is open.
+//!
+//! The nodes of a new group open their replicas a few milliseconds apart. Dropping these messages would delay the group
+//! by several ticks. To Raft, holding one is the same as a delay in the network.
+
+use crate::{RaftMessage, RaftMessageType, RaftState};
+use quorate_types::GroupId;
+use std::{collections::VecDeque, time::Duration};
+
+/// The messages that a shard holds. Beyond that, the oldest is dropped.
+const MESSAGES_MAX: usize = 512;
+
+#[derive(Default)]
+pub(crate) struct EarlyMessages {
+    /// In the order of arrival, each with its expiry time.
+    held: VecDeque<(Duration, RaftMessage)>,
+}
+
+impl EarlyMessages {
+    /// Holds a message if it belongs to a first election.
+    pub(crate) fn hold(&mut self, message: RaftMessage, until: Duration) {
+        use RaftMessageType::{Append, RequestPreVote, RequestVote};
+        // The entry after the bootstrap point is a leader's first, which has no commands.
+        let is_first = message.index == RaftState::BOOTSTRAP.index && message.entries.len() <= 1;
+        if is_first && matches!(message.r#type(), RequestPreVote | RequestVote | Append) {
+            if self.held.len() == MESSAGES_MAX {
+                self.held.pop_front();
+            }
+            self.held.push_back((until, message));
+        }
+    }
+
+    pub(crate) fn expire(&mut self, now: Duration) {
+        while self.held.pop_front_if(|(until, _)| *until <= now).is_some() {}
+    }
+
+    /// Removes and returns the oldest message for a group.
+    pub(crate) fn pop(&mut self, group: GroupId) -> Option<RaftMessage> {
+        let position = self.held.iter().position(|(_, message)| message.group == group.0)?;
+        self.held.remove(position).map(|(_, message)| message)
+    }
+}

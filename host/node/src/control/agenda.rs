@@ -1,0 +1,37 @@
+//! Selects the groups that a pass of the controller examines, so that its cost follows the changes.
+
+use quorate_catalog::CatalogState;
+use quorate_types::GroupId;
+use std::{collections::BTreeSet, mem, ptr, time::Duration};
+
+#[derive(Debug, Default)]
+pub(super) struct Agenda {
+    /// The catalog as of the last pass.
+    seen: CatalogState,
+    /// Groups with an input since the last pass, or with unfinished work.
+    pub(super) groups: BTreeSet<GroupId>,
+    /// When all groups are examined again. This finds what no event announces, such as a lost plugin.
+    pub(super) sweep_at: Duration,
+}
+
+impl Agenda {
+    /// The groups of the next pass. `held`: those with a replica on this node's disk.
+    pub(super) fn take(
+        &mut self,
+        now: Duration,
+        sweep_interval: Duration,
+        catalog: &CatalogState,
+        held: impl Iterator<Item = GroupId>,
+    ) -> BTreeSet<GroupId> {
+        let mut groups = mem::take(&mut self.groups);
+        groups.insert(GroupId::CATALOG);
+        groups.extend(catalog.changed_groups(&self.seen));
+        // Pausing a tenant or a group changes no group's record.
+        if now >= self.sweep_at || !ptr::eq(catalog.access(), self.seen.access()) {
+            self.sweep_at = now + sweep_interval;
+            groups.append(&mut held.collect());
+        }
+        self.seen = catalog.clone();
+        groups
+    }
+}

@@ -1,0 +1,262 @@
+//! The driver's loop: survey, plan, propose, dispatch.
+
+use super::{
+    DriverEffect, DriverInput, DriverMetrics, DriverPolicy, DriverView, Inspection,
+    facts::Observations,
+    schedule::{Horizon, Schedule, Staleness},
+    surveys::Surveys,
+};
+use crate::planted::planted;
+use quorate_catalog::{CatalogState, limits::DECISIONS_PER_CHANGE_MAX};
+use quorate_placement::{ClusterFacts, NodeHealth, NodeIntent, PlanOptions, plan};
+use quorate_types::{
+    LeaderTransfer, Level, Member, NodeId, NodeReport, PlacementAction, PlacementDecision, PlacementMode,
+    PlacementRule,
+};
+use std::time::Duration;
+
+/// If a round is overdue by this many rounds, the driver was stalled, and needs new reports before it plans.
+const STALL_ROUNDS: u32 = 2;
+/// The longest that a new driver postpones balancing for groups whose size or load it does not know.
+const MEASURING_MAX: Duration = Duration::from_secs(60);
+
+/// Places replicas and leaders during one term of the catalog's leader.
+///
+/// All times are monotonic. While nothing changes, the cost of a round does not depend on the number of groups.
+#[derive(Debug)]
+pub struct Driver {
+    node: NodeId,
+    policy: DriverPolicy,
+    /// The catalog and its members as last seen, to detect changes.
+    catalog: CatalogState,
+    catalog_members: Vec<Member>,
+    surveys: Surveys,
+    observed: Observations,
+    schedule: Schedule,
+    next_round_at: Duration,
+    /// When the driver started, or resumed after a stall. It does not plan on older reports.
+    running_since: Duration,
+    /// The proposal in flight: for each decision, the transfer that it authorizes and the node to send that to.
+    proposal: Option<Vec<Option<(NodeId, LeaderTransfer)>>>,
+    full_nodes: Vec<NodeId>,
+    metrics: DriverMetrics,
+}
+
+impl Driver {
+    /// A driver for `node`, which has just become the catalog's leader.
+    #[must_use]
+    pub fn new(node: NodeId, policy: DriverPolicy, now: Duration) -> Self {
+        Self {
+            node,
+            policy,
+            catalog: CatalogState::default(),
+            catalog_members: Vec::new(),
+            surveys: Surveys::default(),
+            observed: Observations::default(),
+            schedule: Schedule::default(),
+            next_round_at: now,
+            running_since: now,
+            proposal: None,
+            full_nodes: Vec::new(),
+            metrics: DriverMetrics::default(),
+        }
+    }
+
+    /// Takes the result of an effect. Call [`decide`](Self::decide) afterwards.
+    pub fn take(&mut self, now: Duration, input: DriverInput) {
+        match input {
+            DriverInput::Reported { node, report } => self.reported(now, node, report.as_ref()),
+            DriverInput::Decided { accepted } => self.decided(now, &accepted.unwrap_or_default()),
+        }
+    }
+
+    /// Adds the effects that are due, and returns the time of the next call. Also call it when the catalog changes.
+    /// Does nothing below [`Level::PLACEMENT`].
+    pub fn decide(
+        &mut self,
+        now: Duration,
+        view: &DriverView<'_>,
+        effects: &mut Vec<DriverEffect>,
+    ) -> Duration {
+        if view.catalog.level() < Level::PLACEMENT {
+            return now + self.policy.survey_interval;
+        }
+        self.follow(now, view);
+        if now >= self.next_round_at {
+            self.begin_round(now);
+        }
+        let settings = view.catalog.placement_settings();
+        self.schedule.note(self.observed.liveness.announce(&settings, effects));
+        if self.plan_due_at().is_some_and(|at| at <= now) {
+            let decisions = self.plan(now, view);
+            self.propose(decisions, effects);
+        }
+        let survey_at = self.surveys.send(now, &self.policy, &self.full_nodes, effects);
+        survey_at.into_iter().chain(self.plan_due_at()).fold(self.next_round_at, Duration::min)
+    }
+
+    /// Makes the next [`decide`](Self::decide) survey all nodes, unless it has done so at `now` already.
+    pub fn refresh(&mut self, now: Duration) {
+        self.surveys.request_all(now);
+    }
+
+    /// Whether every node has reported in full, or failed to, since the [`refresh`](Self::refresh) at this time.
+    #[must_use]
+    pub fn is_refreshed(&self, since: Duration) -> bool {
+        self.surveys.are_complete(since)
+    }
+
+    /// A snapshot for operators' questions. Its cost is linear in the number of groups.
+    pub fn inspect(&mut self, now: Duration, view: &DriverView<'_>) -> Inspection {
+        self.follow(now, view);
+        let facts = self.facts(view, &mut Horizon::new(now, view.wall_ms));
+        Inspection::new(self.node, view, facts, &self.observed.liveness, self.is_informed())
+    }
+
+    /// The current metrics. This does not plan.
+    #[must_use]
+    pub fn metrics(&self) -> DriverMetrics {
+        let count = |health| self.observed.liveness.count(health, &self.catalog.placement_settings());
+        DriverMetrics {
+            live_nodes: count(NodeHealth::Live),
+            silent_nodes: count(NodeHealth::Silent),
+            dead_nodes: count(NodeHealth::Dead),
+            moves_in_flight: self.observed.moves.count(),
+            failed_transfers: self.observed.transfers.failed,
+            ..self.metrics
+        }
+    }
+
+    fn follow(&mut self, now: Duration, view: &DriverView<'_>) {
+        // Shared parts compare by pointer, so an unchanged catalog costs nothing per group.
+        if self.catalog != *view.catalog || self.catalog_members != view.catalog_members {
+            self.catalog_members = view.catalog_members.to_vec();
+            self.surveys.follow(view.catalog);
+            self.observed.liveness.follow(view.catalog);
+            // A quick move begins and ends between two plans.
+            self.observed.moves.follow(now, view.catalog, &self.observed.figures, &self.policy);
+            self.schedule.note(Staleness::Changed);
+        }
+        self.catalog.clone_from(view.catalog);
+    }
+
+    fn begin_round(&mut self, now: Duration) {
+        if now > self.next_round_at + self.policy.rounds(STALL_ROUNDS) && !planted!(CountOwnStall) {
+            self.running_since = now;
+        }
+        self.next_round_at = now + self.policy.survey_interval;
+        self.surveys.request_all(now);
+        let settings = self.catalog.placement_settings();
+        self.full_nodes = self.observed.liveness.full_nodes(&settings);
+        if !self.is_informed() {
+            return;
+        }
+        let Observations { liveness, figures, moves, transfers } = &mut self.observed;
+        liveness.count_round(now, self.policy.survey_interval);
+        self.schedule.note(moves.count_round(now, &self.policy, liveness, figures));
+        let leader_of = |group| figures.leader(group, liveness).map(|(_, node)| node);
+        let cooldown = Duration::from_millis(settings.cooldown_ms);
+        self.schedule.note(transfers.count_round(now, &self.policy, cooldown, leader_of));
+    }
+
+    fn reported(&mut self, now: Duration, node: NodeId, report: Option<&NodeReport>) {
+        if !self.surveys.end(now, node, report) {
+            return;
+        }
+        let Observations { liveness, figures, transfers, .. } = &mut self.observed;
+        self.schedule.note(liveness.observe(
+            now,
+            node,
+            report.map(|report| report.vitals.clone()),
+            &self.catalog,
+        ));
+        let Some(report) = report else { return };
+        self.schedule.note(figures.merge(now, node, report, liveness));
+        for (group, age_ms) in &report.manual_transfers {
+            transfers.note_manual(now, *group, Duration::from_millis(*age_ms));
+            self.schedule.note(Staleness::Changed);
+        }
+    }
+
+    fn is_informed(&self) -> bool {
+        self.surveys.are_complete(self.running_since)
+            && self.observed.liveness.has_quorum(&self.catalog_members)
+    }
+
+    fn plan_due_at(&self) -> Option<Duration> {
+        self.schedule.due_at(&self.policy).filter(|_| self.proposal.is_none() && self.is_informed())
+    }
+
+    fn facts(&mut self, view: &DriverView<'_>, horizon: &mut Horizon) -> ClusterFacts {
+        self.observed.figures.prune(view.catalog);
+        self.observed.facts(self.node, view, &self.policy, horizon)
+    }
+
+    /// Plans, and returns the decisions that the mode and the pause allow.
+    fn plan(&mut self, now: Duration, view: &DriverView<'_>) -> Vec<PlacementDecision> {
+        let mut horizon = Horizon::new(now, view.wall_ms);
+        let facts = self.facts(view, &mut horizon);
+        let transfers_max =
+            self.observed.transfers.budget(facts.settings.transfers_per_second_max, &mut horizon);
+        let full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
+        self.metrics.plans += 1;
+        self.metrics.groups = full.counts;
+        self.metrics.planned_decisions = full.decisions.len();
+
+        let paused_until_ms = view.catalog.placement_paused_until(view.wall_ms);
+        let has_moves = self.observed.moves.count() > 0;
+        let has_drains = facts.nodes.iter().any(|node| matches!(node.intent, NodeIntent::Drain { .. }));
+        let mut decisions = match facts.settings.mode {
+            _ if paused_until_ms.is_some_and(|until_ms| horizon.is_before_wall(until_ms)) => Vec::new(),
+            PlacementMode::Act => full.decisions,
+            PlacementMode::Advise if has_moves || has_drains => {
+                plan(&facts, PlanOptions { transfers_max, drains_only: true }).decisions
+            }
+            PlacementMode::Advise => Vec::new(),
+        };
+        // A new driver has no earlier loads for groups that have just elected a leader, so those look idle.
+        if decisions.iter().any(weighs_figures)
+            && !facts.groups.iter().all(|group| self.observed.figures.is_measured(group.id, &mut horizon))
+            && horizon.is_before(self.running_since + MEASURING_MAX)
+        {
+            decisions.retain(|decision| !weighs_figures(decision));
+        }
+        decisions.truncate(DECISIONS_PER_CHANGE_MAX);
+        // Only refilling the slots of finished moves is worth more than one plan per round.
+        let pause = self.policy.plan_interval(facts.groups.len());
+        let is_busy = has_moves || !decisions.is_empty();
+        self.schedule.planned(&horizon, if is_busy { pause } else { pause.max(self.policy.survey_interval) });
+        decisions
+    }
+
+    fn propose(&mut self, decisions: Vec<PlacementDecision>, effects: &mut Vec<DriverEffect>) {
+        if decisions.is_empty() {
+            return;
+        }
+        let transfer = |decision: &PlacementDecision| {
+            let PlacementAction::TransferLeader { from, to } = decision.action else { return None };
+            let (term, _) = self.observed.figures.leader(decision.group, &self.observed.liveness)?;
+            Some((from, LeaderTransfer { group: decision.group, term, to }))
+        };
+        self.proposal = Some(decisions.iter().map(transfer).collect());
+        effects.push(DriverEffect::Decide(decisions));
+    }
+
+    fn decided(&mut self, now: Duration, accepted: &[bool]) {
+        let Some(proposal) = self.proposal.take() else { return };
+        self.schedule.decided(now, accepted.contains(&true), &self.policy);
+        for (transfer, is_accepted) in proposal.into_iter().zip(accepted) {
+            if let Some((leader, transfer)) = transfer.filter(|_| *is_accepted) {
+                self.observed.transfers.start(now, transfer);
+                self.surveys.dispatch(leader, transfer);
+            }
+        }
+    }
+}
+
+/// Whether the decision depends on the sizes or loads of other groups. Every balancing move weighs all measures.
+fn weighs_figures(decision: &PlacementDecision) -> bool {
+    use PlacementRule::{BalanceBytes, BalanceLoad, BalanceQueries, BalanceReplicas};
+    matches!(decision.rule, BalanceBytes | BalanceReplicas | BalanceLoad | BalanceQueries)
+        && decision.action != PlacementAction::CancelMove
+}

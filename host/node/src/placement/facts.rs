@@ -1,0 +1,175 @@
+//! Builds the planner's facts from the catalog and from the driver's observations.
+
+use super::{
+    DriverPolicy, DriverView,
+    figures::Figures,
+    liveness::{Liveness, Observed},
+    moves::Moves,
+    schedule::Horizon,
+    transfers::Transfers,
+};
+use crate::planted::planted;
+use quorate_catalog::{Group, Node, NodeStatus, Phase};
+use quorate_consensus::Configuration;
+use quorate_placement::{
+    CatalogFacts, ChangeFacts, ClusterFacts, GroupFacts, GroupPhase, LeaderHold, NodeFacts, NodeHealth,
+    NodeIntent,
+};
+use quorate_types::{Member, MemberRole, NodeId, PlacementSettings};
+use std::time::Duration;
+
+/// Balancing leaves a new leader alone for this many rounds, because the former one may yet report that an operator
+/// requested the transfer.
+const NEW_LEADER_ROUNDS: u32 = 3;
+
+/// Everything that a driver has observed during its term.
+#[derive(Debug, Default)]
+pub(super) struct Observations {
+    pub(super) liveness: Liveness,
+    pub(super) figures: Figures,
+    pub(super) moves: Moves,
+    pub(super) transfers: Transfers,
+}
+
+impl Observations {
+    /// The facts, which hold until `horizon` unless an observation or the catalog changes.
+    pub(super) fn facts(
+        &self,
+        driver: NodeId,
+        view: &DriverView<'_>,
+        policy: &DriverPolicy,
+        horizon: &mut Horizon,
+    ) -> ClusterFacts {
+        let mut settings = view.catalog.placement_settings();
+        if planted!(NoMargin) {
+            (settings.tolerance_percent, settings.cooldown_ms) = (0, 0);
+        }
+        ClusterFacts {
+            settings,
+            nodes: view.catalog.nodes().map(|node| self.node_facts(node, &settings)).collect(),
+            groups: view
+                .catalog
+                .groups()
+                .map(|group| self.group_facts(group, &settings, policy, horizon))
+                .collect(),
+            catalog: catalog_facts(driver, view),
+        }
+    }
+
+    fn node_facts(&self, node: &Node, settings: &PlacementSettings) -> NodeFacts {
+        let unknown = Observed::default();
+        let observed = self.liveness.node(node.id).unwrap_or(&unknown);
+        let correct =
+            |disk| self.moves.correct_disk(node.id, disk, observed.reported_at, settings.disk_evict_percent);
+        NodeFacts {
+            disk: observed.disk().map(correct),
+            can_lead: observed.can_lead(),
+            is_warm: observed.is_up_for(settings.warm_up_ms),
+            is_settled: observed.is_up_for(settings.settle_ms),
+            ..registered_facts(node, observed.health(settings))
+        }
+    }
+
+    fn group_facts(
+        &self,
+        group: &Group,
+        settings: &PlacementSettings,
+        policy: &DriverPolicy,
+        horizon: &mut Horizon,
+    ) -> GroupFacts {
+        let reported = self.figures.group(group.id);
+        let leader = reported.and_then(|reported| reported.leader(&self.liveness));
+        let (term, leader) = leader.filter(|(_, node)| group.replica_on(*node).is_some()).unzip();
+        let (command_load, query_load) = reported.map_or((0, 0), |reported| reported.loads(horizon));
+        let elected_at = reported.and_then(|reported| reported.elected_at);
+        let has_new_leader =
+            elected_at.is_some_and(|at| horizon.is_before(at + policy.rounds(NEW_LEADER_ROUNDS)));
+        let hold = self.transfers.hold(group.id, Duration::from_millis(settings.cooldown_ms), horizon);
+        let change = group.change.as_ref().filter(|_| !planted!(ForgetMovesUnderWay));
+        GroupFacts {
+            id: group.id,
+            changes: group.changes,
+            members: group.members.clone(),
+            change: change.map(|change| ChangeFacts {
+                wanted: change.wanted.clone(),
+                leaving: change.leaving.iter().map(|member| member.node).collect(),
+                rule: change.driven.map(|driven| driven.rule),
+                is_stalled: self.moves.is_stalled(group.id),
+            }),
+            phase: match group.phase {
+                Phase::Active => GroupPhase::Active,
+                Phase::Importing(_) => GroupPhase::Importing,
+                Phase::Deleted { .. } => GroupPhase::Deleted,
+            },
+            placement: group.placement.clone(),
+            engine_fingerprint: group.required_engine().map(str::to_owned),
+            leader: self.transfers.target(group.id, term).filter(|to| self.liveness.is_live(*to)).or(leader),
+            leader_hold: if hold == LeaderHold::Free && has_new_leader { LeaderHold::Manual } else { hold },
+            outranked: reported
+                .map_or_else(Vec::new, |reported| self.outranked(group, &reported.latest.priorities)),
+            lagging: self.lagging(group, leader),
+            failed_targets: self.moves.failed_targets(group.id, horizon),
+            is_cooling_down: group.moved_ms > 0
+                && horizon.is_before_wall(group.moved_ms.saturating_add(settings.cooldown_ms)),
+            bytes: reported.map_or(0, |reported| reported.latest.bytes),
+            command_load,
+            query_load,
+        }
+    }
+
+    /// The voters that would refuse the leadership or hand it back.
+    fn outranked(&self, group: &Group, priorities: &[(NodeId, u32)]) -> Vec<NodeId> {
+        if priorities.is_empty() || planted!(IgnorePriorities) {
+            return Vec::new();
+        }
+        let priority = |voter: NodeId| {
+            let explicit = priorities.iter().find(|(node, _)| *node == voter);
+            explicit.map_or(Configuration::DEFAULT_PRIORITY, |(_, priority)| *priority)
+        };
+        let voters =
+            group.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.node);
+        let highest =
+            voters.clone().filter(|voter| self.liveness.is_live(*voter)).map(priority).fold(1, u32::max);
+        voters.filter(|voter| priority(*voter) < highest).collect()
+    }
+
+    /// The members that are broken, or that the leader's node does not hear. Raft's own progress is not used,
+    /// because it is outdated while a group hibernates.
+    fn lagging(&self, group: &Group, leader: Option<NodeId>) -> Vec<NodeId> {
+        let observed = leader.and_then(|leader| self.liveness.node(leader));
+        let is_unheard = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.hears(node));
+        let lagging =
+            group.members.iter().filter(|member| group.has_alarm(member.replica) || is_unheard(member.node));
+        lagging.map(|member| member.node).collect()
+    }
+}
+
+/// What the catalog says about a node. It counts as warm and settled, with an unknown disk.
+pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
+    NodeFacts {
+        labels: node.labels(),
+        health,
+        intent: match (&node.drain, node.status) {
+            (Some(drain), _) => NodeIntent::Drain { at_once: drain.at_once },
+            (None, NodeStatus::Draining) => NodeIntent::Closed,
+            (None, NodeStatus::Active) => NodeIntent::Open,
+        },
+        engine_fingerprint: node.engine_fingerprint.clone(),
+        ..NodeFacts::new(node.id)
+    }
+}
+
+fn catalog_facts(driver: NodeId, view: &DriverView<'_>) -> CatalogFacts {
+    let own = view.catalog.own_members();
+    let voter = |member: &Member| member.role.votes().then_some(member.node);
+    let mut voters: Vec<NodeId> = view.catalog_members.iter().filter_map(voter).collect();
+    voters.sort_unstable();
+    CatalogFacts {
+        wanted: (!own.voters.is_empty() && own.voters != voters).then(|| own.voters.clone()),
+        voters,
+        changes: own.changes,
+        leader: Some(driver),
+        is_pinned: own.is_pinned,
+        lost: own.lost.clone(),
+    }
+}

@@ -1,0 +1,131 @@
+//! Answers operators' questions from a snapshot of the driver's facts.
+
+use super::{
+    DriverView, DriverWait, GroupExplanation, NodeOverview, Overview, RebalancePlan, liveness::Liveness,
+    millis, moves::move_in_flight,
+};
+use quorate_catalog::CatalogState;
+use quorate_placement::{
+    ClusterFacts, DrainMove, GroupFacts, NodeHealth, PlanOptions, Wait, explain, plan, plan_drain,
+    rebalance_leaders,
+};
+use quorate_types::{GroupId, Member, MemberRole, NodeId, PlacementMode, ReplicaId};
+
+/// A snapshot of what the driver knows. Its methods run the planner, and change nothing.
+#[derive(Clone, Debug)]
+pub struct Inspection {
+    pub facts: ClusterFacts,
+    /// The catalog that the facts were built from.
+    pub catalog: CatalogState,
+    driver: NodeId,
+    paused_until_ms: Option<u64>,
+    is_informed: bool,
+    /// In the order of `facts.nodes`, which is by ID.
+    conditions: Vec<Condition>,
+}
+
+/// The fields of a [`NodeOverview`] that the planner does not know.
+#[derive(Clone, Copy, Debug, Default)]
+struct Condition {
+    uptime_ms: Option<u64>,
+    silent_ms: u64,
+    is_failed: bool,
+}
+
+impl Inspection {
+    pub(super) fn new(
+        driver: NodeId,
+        view: &DriverView<'_>,
+        facts: ClusterFacts,
+        liveness: &Liveness,
+        is_informed: bool,
+    ) -> Self {
+        let conditions = facts.nodes.iter().map(|node| {
+            liveness.node(node.id).map_or_else(Condition::default, |observed| Condition {
+                uptime_ms: observed.live().map(|vitals| vitals.uptime_ms),
+                silent_ms: millis(observed.silence),
+                is_failed: observed.is_failed,
+            })
+        });
+        Self {
+            conditions: conditions.collect(),
+            facts,
+            catalog: view.catalog.clone(),
+            driver,
+            paused_until_ms: view.catalog.placement_paused_until(view.wall_ms),
+            is_informed,
+        }
+    }
+
+    /// The state of the cluster and the next decisions.
+    #[must_use]
+    pub fn overview(&self) -> Overview {
+        let plan = plan(&self.facts, PlanOptions::all(&self.facts.settings));
+        let nodes = self.facts.nodes.iter().zip(plan.nodes).zip(&self.conditions);
+        let nodes = nodes.map(|((facts, figures), &Condition { uptime_ms, silent_ms, is_failed })| {
+            NodeOverview { facts: facts.clone(), figures, uptime_ms, silent_ms, is_failed }
+        });
+        Overview {
+            driver: self.driver,
+            settings: self.facts.settings,
+            paused_until_ms: self.paused_until_ms,
+            decisions: plan.decisions,
+            waits: self.waits(&plan.waits),
+            counts: plan.counts,
+            nodes: nodes.collect(),
+            moves: self.catalog.changing_groups().filter_map(move_in_flight).collect(),
+        }
+    }
+
+    /// Explains the placement of a group or of the catalog. Returns `None` for an unknown group.
+    #[must_use]
+    pub fn explain(&self, group: GroupId) -> Option<GroupExplanation> {
+        let explanation = explain(&self.facts, group)?;
+        let facts = self.facts.groups.iter().find(|facts| facts.id == group);
+        Some(GroupExplanation {
+            facts: facts.cloned().unwrap_or_else(|| self.catalog_as_group()),
+            waits: self.waits(&explanation.waits),
+            explanation,
+            in_flight: self.catalog.group(group).and_then(move_in_flight),
+        })
+    }
+
+    /// Every step of a node's drain, whether or not one was requested.
+    #[must_use]
+    pub fn drain(&self, node: NodeId) -> Vec<DrainMove> {
+        plan_drain(&self.facts, node)
+    }
+
+    /// At most `max` transfers that even out the leaders of one tenant's active groups, or of all tenants'.
+    #[must_use]
+    pub fn rebalance(&self, tenant: Option<&str>, max: usize) -> RebalancePlan {
+        let is_selected = |id: GroupId| {
+            self.catalog.group(id).is_some_and(|group| {
+                group.phase.is_active() && tenant.is_none_or(|tenant| group.name.tenant() == tenant)
+            })
+        };
+        let silent = self.facts.nodes.iter().filter(|node| node.health != NodeHealth::Live);
+        RebalancePlan {
+            rebalance: rebalance_leaders(&self.facts, is_selected, max),
+            silent_nodes: silent.map(|node| node.id).collect(),
+        }
+    }
+
+    fn waits(&self, of_planner: &[Wait]) -> Vec<DriverWait> {
+        let own = [
+            self.paused_until_ms.map(|_| DriverWait::Paused),
+            (self.facts.settings.mode == PlacementMode::Advise).then_some(DriverWait::Advising),
+            (!self.is_informed).then_some(DriverWait::Reports),
+        ];
+        own.into_iter().flatten().chain(of_planner.iter().cloned().map(DriverWait::Planner)).collect()
+    }
+
+    fn catalog_as_group(&self) -> GroupFacts {
+        let catalog = &self.facts.catalog;
+        let voter =
+            |node: &NodeId| Member { replica: ReplicaId(node.0), node: *node, role: MemberRole::Voter };
+        let mut facts = GroupFacts::new(GroupId::CATALOG, catalog.voters.iter().map(voter).collect());
+        (facts.leader, facts.placement.is_pinned) = (catalog.leader, catalog.is_pinned);
+        facts
+    }
+}

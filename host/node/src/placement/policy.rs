@@ -1,0 +1,37 @@
+//! The driver's timing.
+
+use std::time::Duration;
+
+/// The pause between plans grows by this much per group, which bounds the driver's share of a core.
+const PLAN_PAUSE_PER_GROUP: Duration = Duration::from_micros(15);
+
+/// The driver's timing. Its timeouts are counted in rounds of `survey_interval`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DriverPolicy {
+    /// The length of a round, in which each node is surveyed once.
+    pub survey_interval: Duration,
+    /// The shortest time between two plans, and between two surveys of a node.
+    pub plan_interval_min: Duration,
+}
+
+impl Default for DriverPolicy {
+    fn default() -> Self {
+        Self { survey_interval: Duration::from_secs(1), plan_interval_min: Duration::from_millis(50) }
+    }
+}
+
+impl DriverPolicy {
+    pub(super) fn rounds(&self, count: u32) -> Duration {
+        self.survey_interval.saturating_mul(count)
+    }
+
+    /// The shortest time between two plans for this many groups.
+    pub(super) fn plan_interval(&self, groups: usize) -> Duration {
+        self.plan_interval_min.max(PLAN_PAUSE_PER_GROUP * u32::try_from(groups).unwrap_or(u32::MAX))
+    }
+}
+
+/// `base`, doubled `times` times.
+pub(super) fn doubled(base: u32, times: u32) -> u32 {
+    base.saturating_mul(2u32.saturating_pow(times))
+}

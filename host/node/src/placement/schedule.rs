@@ -1,0 +1,99 @@
+//! When the driver plans: only after a fact has changed or expired, and at a limited rate.
+
+use super::{DriverPolicy, policy::doubled};
+use std::time::Duration;
+
+/// Sizes and loads drift all the time, so they alone cause a plan at most once in this many rounds.
+const DRIFT_ROUNDS: u32 = 5;
+/// The longest back-off after proposals of which the catalog accepted nothing.
+const RETRY_ROUNDS_MAX: u32 = 16;
+
+/// How much the facts have changed since the last plan.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Staleness {
+    #[default]
+    Current,
+    /// Only sizes, loads or disk usage.
+    Drifted,
+    Changed,
+}
+
+impl Staleness {
+    pub(super) fn when(self, condition: bool) -> Self {
+        if condition { self } else { Self::Current }
+    }
+}
+
+/// Compares the current time with deadlines, and remembers when the first answer will change.
+#[derive(Debug)]
+pub(super) struct Horizon {
+    now: Duration,
+    wall_ms: u64,
+    next: Option<Duration>,
+}
+
+impl Horizon {
+    pub(super) fn new(now: Duration, wall_ms: u64) -> Self {
+        Self { now, wall_ms, next: None }
+    }
+
+    pub(super) fn is_before(&mut self, deadline: Duration) -> bool {
+        if self.now < deadline {
+            self.next = Some(self.next.map_or(deadline, |next| next.min(deadline)));
+        }
+        self.now < deadline
+    }
+
+    /// The same for a deadline in milliseconds since the Unix epoch.
+    pub(super) fn is_before_wall(&mut self, deadline_ms: u64) -> bool {
+        self.is_before(self.now + Duration::from_millis(deadline_ms.saturating_sub(self.wall_ms)))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    staleness: Staleness,
+    planned_at: Option<Duration>,
+    /// The shortest time until the next plan.
+    pause: Duration,
+    expires_at: Option<Duration>,
+    /// The number of consecutive proposals without effect.
+    failures: u32,
+    retry_at: Duration,
+}
+
+impl Schedule {
+    pub(super) fn note(&mut self, staleness: Staleness) {
+        self.staleness = self.staleness.max(staleness);
+    }
+
+    /// The time of the next plan; `None` while the last one holds.
+    pub(super) fn due_at(&self, policy: &DriverPolicy) -> Option<Duration> {
+        let Some(planned_at) = self.planned_at else { return Some(Duration::ZERO) };
+        let stale_at = match self.staleness {
+            Staleness::Current => None,
+            Staleness::Drifted => Some(planned_at + policy.rounds(DRIFT_ROUNDS)),
+            Staleness::Changed => Some(planned_at),
+        };
+        let due_at = stale_at.into_iter().chain(self.expires_at).min()?;
+        Some(due_at.max(planned_at + self.pause).max(self.retry_at))
+    }
+
+    pub(super) fn planned(&mut self, horizon: &Horizon, pause: Duration) {
+        self.staleness = Staleness::Current;
+        self.planned_at = Some(horizon.now);
+        self.expires_at = horizon.next;
+        self.pause = pause;
+    }
+
+    /// Takes the outcome of a proposal.
+    pub(super) fn decided(&mut self, now: Duration, is_any_accepted: bool, policy: &DriverPolicy) {
+        self.staleness = Staleness::Changed;
+        if is_any_accepted {
+            self.failures = 0;
+        } else {
+            self.retry_at = now + policy.rounds(doubled(1, self.failures).min(RETRY_ROUNDS_MAX));
+            self.failures = self.failures.saturating_add(1);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+use super::cluster::Cluster;
+use quorate_types::{GroupId, NodeId, PlacementRule};
+use std::time::Duration;
+
+/// Three nodes, of which the first leads all groups.
+fn lopsided(groups: usize) -> Cluster {
+    Cluster::new(3, &vec![[1, 2, 3]; groups])
+}
+
+#[test]
+fn leaders_are_balanced_at_the_rate_limit_with_the_fewest_transfers() {
+    let mut cluster = lopsided(18);
+    for transfers in [4, 8, 12, 12] {
+        cluster.run(1);
+        assert_eq!(cluster.count(PlacementRule::BalanceLeaders), transfers);
+    }
+    cluster.run(30);
+    assert_eq!([1, 2, 3].map(|node| cluster.leaders_on(node)), [6; 3]);
+    assert_eq!((cluster.accepted.len(), cluster.driver.metrics().failed_transfers), (12, 0));
+}
+
+#[test]
+fn failed_transfers_back_off() {
+    let mut cluster = lopsided(2);
+    cluster.executes_transfers = false;
+    cluster.run(600);
+    let failed = cluster.driver.metrics().failed_transfers;
+    assert!((8..=16).contains(&failed), "{failed}");
+}
+
+#[test]
+fn failed_proposals_back_off_and_start_no_transfer() {
+    let mut cluster = lopsided(3);
+    cluster.commits_proposals = false;
+    cluster.run(60);
+    assert_eq!((cluster.proposals, cluster.leaders_on(1)), (7, 3));
+    cluster.commits_proposals = true;
+    cluster.run(17);
+    assert_eq!(cluster.leaders_on(1), 1);
+}
+
+#[test]
+fn priorities_outrank_balance() {
+    let mut cluster = lopsided(6);
+    for (_, sample) in cluster.groups.values_mut() {
+        sample.priorities = vec![(NodeId(3), 50)];
+    }
+    cluster.run(10);
+    assert_eq!([1, 2, 3].map(|node| cluster.leaders_on(node)), [3, 3, 0]);
+}
+
+#[test]
+fn a_manual_transfer_holds_for_the_cooldown_also_under_a_new_driver() {
+    let mut cluster = lopsided(3);
+    let now = cluster.now;
+    (1..=3).for_each(|group| cluster.node(2).reporter.note_manual_transfer(now, GroupId(group)));
+    cluster.run(300);
+    cluster.replace_driver();
+    cluster.run(299);
+    assert_eq!(cluster.leaders_on(1), 3);
+    let inspection = cluster.inspect();
+    let requested = |tenant| inspection.rebalance(Some(tenant), 64).rebalance.hand_overs.len();
+    assert_eq!((requested("acme"), requested("other")), (2, 0));
+    cluster.run(3);
+    assert_eq!(cluster.leaders_on(1), 1);
+}
+
+#[test]
+fn a_group_keeps_its_load_while_a_new_leader_measures_it() {
+    let mut cluster = lopsided(1);
+    for second in 0..40 {
+        let (leader, sample) = cluster.groups.get_mut(&GroupId(1)).unwrap();
+        sample.query_time += Duration::from_millis(10);
+        if second == 20 {
+            (*leader, sample.term) = (NodeId(2), 2);
+        }
+        cluster.run(1);
+        let facts = cluster.inspect().explain(GroupId(1)).unwrap().facts;
+        assert_eq!(facts.leader, Some(NodeId(if second < 20 { 1 } else { 2 })));
+        assert_eq!(facts.query_load, if second < 5 { 0 } else { 10_000 }, "second {second}");
+    }
+}

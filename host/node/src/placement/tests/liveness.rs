@@ -1,0 +1,88 @@
+use super::cluster::{Cluster, DEAD_AFTER_SECONDS, TestNode};
+use crate::placement::DriverWait;
+use quorate_placement::NodeHealth;
+use quorate_types::{FolderId, NodeId, PlacementRule};
+use std::time::Duration;
+
+#[test]
+fn a_node_that_is_down_or_has_lost_its_storage_is_repaired_away_once_it_is_dead() {
+    let faults: [fn(&mut TestNode); 3] = [
+        |node| node.is_up = false,
+        |node| node.vitals.is_failed = true,
+        |node| node.vitals.folder = FolderId(99),
+    ];
+    for fault in faults {
+        let mut cluster = Cluster::balanced();
+        fault(cluster.node(4));
+        cluster.run(DEAD_AFTER_SECONDS);
+        assert_eq!(cluster.replicas_on(4), 3);
+        cluster.run(3);
+        assert_eq!((cluster.replicas_on(4), cluster.count(PlacementRule::Repair)), (0, 3));
+        assert_eq!(cluster.health_changes, [(NodeId(4), NodeHealth::Silent), (NodeId(4), NodeHealth::Dead)]);
+    }
+}
+
+#[test]
+fn a_node_that_others_hear_is_never_dead() {
+    let mut cluster = Cluster::balanced();
+    cluster.node(4).is_cut_off_from_driver = true;
+    cluster.run(3 * DEAD_AFTER_SECONDS);
+    assert_eq!(cluster.health_changes, [(NodeId(4), NodeHealth::Silent)]);
+}
+
+#[test]
+fn an_isolated_driver_declares_nobody_dead() {
+    let mut cluster = Cluster::balanced();
+    (2..=4).for_each(|node| cluster.node(node).is_cut_off_from_driver = true);
+    cluster.run(3 * DEAD_AFTER_SECONDS);
+    assert_eq!((cluster.driver.metrics().silent_nodes, cluster.proposals), (3, 0));
+    assert!(cluster.inspect().overview().waits.contains(&DriverWait::Reports));
+}
+
+#[test]
+fn silence_counts_only_while_the_same_driver_runs() {
+    let mut cluster = Cluster::balanced();
+    cluster.node(4).is_up = false;
+    cluster.run(5);
+    cluster.now += Duration::from_secs(3600);
+    cluster.run(DEAD_AFTER_SECONDS - 5);
+    cluster.replace_driver();
+    cluster.run(DEAD_AFTER_SECONDS - 1);
+    assert_eq!(cluster.replicas_on(4), 3);
+    cluster.run(3);
+    assert_eq!(cluster.replicas_on(4), 0);
+}
+
+#[test]
+fn a_node_warms_up_again_after_an_outage_but_not_after_one_lost_survey() {
+    for (seconds, is_warm) in [(1, true), (10, false)] {
+        let mut cluster = Cluster::balanced();
+        cluster.node(4).is_up = false;
+        cluster.run(seconds);
+        cluster.node(4).is_up = true;
+        cluster.run(2);
+        assert_eq!(cluster.inspect().facts.nodes[3].is_warm, is_warm);
+        cluster.run(60);
+        assert!(cluster.inspect().facts.nodes[3].is_warm);
+    }
+}
+
+#[test]
+fn an_idle_cluster_is_planned_once() {
+    let mut cluster = Cluster::balanced();
+    cluster.run(600);
+    assert_eq!((cluster.driver.metrics().plans, cluster.proposals), (1, 0));
+}
+
+#[test]
+fn a_refresh_does_not_wait_for_the_next_round() {
+    let mut cluster = Cluster::balanced();
+    (0..4).for_each(|_| cluster.step());
+    cluster.node(4).is_up = false;
+    let since = cluster.now;
+    cluster.driver.refresh(since);
+    assert!(!cluster.driver.is_refreshed(since));
+    cluster.step();
+    assert!(cluster.driver.is_refreshed(since));
+    assert_eq!(cluster.inspect().rebalance(None, 1).silent_nodes, [NodeId(4)]);
+}

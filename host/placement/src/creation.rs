@@ -1,0 +1,204 @@
+//! Chooses the nodes of a new group, in time linear in the number of nodes.
+
+use crate::{
+    NodeFacts,
+    topology::{Peers, Topology, spread_keys},
+};
+use quorate_types::{GroupPlacement, MemberRole, NodeId};
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// A node that a new group might use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    pub node: NodeFacts,
+    /// The number of replicas that it holds.
+    pub replicas: usize,
+    /// The number of groups whose first member it is.
+    pub first_choices: usize,
+}
+
+/// What a new group needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wanted<'a> {
+    /// The number of nodes to choose.
+    pub replicas: usize,
+    /// The engine that data replicas need.
+    pub engine_fingerprint: &'a str,
+    pub placement: &'a GroupPlacement,
+    /// The size of the initial state.
+    pub bytes: u64,
+    /// A disk that the state would fill beyond this percentage is the last choice.
+    pub disk_fill_percent: u32,
+}
+
+/// Why a group cannot be placed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlacementError {
+    /// A group of no replicas.
+    #[error("a group needs at least one replica")]
+    NoneWanted,
+    /// Too few nodes fit.
+    #[error("not enough nodes for {wanted} replicas: {fitting} of \
+        {known} nodes are eligible{}", unfit(.not_live, .not_open, .other_engine))]
+    TooFew {
+        /// How many replicas were asked for.
+        wanted: usize,
+        /// How many nodes fit.
+        fitting: usize,
+        /// How many nodes there are.
+        known: usize,
+        /// Those that were not heard of lately.
+        not_live: Vec<NodeId>,
+        /// Those of the others that are given no new replicas.
+        not_open: Vec<NodeId>,
+        /// Those of the others that have another engine.
+        other_engine: Vec<NodeId>,
+    },
+}
+
+impl PlacementError {
+    /// How many nodes fit.
+    #[must_use]
+    pub fn fitting(&self) -> usize {
+        match self {
+            Self::TooFew { fitting, .. } => *fitting,
+            Self::NoneWanted => 0,
+        }
+    }
+}
+
+/// The nodes that do not fit, with the reasons.
+fn unfit(not_live: &[NodeId], not_open: &[NodeId], other_engine: &[NodeId]) -> String {
+    let reasons = [
+        (not_live, "cannot be reached"),
+        (not_open, "is draining"),
+        (other_engine, "runs a version with a different engine"),
+    ];
+    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    let told = reasons.iter().filter(|(nodes, _)| !nodes.is_empty());
+    let told: Vec<String> = told.map(|(nodes, why)| format!("node {} {why}", list(nodes))).collect();
+    if told.is_empty() { String::new() } else { format!(": {}", told.join("; ")) }
+}
+
+/// Chooses the nodes for a new group's data voters, in addition to the voters on `taken`.
+///
+/// In order of precedence, it looks for room on disk, the best spread, one node with the preferred leader label, the
+/// fewest replicas and the lowest IDs. The first node is to lead.
+///
+/// # Errors
+///
+/// Fails if no replica is wanted, or if too few nodes are live, open and on the wanted engine.
+pub fn place(
+    candidates: &[Candidate],
+    taken: &[NodeId],
+    wanted: Wanted<'_>,
+) -> Result<Vec<NodeId>, PlacementError> {
+    if wanted.replicas == 0 {
+        return Err(PlacementError::NoneWanted);
+    }
+    let mut chosen = choose(candidates, taken, wanted, MemberRole::Voter)?;
+    chosen.sort_by_key(|one| (!one.node.can_lead, !is_preferred(one, wanted), one.first_choices));
+    Ok(chosen.iter().map(|one| one.node.id).collect())
+}
+
+/// Like [`place`], for the witnesses of a group with voters on `data`. A witness needs no particular engine.
+///
+/// # Errors
+///
+/// Fails if too few of the other nodes are live and open.
+pub fn place_witnesses(
+    candidates: &[Candidate],
+    data: &[NodeId],
+    wanted: Wanted<'_>,
+) -> Result<Vec<NodeId>, PlacementError> {
+    let chosen = choose(candidates, data, Wanted { bytes: 0, ..wanted }, MemberRole::Witness)?;
+    Ok(chosen.iter().map(|one| one.node.id).collect())
+}
+
+fn is_preferred(candidate: &Candidate, wanted: Wanted<'_>) -> bool {
+    wanted.placement.lead.as_ref().is_some_and(|label| candidate.node.has_label(label))
+}
+
+fn choose<'a>(
+    candidates: &'a [Candidate],
+    taken: &[NodeId],
+    wanted: Wanted<'_>,
+    role: MemberRole,
+) -> Result<Vec<&'a Candidate>, PlacementError> {
+    let mut eligible = eligible(candidates, taken, wanted, role)?;
+    let topology = Topology::new(candidates.iter().map(|one| &one.node), &spread_keys(wanted.placement));
+    let taken = (0..candidates.len()).filter(|index| taken.contains(&candidates[*index].node.id));
+    let mut voters: Vec<_> = taken.map(|index| (index, MemberRole::Voter)).collect();
+    let mut chosen: Vec<&Candidate> = Vec::new();
+    while chosen.len() < wanted.replicas {
+        let peers = Peers::new(role, voters.iter().copied());
+        let needs_leader = !role.is_witness() && !chosen.iter().any(|one| is_preferred(one, wanted));
+        let best = eligible.iter().copied().min_by_key(|index| {
+            let one = &candidates[*index];
+            let is_full =
+                one.node.disk.is_some_and(|disk| disk.room(wanted.disk_fill_percent) < Some(wanted.bytes));
+            let cannot_lead = needs_leader && !is_preferred(one, wanted);
+            // The first choice has no peers yet, but an unlabelled node would crowd all later ones.
+            let is_unlabelled = wanted.replicas > 1 && topology.is_unlabelled(*index);
+            (
+                is_full,
+                topology.crowding(*index, &peers),
+                cannot_lead,
+                is_unlabelled,
+                one.replicas,
+                one.node.id,
+            )
+        });
+        let Some(best) = best else { break };
+        eligible.retain(|index| *index != best);
+        voters.push((best, role));
+        chosen.push(&candidates[best]);
+    }
+    Ok(chosen)
+}
+
+/// The indexes of the eligible candidates, if there are enough.
+fn eligible(
+    candidates: &[Candidate],
+    taken: &[NodeId],
+    wanted: Wanted<'_>,
+    role: MemberRole,
+) -> Result<Vec<usize>, PlacementError> {
+    let (mut not_live, mut not_open, mut other_engine) = (Vec::new(), Vec::new(), Vec::new());
+    let mut eligible = Vec::new();
+    let nodes = candidates.iter().map(|one| &one.node).enumerate();
+    for (index, node) in nodes.filter(|(_, node)| !taken.contains(&node.id)) {
+        if !node.is_live() {
+            not_live.push(node.id);
+        } else if !node.accepts_replicas() {
+            not_open.push(node.id);
+        } else if !role.is_witness() && node.engine_fingerprint != wanted.engine_fingerprint {
+            other_engine.push(node.id);
+        } else {
+            eligible.push(index);
+        }
+    }
+    let (wanted, fitting) = (wanted.replicas, eligible.len());
+    if fitting >= wanted {
+        return Ok(eligible);
+    }
+    let mut known = fitting;
+    for nodes in [&mut not_live, &mut not_open, &mut other_engine] {
+        nodes.sort_unstable();
+        known += nodes.len();
+    }
+    Err(PlacementError::TooFew { wanted, fitting, known, not_live, not_open, other_engine })
+}
+
+/// The engine for a new group: the most common one among the live, open nodes. The lowest node ID breaks a tie.
+/// There are two engines during a rolling upgrade.
+#[must_use]
+pub fn prevailing_engine(candidates: &[Candidate]) -> Option<&str> {
+    let nodes = candidates.iter().map(|one| &one.node).filter(|node| node.accepts_replicas());
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for node in nodes.clone() {
+        *counts.entry(&node.engine_fingerprint).or_default() += 1;
+    }
+    let best = nodes.max_by_key(|node| (counts[node.engine_fingerprint.as_str()], Reverse(node.id)))?;
+    Some(&best.engine_fingerprint)
+}

@@ -1,0 +1,240 @@
+//! Explains the placement of one group, with the same checks that the rules use.
+
+use crate::{
+    ClusterFacts, Explanation, GroupPhase, LeaderHold, NodeFacts, NodeHealth, NodeVerdict, Obstacle,
+    PlanOptions, Problem, Wait, disk_warnings,
+    model::{Measure, Model, Replica, Seat},
+    placement_warnings, plan,
+    rules::{catalog::Voters, evacuate, leaders, spread},
+    targets::{Targets, hard_obstacle, no_target},
+    topology::{Crowding, spread_keys},
+    warnings::shared_domains,
+};
+use quorate_types::{
+    GroupId, GroupPlacement, Member, MemberRole, PlacementAction, PlacementDecision, ReplicaId,
+};
+
+/// What the group or the catalog lacks, what the planner does about it, and why it passes over each other node.
+///
+/// Returns `None` for an unknown group. It costs about as much as two plans.
+#[must_use]
+pub fn explain(facts: &ClusterFacts, group: GroupId) -> Option<Explanation> {
+    let model = Model::new(facts);
+    let index = match group {
+        GroupId::CATALOG => None,
+        _ => Some(model.groups.binary_search_by_key(&group, |group| group.facts.id).ok()?),
+    };
+    let plan = plan(facts, PlanOptions::all(&facts.settings));
+    let decision = plan.decisions.into_iter().find(|decision| decision.group == group);
+    let mut explanation = match index {
+        Some(index) => explain_group(&model, index, decision),
+        None => explain_catalog(&model, decision),
+    };
+    if explanation.decision.is_none() && !explanation.problems.is_empty() {
+        explanation.waits = plan.waits.into_iter().filter(Wait::delays_all_groups).collect();
+    }
+    Some(explanation)
+}
+
+fn registered<'m>(model: &'m Model<'_>) -> impl Iterator<Item = usize> + 'm {
+    (0..model.nodes.len()).filter(|node| model.nodes[*node].is_registered)
+}
+
+fn member_problem(node: &NodeFacts) -> Option<Problem> {
+    match node.health {
+        NodeHealth::Dead => Some(Problem::DeadMember { node: node.id }),
+        _ if node.is_draining() => Some(Problem::DrainingMember { node: node.id }),
+        NodeHealth::Silent => Some(Problem::SilentMember { node: node.id }),
+        NodeHealth::Live => None,
+    }
+}
+
+fn member_problems(model: &Model<'_>, members: &[Member]) -> Vec<Problem> {
+    members
+        .iter()
+        .filter_map(|member| member_problem(&model.nodes[model.index(member.node)?].facts))
+        .collect()
+}
+
+fn explain_catalog(model: &Model<'_>, decision: Option<PlacementDecision>) -> Explanation {
+    let (catalog, voters) = (&model.facts.catalog, Voters::new(model));
+    let chosen = match decision.as_ref().map(|decision| &decision.action) {
+        Some(PlacementAction::SetCatalogVoters(nodes)) => nodes.clone(),
+        _ => voters.nodes.iter().map(|node| model.id(*node)).collect(),
+    };
+    let members = voters.nodes.iter().map(|node| Member {
+        replica: ReplicaId(0),
+        node: model.id(*node),
+        role: MemberRole::Voter,
+    });
+    let members: Vec<_> = members.collect();
+    let mut problems = member_problems(model, &members);
+    let leaving = voters.nodes.iter().copied().find(|node| model.nodes[*node].is_leaving());
+    if catalog.wanted.is_some() {
+        problems.push(Problem::ChangeInFlight);
+    } else if decision.is_none() {
+        problems.extend(leaving.map(|node| voters.no_target(node)));
+    }
+    problems.extend(placement_warnings(&model.facts.nodes, &members, &GroupPlacement::default()));
+    problems.extend(catalog.is_pinned.then_some(Problem::Pinned));
+    let nodes = registered(model).map(|index| {
+        let (node, is_voter) = (model.id(index), voters.nodes.contains(&index));
+        let is_passed_over = !is_voter && !chosen.contains(&node);
+        let obstacle = is_passed_over.then(|| voters.obstacle(index).unwrap_or(Obstacle::NoVoteNeeded));
+        NodeVerdict { node, role: is_voter.then_some(MemberRole::Voter), obstacle }
+    });
+    let replaced = members.iter().map(|member| member.node).find(|node| !chosen.contains(node));
+    let replacing = replaced.or(leaving.map(|node| model.id(node)));
+    Explanation { problems, decision, waits: Vec::new(), replacing, nodes: nodes.collect() }
+}
+
+fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDecision>) -> Explanation {
+    let (facts, mut targets) = (model.groups[group].facts, Targets::new(model));
+    let (moving, chosen) = match decision.as_ref().map(|decision| &decision.action) {
+        Some(PlacementAction::Move { from, to }) => {
+            (model.index(*from).and_then(|node| model.seat_on(group, node)), model.index(*to))
+        }
+        _ => (None, None),
+    };
+    let due = moving.or_else(|| due_seat(model, &mut targets, group)).map(|seat| model.replica(group, seat));
+    let best = due.and_then(|replica| match chosen {
+        Some(node) => Some(model.crowding(&replica, node)),
+        None => targets.anywhere(model, replica).map(|tier| tier.crowding),
+    });
+
+    let mut problems = Vec::from_iter((!model.has_quorum(group)).then_some(Problem::NoQuorum));
+    problems.extend(member_problems(model, &facts.members));
+    problems.extend(disk_warnings(
+        &model.facts.nodes,
+        facts.wanted(),
+        model.facts.settings.disk_evict_percent,
+    ));
+    problems.extend(due.filter(|_| best.is_none()).map(|replica| no_target(model, &replica)));
+    let warnings = placement_warnings(&model.facts.nodes, facts.wanted(), &facts.placement);
+    let further = [
+        member_problems(model, facts.wanted()),
+        unmet_preferences(model, &mut targets, group),
+        warnings,
+        restraints(model, group),
+    ];
+    for problem in further.into_iter().flatten() {
+        if !problems.contains(&problem) {
+            problems.push(problem);
+        }
+    }
+
+    let nodes = registered(model).map(|index| {
+        let node = model.id(index);
+        let role = facts
+            .wanted()
+            .iter()
+            .chain(&facts.members)
+            .find(|member| member.node == node)
+            .map(|member| member.role);
+        let obstacle = match due {
+            _ if role.is_some() || chosen == Some(index) => None,
+            Some(replica) => Some(
+                obstacle(model, &replica, index, best.unwrap_or(Crowding::MAX))
+                    .unwrap_or_else(|| runner_up(model, &replica, index, chosen)),
+            ),
+            None => Some(obstacle_at_rest(model, group, index)),
+        };
+        NodeVerdict { node, role, obstacle }
+    });
+    let replacing = due.map(|replica| model.id(replica.seat.node));
+    Explanation { problems, decision, waits: Vec::new(), replacing, nodes: nodes.collect() }
+}
+
+/// The member that the earliest rule wants to move.
+fn due_seat(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Seat> {
+    let seats = || model.seats(group).iter().copied();
+    let dead = seats().filter(|seat| model.nodes[seat.node].facts.is_dead());
+    dead.min_by_key(|seat| evacuate::urgency(model, group, *seat))
+        .or_else(|| seats().find(|seat| model.nodes[seat.node].is_leaving()))
+        .or_else(|| {
+            seats().find(|seat| {
+                !seat.role.is_witness() && evacuate::overfull_percent(model, seat.node).is_some()
+            })
+        })
+        .or_else(|| spread::improvement(model, targets, group).map(|tier| tier.replica.seat))
+        .or_else(|| spread::preferred_move(model, targets, group).map(|tier| tier.replica.seat))
+}
+
+fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> Vec<Problem> {
+    let (facts, seats) = (model.groups[group].facts, model.seats(group));
+    let voters: Vec<_> =
+        seats.iter().filter(|seat| seat.role.votes()).map(|seat| &*model.nodes[seat.node].facts).collect();
+    // Five voters in three zones have to share, and are safe.
+    let is_at_risk = seats.iter().any(|seat| spread::voters_around(model, group, *seat) * 2 >= voters.len());
+    let mut problems = Vec::new();
+    if is_at_risk || facts.placement.spread.is_some() || spread::improvement(model, targets, group).is_some()
+    {
+        problems = shared_domains(&voters, &spread_keys(&facts.placement));
+    }
+    let Some(label) = facts.placement.lead.clone() else { return problems };
+    let Some(leader) = model.groups[group].leader.filter(|leader| !model.is_preferred(group, *leader)) else {
+        return problems;
+    };
+    problems.push(Problem::MisplacedLeader { node: model.id(leader), label: label.clone() });
+    problems
+        .extend(spread::lacks_preferred_voter(model, group).then_some(Problem::NoPreferredVoter { label }));
+    if !facts.outranked.is_empty() && leaders::preferred_successor(model, group, leader).is_none() {
+        problems.push(Problem::Priorities);
+    }
+    problems
+}
+
+/// What keeps some of the rules away from the group.
+fn restraints(model: &Model<'_>, group: usize) -> Vec<Problem> {
+    let facts = model.groups[group].facts;
+    let is_active = facts.phase == GroupPhase::Active;
+    let all = [
+        (is_active && model.groups[group].leader.is_none(), Problem::NoLeader),
+        (!facts.lagging.is_empty(), Problem::LaggingMembers { nodes: facts.lagging.clone() }),
+        (facts.change.is_some(), Problem::ChangeInFlight),
+        (!is_active, Problem::NotActive),
+        (facts.placement.is_pinned, Problem::Pinned),
+        (facts.is_cooling_down, Problem::Cooldown),
+        (facts.leader_hold == LeaderHold::Manual, Problem::HeldLeader),
+        (facts.leader_hold == LeaderHold::Busy, Problem::RecentTransfer),
+    ];
+    all.into_iter().filter_map(|(applies, problem)| applies.then_some(problem)).collect()
+}
+
+/// Why the node is not among the replica's targets with a crowding of at most `best`.
+fn obstacle(model: &Model<'_>, replica: &Replica, node: usize, best: Crowding) -> Option<Obstacle> {
+    let crowding = model.crowding(replica, node);
+    let key = model.pools.topology(replica.pool).differing_key(crowding, best).filter(|_| crowding > best);
+    let spread = key.map(|key| match model.nodes[node].facts.label(key) {
+        Some(value) => Obstacle::WorseSpread { key: key.to_owned(), value: value.to_owned() },
+        None => Obstacle::Unlabelled { key: key.to_owned() },
+    });
+    hard_obstacle(model, replica, node)
+        .or(spread)
+        .or(model.has_failed(replica.group, node).then_some(Obstacle::RecentFailure))
+}
+
+/// Why an eligible node does not get a replica that is due to move.
+fn runner_up(model: &Model<'_>, replica: &Replica, node: usize, chosen: Option<usize>) -> Obstacle {
+    let is_preferred = |node: usize| model.is_preferred(replica.group, node);
+    match chosen {
+        Some(chosen) if model.decides_preference(replica) && is_preferred(chosen) && !is_preferred(node) => {
+            Obstacle::NotPreferred
+        }
+        _ if model.nodes[node].moves_in >= model.moves_per_node_max => Obstacle::Busy,
+        Some(chosen) => {
+            Obstacle::RunnerUp { chosen: model.id(chosen), replicas: model.nodes[node].held[Measure::Count] }
+        }
+        None => Obstacle::MoveWaits,
+    }
+}
+
+/// Why the node gets no replica of a group in which none is due to move, judged for the member that suits it best.
+fn obstacle_at_rest(model: &Model<'_>, group: usize, node: usize) -> Obstacle {
+    let obstacles = model.seats(group).iter().map(|seat| {
+        let replica = model.replica(group, *seat);
+        obstacle(model, &replica, node, model.crowding(&replica, seat.node))
+    });
+    let mildest = obstacles.min_by_key(Option::is_some).flatten();
+    mildest.unwrap_or(Obstacle::NoMoveNeeded { replicas: model.nodes[node].held[Measure::Count] })
+}

@@ -1,0 +1,236 @@
+//! Evens out bytes, replica counts and command load.
+//!
+//! Nodes are compared in pairs, and only if a replica can move between them without a worse spread. The cluster's
+//! mean would be the wrong goal: the nodes of a small zone have to hold more than those of a large one.
+//!
+//! Every move has a positive [`Scale::gain`](crate::model::Scale::gain), so it reduces one sum over all measures.
+//! The three rules therefore cannot chase each other, and the moves cease.
+
+use crate::{
+    LeaderHold, Wait,
+    domain_tree::{DomainTrees, Limits},
+    model::{Measure, Model, Replica},
+    plan::Planner,
+    reasons::{bytes_text, load_text},
+};
+use quorate_types::{MemberRole, PlacementRule};
+use std::{cmp::Reverse, collections::BinaryHeap};
+
+/// The search from one node may reject every other node once, plus this many targets per replica. This keeps a plan
+/// linear when many nodes are low in one measure and high in another. The emptiest targets are tried first.
+const REJECTIONS_PER_REPLICA_MAX: usize = 8;
+/// A follower's move needs no leadership transfer, so the leader's replica has to be a clearly better fit.
+const LEADER_MERIT_FACTOR: f64 = 0.9;
+
+pub(crate) fn plan(planner: &mut Planner<'_>) {
+    for measure in Measure::ALL {
+        // The moves that an earlier rule still has to make will change the figures, and need the slots.
+        if !planner.has_backlog() {
+            even_out(planner, measure);
+        }
+    }
+}
+
+fn even_out(planner: &mut Planner<'_>, measure: Measure) {
+    let nodes = &planner.model.nodes;
+    let Some(mut lowest) = nodes.iter().filter(|node| node.is_target()).map(|node| node.held[measure]).min()
+    else {
+        return;
+    };
+    let mut trees = DomainTrees::new(&planner.model, |node| node.held[measure]);
+    let open = nodes.iter().enumerate().filter(|(_, node)| node.facts.accepts_replicas());
+    let mut sources: BinaryHeap<_> = open.map(|(index, node)| (node.held[measure], Reverse(index))).collect();
+    while let Some((_, Reverse(node))) = sources.pop()
+        && !planner.is_saturated()
+    {
+        let source = Source::new(&planner.model, node, measure);
+        if source.held.saturating_sub(lowest) <= source.margin {
+            continue;
+        }
+        match source.search(&mut trees) {
+            Found::Nothing => {}
+            Found::Wait(Wait::MoveSlots) => {
+                planner.wait(Wait::MoveSlots);
+                // From here on, only a target with a free slot is worth a search.
+                let model = &planner.model;
+                let free =
+                    (0..model.nodes.len()).filter(|to| model.nodes[*to].is_target() && model.has_slot(*to));
+                lowest = free.map(|to| model.nodes[to].held[measure]).min().unwrap_or(u64::MAX);
+            }
+            Found::Wait(wait) => planner.wait(wait),
+            Found::Target(to) => {
+                let Some(replica) = source.best_replica(to) else { continue };
+                let (rule, reason) = source.describe(&replica, to);
+                planner.start_move(&replica, to, rule, reason);
+                sources.push((planner.model.nodes[node].held[measure], Reverse(node)));
+            }
+        }
+    }
+}
+
+enum Found {
+    Nothing,
+    Wait(Wait),
+    Target(usize),
+}
+
+/// A node that might give up a replica.
+struct Source<'a> {
+    model: &'a Model<'a>,
+    node: usize,
+    measure: Measure,
+    held: u64,
+    margin: u64,
+}
+
+impl<'a> Source<'a> {
+    fn new(model: &'a Model<'a>, node: usize, measure: Measure) -> Self {
+        let held = model.nodes[node].held[measure];
+        Self {
+            model,
+            node,
+            measure,
+            held,
+            margin: measure.margin(held, model.facts.settings.tolerance_percent),
+        }
+    }
+
+    /// The replicas worth moving, with the limits for their targets.
+    fn replicas(&self) -> impl Iterator<Item = (Replica, Limits)> {
+        let (model, node) = (self.model, &self.model.nodes[self.node]);
+        // Otherwise a node with one huge group would shed all its small ones, to little effect.
+        let weight_min = (self.held / node.held[Measure::Count].max(1) / 2).max(1);
+        node.groups.iter().filter_map(move |index| {
+            let group = &model.groups[*index];
+            if !group.is_movable || group.weight(MemberRole::Voter)[self.measure] < weight_min {
+                return None;
+            }
+            let mut replica = model.replica(*index, model.seat_on(*index, self.node)?);
+            if model.decides_preference(&replica) && model.is_preferred(*index, self.node) {
+                replica.pool = group.pool;
+            }
+            let weight = Some(replica.weight[self.measure]).filter(|weight| *weight > 0)?;
+            // The target has to stay clearly below where the source was, or noise could reverse the move.
+            let gap_min = (self.margin + 1).max(weight.saturating_add(self.margin.div_ceil(2)));
+            Some((
+                replica,
+                Limits {
+                    rank: self.held.checked_sub(gap_min)?,
+                    crowding: model.crowding(&replica, self.node),
+                },
+            ))
+        })
+    }
+
+    /// Checks everything but the pool, the spread, the cooldown and the bounds.
+    fn suits(&self, replica: &Replica, limits: Limits, to: usize) -> bool {
+        let model = self.model;
+        let (source, target) = (&model.nodes[self.node], &model.nodes[to]);
+        let stays_balanced = |earlier: Measure| {
+            let weight = replica.weight[earlier];
+            let higher = target.held[earlier].saturating_add(weight);
+            let gap = higher.saturating_sub(source.held[earlier].saturating_sub(weight));
+            // Between equal counts, a gap of two is the first half of exchanging a busy replica for an idle one.
+            weight == 0
+                || higher <= source.held[earlier]
+                || gap <= earlier.margin(higher, model.facts.settings.tolerance_percent).max(2)
+        };
+        target.held[self.measure] <= limits.rank
+            && target.has_room_for(replica.weight)
+            && model.scale.gain(replica.weight, source.held, target.held) > 0.0
+            && Measure::ALL.into_iter().take_while(|earlier| *earlier < self.measure).all(stays_balanced)
+            && !model.holds(replica.group, to)
+            && !model.has_failed(replica.group, to)
+    }
+
+    fn is_resting(&self, replica: &Replica) -> bool {
+        let group = &self.model.groups[replica.group];
+        group.facts.is_cooling_down
+            || (group.leader == Some(self.node) && group.facts.leader_hold != LeaderHold::Free)
+    }
+
+    /// Finds the emptiest node that can take one of the replicas. If that node is busy, the source waits for it:
+    /// a fuller target might have to pass the replica on.
+    fn search(&self, trees: &mut DomainTrees) -> Found {
+        let model = self.model;
+        let order = |node: usize| (model.nodes[node].held[self.measure], !model.has_slot(node));
+        let mut rejections_left =
+            model.nodes.len() + REJECTIONS_PER_REPLICA_MAX * model.nodes[self.node].groups.len();
+        let (mut best, mut is_cooling_down) = (None, false);
+        for (replica, mut limits) in self.replicas() {
+            if let Some(best) = best {
+                let Some(rank) = order(best).0.checked_sub(1) else { break };
+                limits.rank = limits.rank.min(rank);
+            }
+            while let Some((to, _)) = trees.find(model, &replica, limits, |to| {
+                let suits =
+                    best.is_none_or(|best| order(to) < order(best)) && self.suits(&replica, limits, to);
+                rejections_left = rejections_left.saturating_sub(usize::from(!suits));
+                suits
+            }) {
+                if self.is_resting(&replica) {
+                    is_cooling_down = true;
+                    break;
+                }
+                (best, limits.rank) = (Some(to), order(to).0);
+            }
+            if best.is_some_and(|to| !model.has_slot(to)) {
+                return Found::Wait(Wait::MoveSlots);
+            }
+            if rejections_left == 0 {
+                break;
+            }
+        }
+        match best {
+            Some(to) => Found::Target(to),
+            None if is_cooling_down => Found::Wait(Wait::Cooldown),
+            None => Found::Nothing,
+        }
+    }
+
+    /// The replica whose proportions best match the difference between the nodes, so that one series of moves
+    /// closes the gap in all measures.
+    fn best_replica(&self, to: usize) -> Option<Replica> {
+        let model = self.model;
+        let suitable = self.replicas().filter(|(replica, limits)| {
+            model.pools.contains(replica.pool, to)
+                && model.crowding(replica, to) <= limits.crowding
+                && self.suits(replica, *limits, to)
+                && !self.is_resting(replica)
+        });
+        let rated = suitable.map(|(replica, _)| {
+            let gain = model.scale.gain(replica.weight, model.nodes[self.node].held, model.nodes[to].held);
+            let factor =
+                if model.groups[replica.group].leader == Some(self.node) { LEADER_MERIT_FACTOR } else { 1.0 };
+            (factor * gain / model.scale.product(replica.weight, replica.weight).sqrt(), replica)
+        });
+        rated.min_by(|one, other| other.0.total_cmp(&one.0)).map(|(_, replica)| replica)
+    }
+
+    fn describe(&self, replica: &Replica, to: usize) -> (PlacementRule, String) {
+        let figures = [self.held, self.model.nodes[to].held[self.measure], replica.weight[self.measure]];
+        let (from, to) = (self.model.id(self.node), self.model.id(to));
+        match self.measure {
+            Measure::Bytes => {
+                let [high, low, own] = figures.map(bytes_text);
+                let reason =
+                    format!("node {from} holds {high} and node {to} holds {low}; the replica holds {own}");
+                (PlacementRule::BalanceBytes, reason)
+            }
+            Measure::Count => {
+                let [high, low, _] = figures;
+                (
+                    PlacementRule::BalanceReplicas,
+                    format!("node {from} has {high} replicas and node {to} has {low}"),
+                )
+            }
+            Measure::Load => {
+                let [high, low, own] = figures.map(load_text);
+                let reason = format!(
+                    "commands use {high} on node {from} and {low} on node {to}; the replica uses {own}"
+                );
+                (PlacementRule::BalanceLoad, reason)
+            }
+        }
+    }
+}

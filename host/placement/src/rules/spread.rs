@@ -1,0 +1,137 @@
+//! Moves voters apart, and one voter to a node with the preferred leader label.
+
+use crate::{
+    GroupPhase,
+    model::{Filter, Measure, Model, Seat},
+    plan::Planner,
+    targets::{Targets, Tier},
+    topology::Crowding,
+};
+use quorate_types::{MemberRole, PlacementRule};
+use std::cmp::Reverse;
+
+/// Counts the badly spread groups, and returns those that need a further move, the largest improvement first.
+pub(crate) fn badly_spread(planner: &mut Planner<'_>) -> Vec<usize> {
+    let model = &planner.model;
+    let mut found = Vec::new();
+    for (index, group) in model.groups.iter().enumerate() {
+        let facts = group.facts;
+        if !group.is_movable && (facts.phase != GroupPhase::Active || facts.placement.is_pinned) {
+            continue;
+        }
+        let tier = improvement(model, &mut planner.targets, index);
+        let is_improving = !group.is_movable
+            && facts.change.as_ref().is_some_and(|change| change.rule == Some(PlacementRule::Spread));
+        planner.plan.counts.badly_spread += u64::from(tier.is_some() || is_improving);
+        found.extend(tier.map(|tier| (Reverse(gain(model, &tier)), index)));
+    }
+    found.sort_unstable();
+    found.into_iter().map(|(_, group)| group).collect()
+}
+
+fn gain(model: &Model<'_>, tier: &Tier) -> Crowding {
+    model.crowding(&tier.replica, tier.replica.seat.node) - tier.crowding
+}
+
+/// The number of voters known to be in the seat's widest domain.
+pub(crate) fn voters_around(model: &Model<'_>, group: usize, seat: Seat) -> usize {
+    let topology = model.pools.topology(model.groups[group].pool);
+    model
+        .seats(group)
+        .iter()
+        .filter(|other| other.role.votes() && topology.are_together(seat.node, other.node))
+        .count()
+}
+
+/// The move that improves the group's spread most.
+///
+/// A missing label alone triggers no move. Otherwise, labelling the nodes one by one would draw every group to the
+/// first few.
+pub(crate) fn improvement(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
+    let crowded = model.seats(group).iter().filter(|seat| {
+        voters_around(model, group, **seat) > 1 && model.nodes[seat.node].facts.accepts_replicas()
+    });
+    let tiers = crowded.filter_map(|seat| {
+        let replica = model.replica(group, *seat);
+        targets.within(model, replica, model.crowding(&replica, seat.node).checked_sub(1)?)
+    });
+    tiers.max_by_key(|tier| merit(model, tier))
+}
+
+/// Ranks a group's possible moves; higher is better.
+fn merit(model: &Model<'_>, tier: &Tier) -> impl Ord + use<> {
+    let (group, node) = (tier.replica.group, tier.replica.seat.node);
+    let is_needed = model.decides_preference(&tier.replica) && model.is_preferred(group, node);
+    let is_leader = model.groups[group].leader == Some(node);
+    (gain(model, tier), !is_needed, model.nodes[node].held[Measure::Count], !is_leader, node)
+}
+
+pub(crate) fn improve(planner: &mut Planner<'_>, badly_spread: &[usize]) {
+    for group in badly_spread.iter().copied() {
+        if planner.is_saturated() {
+            break;
+        }
+        if planner.model.groups[group].is_movable
+            && let Some(tier) = improvement(&planner.model, &mut planner.targets, group)
+        {
+            planner.try_move(&tier, PlacementRule::Spread, |model| spread_reason(model, &tier));
+        }
+    }
+}
+
+fn spread_reason(model: &Model<'_>, tier: &Tier) -> String {
+    let (group, node) = (tier.replica.group, tier.replica.seat.node);
+    let topology = model.pools.topology(tier.replica.pool);
+    let key = topology.differing_key(model.crowding(&tier.replica, node), tier.crowding).unwrap_or_default();
+    let voters: Vec<_> = model.seats(group).iter().filter(|seat| seat.role.votes()).collect();
+    let labels = voters.iter().map(|seat| model.nodes[seat.node].facts.label(key).unwrap_or("(none)"));
+    format!(
+        "the {} voters have the {key} labels {}; replacing the one on node {} spreads them better",
+        voters.len(),
+        labels.collect::<Vec<_>>().join(", "),
+        model.id(node),
+    )
+}
+
+/// Whether the group has a leader preference that none of its data voters meets.
+pub(crate) fn lacks_preferred_voter(model: &Model<'_>, group: usize) -> bool {
+    model.groups[group].pool.lead != Filter::ANY
+        && !model
+            .seats(group)
+            .iter()
+            .any(|seat| seat.role == MemberRole::Voter && model.is_preferred(group, seat.node))
+}
+
+/// The move that gives the group a voter on a preferred node without worsening its spread.
+pub(crate) fn preferred_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<Tier> {
+    // Explicit priorities outrank the preference.
+    if !lacks_preferred_voter(model, group) || !model.groups[group].facts.outranked.is_empty() {
+        return None;
+    }
+    let voters = model
+        .seats(group)
+        .iter()
+        .filter(|seat| seat.role == MemberRole::Voter && model.nodes[seat.node].facts.accepts_replicas());
+    let tiers = voters.filter_map(|seat| {
+        let mut replica = model.replica(group, *seat);
+        replica.pool = model.groups[group].pool;
+        targets.within(model, replica, model.crowding(&replica, seat.node))
+    });
+    tiers.max_by_key(|tier| merit(model, tier))
+}
+
+pub(crate) fn reach_preferred_nodes(planner: &mut Planner<'_>) {
+    for group in 0..planner.model.groups.len() {
+        if planner.is_saturated() {
+            break;
+        }
+        if planner.model.groups[group].is_movable
+            && let Some(tier) = preferred_move(&planner.model, &mut planner.targets, group)
+            && let Some(label) = &planner.model.groups[group].facts.placement.lead
+        {
+            planner.try_move(&tier, PlacementRule::LeaderPreference, |_| {
+                format!("the leader should have the label {label}, and no voter has it")
+            });
+        }
+    }
+}

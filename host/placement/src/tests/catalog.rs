@@ -1,0 +1,54 @@
+use super::*;
+
+fn settled(zones: &str, voters: &[u64], edit: impl Fn(&mut Cluster)) -> Vec<u64> {
+    let mut cluster = Cluster::new(zones);
+    cluster.facts.catalog =
+        CatalogFacts { voters: ids(voters), leader: Some(NodeId(voters[0])), ..CatalogFacts::default() };
+    edit(&mut cluster);
+    cluster.settle();
+    cluster.facts.catalog.voters.iter().map(|node| node.0).collect()
+}
+
+#[test]
+fn the_number_of_voters_follows_the_cluster() {
+    for (nodes, voters) in [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (9, 5)] {
+        assert_eq!(settled(&"-".repeat(nodes), &[1], |_| ()).len(), voters);
+    }
+    assert_eq!(settled("---", &[1], |cluster| cluster.node(3).is_warm = false), [1]);
+    assert_eq!(settled("---", &[1], |cluster| cluster.facts.catalog.lost = ids(&[3])), [1]);
+    assert_eq!(settled("---", &[1], |cluster| cluster.facts.catalog.is_pinned = true), [1]);
+}
+
+#[test]
+fn voters_are_spread_and_growth_gives_no_zone_a_majority() {
+    assert_eq!(settled("aabc", &[2, 1, 3], |_| ()), [2, 3, 4]);
+    assert_eq!(settled("abcaa", &[1, 2, 3], |_| ()), [1, 2, 3]);
+    assert_eq!(settled("aaabc", &[1, 2, 3], |_| ()), [1, 4, 5]);
+    assert_eq!(settled("aaabc", &[1], |_| ()), [1, 4, 5]);
+    assert_eq!(settled("abcaab", &[1, 2, 3], |_| ()), [1, 2, 3, 4, 6]);
+}
+
+#[test]
+fn a_dead_voter_is_replaced_but_never_dropped() {
+    let kill = |cluster: &mut Cluster| cluster.node(3).health = NodeHealth::Dead;
+    assert_eq!(settled("----", &[1, 2, 3], kill), [1, 2, 4]);
+    assert_eq!(settled("-----", &[1, 2, 3, 4, 5], kill), [1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn a_drain_shrinks_the_catalog_to_three_voters_at_the_least() {
+    let drain = |cluster: &mut Cluster| cluster.node(2).intent = DRAIN;
+    assert_eq!(settled("ababc", &[1, 2, 3, 4, 5], drain), [1, 4, 5]);
+    assert_eq!(settled("------", &[1, 2, 3, 4, 5], drain), [1, 3, 4, 5, 6]);
+    assert_eq!(settled("---", &[1, 2, 3], drain), [1, 2, 3]);
+}
+
+#[test]
+fn a_change_is_awaited_unless_its_newcomer_is_dead() {
+    let mut cluster = Cluster::new("---");
+    cluster.facts.catalog =
+        CatalogFacts { voters: ids(&[1]), wanted: Some(ids(&[1, 2, 3])), ..CatalogFacts::default() };
+    assert_eq!(cluster.plan().waits, [Wait::CatalogChange]);
+    cluster.node(3).health = NodeHealth::Dead;
+    assert_eq!(cluster.plan().decisions[0].action, PlacementAction::SetCatalogVoters(ids(&[1])));
+}

@@ -1,0 +1,129 @@
+use super::*;
+
+pub(super) fn wanted(replicas: usize, placement: &GroupPlacement) -> Wanted<'_> {
+    Wanted { replicas, engine_fingerprint: "", placement, bytes: 0, disk_fill_percent: 80 }
+}
+
+fn three(cluster: &Cluster) -> Vec<NodeId> {
+    place(&cluster.candidates(), &[], wanted(3, &GroupPlacement::default())).unwrap()
+}
+
+#[test]
+fn the_emptiest_nodes_are_chosen_whatever_their_order() {
+    let mut candidates = Cluster::new("-----").candidates();
+    candidates.iter_mut().zip([5, 1, 9, 0, 5]).for_each(|(one, replicas)| one.replicas = replicas);
+    for _ in 0..candidates.len() {
+        candidates.rotate_left(1);
+        assert_eq!(place(&candidates, &[], wanted(3, &GroupPlacement::default())), Ok(ids(&[4, 2, 1])));
+    }
+}
+
+#[test]
+fn new_groups_need_no_further_move() {
+    for zones in ["-----", "abcabc", "aabb", "abbccc", "aaabcd", "abc-"] {
+        let mut cluster = Cluster::new(zones);
+        cluster.create(120);
+        assert_eq!(cluster.next_moves(), [], "{zones}");
+    }
+}
+
+#[test]
+fn nodes_take_turns_at_leading() {
+    let mut cluster = Cluster::new("---");
+    cluster.create(9);
+    assert_eq!(cluster.figures(|node| node.leaders), [3, 3, 3]);
+}
+
+#[test]
+fn disk_space_outranks_spread_which_outranks_counts() {
+    let mut cluster = Cluster::new("-aabc");
+    cluster.add_many(5, &[5], |_| ());
+    assert_eq!(three(&cluster), ids(&[2, 4, 5]));
+    cluster.node(5).disk = disk(81);
+    assert_eq!(three(&cluster), ids(&[2, 4, 3]));
+}
+
+#[test]
+fn a_full_disk_is_the_last_resort_and_causes_a_warning() {
+    let mut cluster = Cluster::new("---");
+    cluster.node(1).disk = disk(85);
+    assert_eq!(three(&cluster), ids(&[2, 3, 1]));
+    let members = cluster.add(&[2, 3, 1]).members.clone();
+    assert_eq!(
+        disk_warnings(&cluster.facts.nodes, &members, 80),
+        [Problem::FullDisk { node: NodeId(1), limit_percent: 80 }]
+    );
+}
+
+#[test]
+fn the_preferred_leader_comes_first() {
+    let mut cluster = Cluster::new("abcd");
+    cluster.add_many(5, &[4], |_| ());
+    assert_eq!(place(&cluster.candidates(), &[], wanted(3, &lead("zone=d"))), Ok(ids(&[4, 1, 2])));
+}
+
+#[test]
+fn a_witness_goes_to_another_zone_on_any_engine() {
+    let mut cluster = Cluster::new("abac");
+    cluster.node(4).engine_fingerprint = "other".into();
+    let witnesses = |count| {
+        place_witnesses(&cluster.candidates(), &ids(&[1, 2]), wanted(count, &GroupPlacement::default()))
+    };
+    assert_eq!(witnesses(0), Ok(ids(&[])));
+    assert_eq!(witnesses(2), Ok(ids(&[4, 3])));
+    assert_eq!(witnesses(3).unwrap_err().fitting(), 2);
+}
+
+#[test]
+fn an_error_says_why_nodes_are_not_eligible() {
+    let mut cluster = Cluster::new("------");
+    cluster.node(1).health = NodeHealth::Silent;
+    cluster.node(2).intent = NodeIntent::Closed;
+    cluster.node(3).engine_fingerprint = "other".into();
+    assert_eq!(three(&cluster), ids(&[4, 5, 6]));
+    let error =
+        |count| place(&cluster.candidates(), &[], wanted(count, &GroupPlacement::default())).unwrap_err();
+    assert_eq!(error(0), PlacementError::NoneWanted);
+    assert_eq!(
+        error(4).to_string(),
+        "not enough nodes for 4 replicas: 3 of 6 nodes are eligible: node 1 cannot be reached; node 2 is \
+        draining; node 3 runs a version with a different engine"
+    );
+}
+
+#[test]
+fn the_most_common_engine_of_the_open_nodes_prevails() {
+    assert_eq!(prevailing_engine(&[]), None);
+    let mut cluster = Cluster::new("---");
+    cluster.node(1).engine_fingerprint = "old".into();
+    assert_eq!(prevailing_engine(&cluster.candidates()), Some(""));
+    cluster.node(3).health = NodeHealth::Silent;
+    assert_eq!(prevailing_engine(&cluster.candidates()), Some("old"), "the lowest ID breaks the tie");
+}
+
+#[test]
+fn only_preferences_that_cannot_be_met_cause_warnings() {
+    let pinned = |placement| GroupPlacement { is_pinned: true, ..placement };
+    let cases: [(_, _, &[&str]); 11] = [
+        ("---", GroupPlacement::default(), &[]),
+        ("aaa", GroupPlacement::default(), &[]),
+        ("aab", GroupPlacement::default(), &["too-few-domains"]),
+        ("ab-c", GroupPlacement::default(), &["unlabelled-voters"]),
+        ("aaa", spread_over(&["zone"]), &["too-few-domains"]),
+        ("abc", spread_over(&["zone", "row"]), &["unknown-label"]),
+        ("aabc", spread_over(&["zone"]), &[]),
+        ("aabc", pinned(spread_over(&["zone"])), &["shared-domain", "pinned"]),
+        ("abc", lead("zone=d"), &["no-preferred-node"]),
+        ("abcd", lead("zone=d"), &[]),
+        ("abcd", pinned(lead("zone=d")), &["no-preferred-voter", "pinned"]),
+    ];
+    for (zones, placement, expected) in cases {
+        let mut cluster = Cluster::new(zones);
+        let members = cluster.add(&[1, 2, 3]).members.clone();
+        assert_eq!(
+            names(&placement_warnings(&cluster.facts.nodes, &members, &placement)),
+            expected,
+            "{zones} {placement:?}"
+        );
+    }
+}

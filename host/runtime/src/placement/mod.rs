@@ -1,0 +1,194 @@
+//! Executes the placement driver of `quorate_node`, and serves the operators' calls about it.
+
+mod disk;
+mod effects;
+mod reports;
+mod samples;
+mod stats;
+mod task;
+mod warm_up;
+
+pub use quorate_node::placement::{
+    DriverWait, GroupExplanation, Inspection, MoveInFlight, NodeOverview, Overview, RebalancePlan,
+};
+pub use quorate_placement::{
+    DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, HandOver, NodeFacts, NodeFigures, NodeHealth,
+    NodeIntent, NodeVerdict, Obstacle, Problem, Rebalance,
+};
+pub(crate) use reports::Reports;
+pub(crate) use stats::PlacementStats;
+
+use crate::{Deadline, GroupView, RequestError, catalog::Catalog};
+use quorate_catalog::{CatalogState, Change, PlacementChange};
+use quorate_placement::{disk_warnings, placement_warnings};
+use quorate_transport::{Background, spawn_blocking_on};
+use quorate_types::{GroupId, GroupName, Level};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use task::InspectionRequest;
+use tokio::{
+    sync::{Notify, Semaphore, oneshot},
+    time::timeout,
+};
+
+/// The maximum number of concurrent inspections, each of which may plan. Further ones wait.
+const INSPECTIONS_MAX: usize = 8;
+
+/// The placement driver. Its calls fail with `NOT_FINALIZED` until the cluster has reached [`Level::PLACEMENT`].
+pub struct Placement {
+    pub(crate) reports: Arc<Reports>,
+    catalog: Arc<Catalog>,
+    background: Arc<Background>,
+    inspection_permits: Arc<Semaphore>,
+    requests: Mutex<Vec<InspectionRequest>>,
+    requested: Notify,
+    stats: Mutex<PlacementStats>,
+}
+
+crate::thread_safety::threads_share!(Placement {
+    reports,
+    catalog,
+    background,
+    inspection_permits,
+    requests,
+    requested,
+    stats
+});
+
+impl Placement {
+    pub(crate) fn new(catalog: Arc<Catalog>, reports: Arc<Reports>, background: Arc<Background>) -> Self {
+        Self {
+            reports,
+            catalog,
+            background,
+            inspection_permits: Arc::new(Semaphore::new(INSPECTIONS_MAX)),
+            requests: Mutex::default(),
+            requested: Notify::new(),
+            stats: Mutex::default(),
+        }
+    }
+
+    /// Surveys all nodes, and calls `answer` on a background thread with what the driver then knows.
+    ///
+    /// # Errors
+    /// If this node does not lead the catalog, the catalog has no quorum, or the deadline passes.
+    pub async fn inspect<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        answer: impl FnOnce(&Inspection) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        self.current(deadline).await?;
+        let inspect = async {
+            let permit = self.inspection_permits.clone().acquire_owned().await;
+            let inspection = self.fresh_inspection().await?;
+            let answered = spawn_blocking_on(&self.background.handle(), move || {
+                let _permit = permit;
+                answer(&inspection)
+            });
+            answered
+                .await
+                .map_err(|error| RequestError::Internal { why: format!("planning failed: {error}") })
+        };
+        timeout(deadline.remaining(), inspect).await.map_err(|_| RequestError::DeadlineExceeded {
+            what: "the nodes' placement reports".to_owned(),
+            waited: deadline.waited(),
+        })?
+    }
+
+    async fn fresh_inspection(&self) -> Result<Arc<Inspection>, RequestError> {
+        loop {
+            self.catalog.requests.router.leading_replica(GroupId::CATALOG)?;
+            let (request, inspection) = oneshot::channel();
+            self.requests().push(request);
+            self.requested.notify_one();
+            if let Some(Ok(inspection)) = self.catalog.stopping.run_until_cancelled(inspection).await {
+                return Ok(inspection);
+            }
+        }
+    }
+
+    /// The ID of a group, which may be the catalog.
+    ///
+    /// # Errors
+    /// If there is no such group, or the catalog is unavailable.
+    pub async fn find_group(&self, name: &GroupName, deadline: Deadline) -> Result<GroupId, RequestError> {
+        self.catalog.find_any(name, deadline).await
+    }
+
+    /// This node's copy of the catalog, which may be stale. `None` if the cluster has no driver yet.
+    #[must_use]
+    pub fn state(&self) -> Option<Arc<CatalogState>> {
+        Some(self.catalog.cluster.catalog_state()).filter(|state| state.level() >= Level::PLACEMENT)
+    }
+
+    /// The catalog, with every change that was committed before the call.
+    ///
+    /// # Errors
+    /// If the catalog is unavailable.
+    pub async fn current(&self, deadline: Deadline) -> Result<Arc<CatalogState>, RequestError> {
+        self.require_driver(deadline).await?;
+        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        Ok(self.catalog.cluster.catalog_state())
+    }
+
+    /// Makes a change through any node, and returns a catalog state that includes it.
+    ///
+    /// # Errors
+    /// If the catalog rejects the change, or is unavailable.
+    pub async fn change(
+        &self,
+        change: PlacementChange,
+        deadline: Deadline,
+    ) -> Result<Arc<CatalogState>, RequestError> {
+        self.require_driver(deadline).await?;
+        self.catalog.change(Change::Placement(change), deadline).await?;
+        // The wait for the local replica ends at the deadline, and the state may then lack the change.
+        if deadline.remaining().is_zero() {
+            let why = "this node did not apply the change in time";
+            return Err(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
+        }
+        Ok(self.catalog.cluster.catalog_state())
+    }
+
+    /// Like [`change`](Self::change), but returns the named group, which may be the catalog.
+    ///
+    /// # Errors
+    /// Also if there is no such group.
+    pub async fn set_group(
+        &self,
+        name: &GroupName,
+        change: PlacementChange,
+        deadline: Deadline,
+    ) -> Result<GroupView, RequestError> {
+        self.change(change, deadline).await?;
+        if *name == quorate_catalog::catalog_group().name {
+            return self.catalog.own_view();
+        }
+        Ok(self.catalog.group_view(&self.catalog.find_group(name, deadline).await?))
+    }
+
+    /// The group's preferences that the nodes cannot meet, and its members on full disks.
+    #[must_use]
+    pub fn warnings(&self, group: &GroupView) -> Vec<Problem> {
+        let Some(state) = self.state() else { return Vec::new() };
+        let candidates = self.catalog.cluster.candidates(&state);
+        let nodes = || candidates.iter().map(|candidate| &candidate.node);
+        let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
+        let mut warnings = placement_warnings(nodes(), members, &group.placement);
+        warnings.extend(disk_warnings(nodes(), members, state.placement_settings().disk_fill_percent));
+        warnings
+    }
+
+    async fn require_driver(&self, deadline: Deadline) -> Result<(), RequestError> {
+        // Waits for a new cluster to reach its level.
+        self.catalog.cluster.newest_execution(deadline).await;
+        self.catalog.require_finalized(Level::PLACEMENT, "automatic placement", deadline).await
+    }
+
+    pub(crate) fn stats(&self) -> MutexGuard<'_, PlacementStats> {
+        self.stats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn requests(&self) -> MutexGuard<'_, Vec<InspectionRequest>> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

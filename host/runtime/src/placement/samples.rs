@@ -1,0 +1,50 @@
+//! The measurements of the groups that this node leads.
+
+use crate::replicas::{Registry, ReplicaShared};
+use quorate_consensus::Role;
+use quorate_node::placement::{GroupSample, priorities};
+use quorate_types::GroupId;
+use std::collections::BTreeMap;
+
+/// The latest sample of each led group. Sampling never involves Raft, so it wakes no hibernating group.
+#[derive(Default)]
+pub(super) struct Samples(BTreeMap<GroupId, GroupSample>);
+
+impl Samples {
+    /// Samples the replicas that were active since the last call, and returns the samples of all led groups.
+    pub(super) fn refresh(&mut self, registry: &Registry) -> impl Iterator<Item = GroupSample> {
+        let active = registry.active.take().unwrap_or_else(|| {
+            self.0.clear();
+            registry.groups()
+        });
+        for group in active {
+            match registry.get(group).and_then(|replica| sample(&replica.shared)) {
+                Some(sample) => self.0.insert(group, sample),
+                None => self.0.remove(&group),
+            };
+        }
+        self.0.values().cloned()
+    }
+}
+
+fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
+    // First, so that a concurrent change lists the replica again.
+    let (command_time, query_time) = replica.activity.read();
+    let lead = replica.lead();
+    if lead.role != Role::Leader || replica.failure().is_some() {
+        return None;
+    }
+    let (applied, measured, written) = {
+        let progress = replica.progress();
+        (progress.applied.clone(), progress.state_bytes, progress.bytes_since)
+    };
+    Some(GroupSample {
+        group: replica.group,
+        term: lead.term,
+        // Writes after a measurement are not added: under overwrites the size would oscillate, and cause moves.
+        bytes: measured.unwrap_or(written).max(applied.tables.retained_bytes()),
+        command_time,
+        query_time,
+        priorities: priorities(&applied.configuration),
+    })
+}

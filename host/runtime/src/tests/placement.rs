@@ -1,0 +1,172 @@
+//! The placement driver with real measurements, peer calls and transfers.
+
+use super::{
+    cluster::{Cluster, counted, create, soon, until},
+    machines::counter,
+};
+use crate::{Consistency, CreateGroup, NodeConfig, metrics::Value};
+use futures::future::join_all;
+use quorate_catalog::PlacementChange;
+use quorate_placement::ClusterFacts;
+use quorate_types::{GroupId, GroupPlacement, LeaderTransfer, NodeId, PlacementMode, PlacementSettingsEdit};
+use std::{collections::BTreeSet, time::Duration};
+
+/// Independent of how full the machine's disk is.
+const CAPACITY_BYTES: u64 = 1 << 30;
+
+/// Nodes 1 and 2 share zone z2. Each further node has its own.
+fn zoned(config: &mut NodeConfig) {
+    config.labels = format!("zone=z{}", config.node.0.max(2)).parse().expect("labels");
+    config.disk_capacity_bytes = Some(CAPACITY_BYTES);
+}
+
+/// Waits until the driver's facts, on fresh reports, satisfy a condition.
+async fn facts_when(cluster: &Cluster, what: &str, holds: impl Fn(&ClusterFacts) -> bool) -> ClusterFacts {
+    until(what, || async {
+        let node = cluster.node(cluster.leader(GroupId::CATALOG).await);
+        node.placement.inspect(soon(), |inspection| inspection.facts.clone()).await.ok().filter(&holds)
+    })
+    .await
+}
+
+async fn labelled(cluster: &Cluster) {
+    let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
+    facts_when(cluster, "all nodes have labels", |facts| count(facts) == cluster.running().len()).await;
+    until("node 1 knows them", || async { cluster.node(1).placement.current(soon()).await.ok() }).await;
+}
+
+/// The sum over all nodes of the series with this label value.
+async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
+    let mut sum = 0;
+    for number in cluster.running() {
+        let families = cluster.node(number).write_metrics(|families| families).await.expect("metrics");
+        let family = families.into_iter().find(|family| family.name == name).expect("a metric");
+        for sample in family.samples.iter().filter(|sample| sample.labels[0].1 == label) {
+            let Value::Count(count) = sample.value else { panic!("{name} is not a count") };
+            sum += count;
+        }
+    }
+    sum
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_carry_real_figures_and_wake_no_group() {
+    let mut cluster = Cluster::start_with(3, |config| {
+        zoned(config);
+        config.hibernate_after = Some(Duration::from_secs(1));
+    })
+    .await;
+    let written = cluster.group("acme/written", counter()).await.id;
+    let read = cluster.group("acme/read", counter()).await.id;
+    let facts = until("each group shows its kind of load", || async {
+        let reader = cluster.node(cluster.leader(read).await);
+        for _ in 0..5 {
+            cluster.submit(written, "a").await;
+            counted(&reader, read, Consistency::Linearizable).await;
+        }
+        let facts = facts_when(&cluster, "both groups are known", |facts| facts.groups.len() == 2).await;
+        let (written, read) = (&facts.groups[0], &facts.groups[1]);
+        (written.command_load > written.query_load && read.query_load > read.command_load).then_some(facts)
+    })
+    .await;
+    cluster.submit(written, "a".repeat(100_000).leak()).await;
+    facts_when(&cluster, "the size follows the writes", |facts| facts.groups[0].bytes >= 100_000).await;
+    for node in &facts.nodes {
+        let disk = node.disk.expect("a disk");
+        assert!(disk.used_bytes > 0 && disk.capacity_bytes <= CAPACITY_BYTES, "{disk:?}");
+    }
+
+    until("the group hibernates although surveys continue", || async {
+        facts_when(&cluster, "all nodes can lead", |facts| facts.nodes.iter().all(|node| node.can_lead))
+            .await;
+        cluster.replica(cluster.leader(read).await, read).await?.asleep.then_some(())
+    })
+    .await;
+
+    cluster.node(2).leadership.hand_over().await;
+    facts_when(&cluster, "node 2 declines leadership", |facts| !facts.nodes[1].can_lead).await;
+    cluster.node(2).leadership.resume();
+    facts_when(&cluster, "node 2 accepts leadership", |facts| facts.nodes[1].can_lead).await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_creations_spread_evenly_and_over_zones() {
+    let mut cluster = Cluster::start_with(4, |config| {
+        zoned(config);
+        config.election_timeout = Duration::from_secs(2);
+    })
+    .await;
+    labelled(&cluster).await;
+    let plugin = cluster.group("acme/first", counter()).await.plugin;
+    let node = cluster.node(1);
+    let creations =
+        (0..11).map(|number| node.groups.create(create(&format!("acme/g{number}"), &plugin), soon()));
+    let mut first_members = BTreeSet::new();
+    for group in join_all(creations).await {
+        let group = group.expect("created");
+        assert!(node.placement.warnings(&group).is_empty() && !group.placement.is_pinned);
+        first_members.insert(group.members[0].node);
+    }
+    assert_eq!(node.nodes.list().iter().map(|node| node.replicas).collect::<Vec<_>>(), [6, 6, 12, 12]);
+    assert_eq!(first_members.len(), 4);
+
+    let placement =
+        GroupPlacement { lead: Some("zone=none".parse().expect("a label")), ..Default::default() };
+    let named = CreateGroup { nodes: vec![NodeId(1)], placement, ..create("acme/named", &plugin) };
+    let group = node.groups.create(named.clone(), soon()).await.expect("created");
+    assert!(group.placement.is_pinned && node.placement.warnings(&group).len() == 1);
+    assert_eq!(node.groups.create(named.clone(), soon()).await.expect("a retry").id, group.id);
+    let other = CreateGroup { placement: GroupPlacement::default(), ..named };
+    assert_eq!(node.groups.create(other, soon()).await.expect_err("it differs").reason(), "NAME_TAKEN");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_follows_a_reloaded_label_and_the_next_driver_repairs() {
+    let mut cluster = Cluster::start_with(4, |config| {
+        zoned(config);
+        config.initial_placement_mode = PlacementMode::Act;
+    })
+    .await;
+    labelled(&cluster).await;
+    let plugin = cluster.group("acme/first", counter()).await.plugin;
+    let placement =
+        GroupPlacement { lead: Some("tier=fast".parse().expect("a label")), ..Default::default() };
+    let asked = CreateGroup { placement, ..create("acme/led", &plugin) };
+    let node = cluster.node(1);
+    let group =
+        until("it is created", || async { node.groups.create(asked.clone(), soon()).await.ok() }).await.id;
+    let quick = PlacementChange::EditSettings(PlacementSettingsEdit {
+        dead_after_ms: Some(2_000),
+        warm_up_ms: Some(0),
+        ..Default::default()
+    });
+    until("the settings apply", || async { node.placement.change(quick.clone(), soon()).await.ok() }).await;
+
+    // Every group has a replica on nodes 3 and 4.
+    let leader = cluster.leader(group).await;
+    let target = cluster.node(if leader == 3 { 4 } else { 3 });
+    let mut config = NodeConfig::clone(&target.config.current());
+    let to = config.node;
+    let outdated = LeaderTransfer { group, term: 0, to };
+    cluster.node(leader).leadership.transfer_for_driver(outdated).await.expect_err("an earlier term");
+    config.labels = format!("{},tier=fast", config.labels).parse().expect("labels");
+    target.reloader.enable(Vec::new(), move || Ok((config.clone(), Vec::new())));
+    target.reloader.reload().expect("reloaded");
+    facts_when(&cluster, "the labelled node leads", |facts| facts.groups[1].leader == Some(to)).await;
+
+    let driver = cluster.leader(GroupId::CATALOG).await;
+    let dead = cluster.node(driver).config.current().node;
+    cluster.halt(driver).await;
+    facts_when(&cluster, "the replicas are replaced", |facts| {
+        facts.groups.iter().flat_map(|group| &group.members).all(|member| member.node != dead)
+    })
+    .await;
+    assert!(metric(&cluster, "quorate_placement_decisions_total", "repair").await > 0);
+    until("one node exports the dead node", || async {
+        (metric(&cluster, "quorate_placement_nodes", "dead").await == 1).then_some(())
+    })
+    .await;
+    cluster.stop_all().await;
+}

@@ -1,0 +1,72 @@
+//! The `[placement]` section, and the `--label` flags that override its labels.
+
+use super::{ConfigError, Source, file::PlacementSection};
+use quorate_runtime::NodeConfig;
+use quorate_types::{Label, Labels, PlacementMode};
+use toml::Value;
+
+/// A smaller capacity was probably meant in another unit.
+const DISK_CAPACITY_BYTES_MIN: u64 = 1 << 20;
+
+impl Source<'_> {
+    pub(super) fn placement(
+        &self,
+        section: &PlacementSection,
+        node: &mut NodeConfig,
+    ) -> Result<(), ConfigError> {
+        if let Some(written) = &section.labels {
+            node.labels = labels(written.get_ref()).map_err(|why| self.refuse(written, why))?;
+        }
+        if let Some(mode) = &section.initial_mode {
+            node.initial_placement_mode = match mode.get_ref().as_str() {
+                "act" => PlacementMode::Act,
+                "advise" => PlacementMode::Advise,
+                other => {
+                    let why = format!(r#"initial_mode is {other:?}, but must be "act" or "advise""#);
+                    return Err(self.refuse(mode, why));
+                }
+            };
+        }
+        if let Some(capacity) = &section.disk_capacity_bytes {
+            let bytes = capacity.get_ref().as_integer().and_then(|bytes| u64::try_from(bytes).ok());
+            node.disk_capacity_bytes = match bytes {
+                Some(0) => None,
+                Some(DISK_CAPACITY_BYTES_MIN..) => bytes,
+                _ => {
+                    let why = format!(
+                        "disk_capacity_bytes is {capacity}, but must be a number of bytes: at least \
+                         {DISK_CAPACITY_BYTES_MIN}, or 0 for the whole file system"
+                    );
+                    return Err(self.refuse(capacity, why));
+                }
+            };
+        }
+        Ok(())
+    }
+}
+
+/// Reads a table, or a string of comma-separated `KEY=VALUE` pairs.
+fn labels(written: &Value) -> Result<Labels, String> {
+    let pair = |(key, value): (&String, &Value)| match value {
+        Value::String(text) => Ok(format!("{key}={text}")),
+        Value::Integer(number) => Ok(format!("{key}={number}")),
+        _ => Err(format!("label {key:?} must be a string; if its key contains a dot, quote the key")),
+    };
+    let pairs: Vec<String> = match written {
+        Value::Table(table) => table.iter().map(pair).collect::<Result<_, _>>()?,
+        Value::String(text) => text.split(',').map(|pair| pair.trim().to_owned()).collect(),
+        _ => return Err(r#"labels must be written as in { zone = "a" } or "zone=a,rack=7""#.to_owned()),
+    };
+    // Templates yield an empty value where a host has no such label.
+    let is_unset =
+        |pair: &str| pair.is_empty() || pair.split_once('=').is_some_and(|(_, value)| value.is_empty());
+    let parsed = pairs.iter().filter(|pair| !is_unset(pair)).map(|pair| pair.parse::<Label>());
+    parsed.collect::<Result<Vec<_>, _>>().and_then(Labels::new).map_err(|error| error.to_string())
+}
+
+/// The configured labels, with those of the command line overriding them per key.
+pub(super) fn with_flags(configured: &Labels, flags: &[Label]) -> Result<Labels, ConfigError> {
+    let kept = configured.iter().filter(|label| flags.iter().all(|flag| flag.key != label.key));
+    Labels::new(kept.chain(flags).cloned())
+        .map_err(|error| ConfigError::Flag { name: "--label", why: error.to_string() })
+}

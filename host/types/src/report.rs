@@ -1,0 +1,86 @@
+//! What the placement driver asks each node, and what the node reports.
+
+use crate::{FolderId, GroupId, NodeId};
+
+/// The maximum number of changes in one report. Later reports carry the rest.
+pub const REPORT_CHANGES_MAX: usize = 4096;
+
+/// The driver's request for a report.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Survey {
+    /// The sequence of the last report that the driver has from this node; the default if it has none.
+    pub seen: ReportSequence,
+    /// Transfers that the catalog accepted, and that this node should start. Each is sent once.
+    pub transfers: Vec<LeaderTransfer>,
+    /// The nodes whose disks have reached the fill limit, so that any node can avoid them for new groups.
+    pub full_nodes: Vec<NodeId>,
+}
+
+/// An instruction to transfer a group's leadership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderTransfer {
+    pub group: GroupId,
+    /// The node ignores the instruction unless it still leads the group in this term.
+    pub term: u64,
+    pub to: NodeId,
+}
+
+/// A position in a node's stream of changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReportSequence {
+    /// Differs for each start of the node.
+    pub run: u64,
+    /// At least 1 in a report.
+    pub number: u64,
+}
+
+/// A node's reply to a [`Survey`]: its vitals, and what changed after [`Survey::seen`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeReport {
+    pub vitals: NodeVitals,
+    pub sequence: ReportSequence,
+    /// The node cannot continue from [`Survey::seen`], so its earlier reports no longer count.
+    pub is_reset: bool,
+    /// More changes remain than fit in this report.
+    pub has_more: bool,
+    /// The groups that the node leads and whose figures changed.
+    pub led: Vec<GroupReport>,
+    /// The groups that the node no longer leads.
+    pub resigned: Vec<GroupId>,
+    /// The groups whose leadership an operator transferred, each with the milliseconds since then.
+    pub manual_transfers: Vec<(GroupId, u64)>,
+}
+
+/// The condition of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeVitals {
+    /// The ID of its data directory. The node has lost its data if the catalog has another ID.
+    pub folder: FolderId,
+    pub uptime_ms: u64,
+    /// The used plus the available space for the data directory; 0 if unknown.
+    pub disk_total_bytes: u64,
+    pub disk_used_bytes: u64,
+    /// Its storage is failed, full or stalled, or the cluster has rejected its data directory.
+    pub is_failed: bool,
+    /// It has opened its replicas and applied their logs, and is not shutting down.
+    pub is_ready: bool,
+    pub is_clock_wrong: bool,
+    /// The nodes that it is connected to and that have not announced a failure.
+    pub hears: Vec<NodeId>,
+}
+
+/// A group's figures, as its leader measures them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupReport {
+    pub group: GroupId,
+    /// The leader's term, which decides between two nodes that both report the group.
+    pub term: u64,
+    /// The size of one replica's state.
+    pub bytes: u64,
+    /// The smoothed CPU time for commands on each replica, in microseconds per second.
+    pub command_load: u64,
+    /// The smoothed CPU time for queries on the leader, in microseconds per second.
+    pub query_load: u64,
+    /// The election priorities that differ from the default.
+    pub priorities: Vec<(NodeId, u32)>,
+}

@@ -1,0 +1,96 @@
+//! Creating many groups as `bench density` does, and the cost of the driver's reports once they hibernate.
+
+use super::{Arguments, Goals};
+use crate::{
+    density,
+    figures::{line, milliseconds, ratio, say},
+    groups, process,
+};
+use quorate_client::ClientConfig;
+use quorate_cluster::Settings;
+use quorate_end_to_end::{Cluster, Node};
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A woken group stays awake at least this long, so counting after each window misses none.
+const WINDOW: Duration = Duration::from_secs(10);
+
+struct Measured {
+    creation: Duration,
+    /// The CPU usage of the busiest idle node.
+    idle_cores: f64,
+    /// The most replicas that were awake on a node after a window.
+    awake: usize,
+}
+
+pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
+    line(&format!("Creating {} groups on three nodes", arguments.idle_groups));
+    let measured = measure(arguments, None).await;
+    goals.at_most("seconds until the last response", measured.creation.as_secs_f64(), 30.0, 1);
+    goals.none("replicas awake on an idle node", measured.awake);
+    let Some(binary) = &arguments.baseline else {
+        return line("  pass --baseline to measure the additional idle cost");
+    };
+    line("The same with the baseline");
+    let baseline = measure(arguments, Some(binary)).await;
+    line(&format!("  creation takes {:.1} times as long", ratio(baseline.creation, measured.creation)));
+    goals.none("replicas awake on an idle node", baseline.awake);
+    goals.at_most(
+        "cores of the busiest idle node above the baseline's",
+        measured.idle_cores - baseline.idle_cores,
+        0.01,
+        4,
+    );
+}
+
+async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measured {
+    let settings = Settings { placement_acts: true, ..Settings::default() };
+    let mut cluster = Cluster::prepare(&settings);
+    if let Some(binary) = binary {
+        (1..=settings.nodes).for_each(|id| cluster.node_mut(id).set_binary(binary));
+    }
+    cluster.start_founders().expect("the nodes start");
+    cluster.ready().await;
+    cluster.upload("kv").await;
+    cluster.create("first", "kv").await;
+    cluster.reply("first", "put key value").await;
+    let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
+    let client = quorate_client::Client::lazy(cluster.addresses(), config).expect("addresses");
+    let cpu = || cluster.nodes().iter().filter_map(Node::process).map(process::cpu_time).collect::<Vec<_>>();
+
+    let count = arguments.idle_groups;
+    let (began, used, stolen) = (Instant::now(), cpu().iter().sum::<Duration>(), process::stolen_time());
+    groups::create(&client, "test/kv@1", (0..count).map(|number| format!("test/idle-{number}"))).await;
+    let creation = began.elapsed();
+    line(&format!(
+        "  {:.1} s, {:.2} ms of CPU per group on all nodes, {:.2} cores of CPU steal",
+        creation.as_secs_f64(),
+        milliseconds((cpu().iter().sum::<Duration>() - used) / count),
+        ratio(process::stolen_time() - stolen, creation)
+    ));
+
+    say("waiting until all groups hibernate");
+    let count_awake = async || count as usize - density::counts(&client, &cluster).await.asleep;
+    let deadline = Instant::now() + Duration::from_secs(arguments.timeout);
+    while count_awake().await > 0 && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+    let total = Duration::from_secs(arguments.seconds);
+    let (mut cores, mut awake, mut left) = (vec![0.0; cluster.nodes().len()], 0, total);
+    while !left.is_zero() {
+        let before = cpu();
+        sleep(left.min(WINDOW)).await;
+        for ((cores, after), before) in cores.iter_mut().zip(cpu()).zip(before) {
+            *cores += ratio(after - before, total);
+        }
+        awake = awake.max(count_awake().await);
+        left = left.saturating_sub(WINDOW);
+    }
+    line(&format!("  cores per idle node: {cores:.4?}"));
+    Measured { creation, idle_cores: cores.into_iter().fold(0.0, f64::max), awake }
+}

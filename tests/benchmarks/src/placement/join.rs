@@ -1,0 +1,86 @@
+//! Balancing after a node joins. The nodes have no zones, because a single node could only relieve its own zone.
+
+use super::{
+    Arguments, Goals,
+    fleet::{Fleet, SPARE},
+};
+use crate::figures::line;
+use quorate_client::{Group, ReplicaRole};
+use std::time::Instant;
+
+const TOLERANCE_PERCENT: usize = 10;
+
+pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
+    let mut fleet = Fleet::start(arguments, &[]).await;
+    line(&format!(
+        "Adding a seventh node, with {} groups and {} commands/s",
+        arguments.groups, arguments.rate
+    ));
+    let before = fleet.groups().await;
+    let load = fleet.load("join").await;
+    let began = Instant::now();
+    fleet.cluster.node_mut(SPARE).start();
+    let has_begun =
+        fleet.until(|plan| plan.nodes.iter().any(|node| node.id == SPARE && node.replicas > 0)).await;
+    let ended = if has_begun { fleet.until_quiet().await } else { None };
+    goals.require("the decisions cease", ended.is_some());
+    let ended = ended.unwrap_or_else(Instant::now);
+    load.finish(goals).await.report("during the moves", began..ended);
+
+    let after = fleet.groups().await;
+    for (what, counts) in [("replicas", replicas(&after)), ("leaders", leaders(&fleet).await)] {
+        let what = format!("{what} per node {counts:?}, largest deviation from the mean in %");
+        goals.at_most(&what, deviation_percent(&counts), TOLERANCE_PERCENT as f64, 1);
+    }
+    let changes = |groups: &[Group]| groups.iter().map(|group| group.changes).sum::<u64>();
+    let (moves, fewest) = (changes(&after) - changes(&before), fewest_moves(&replicas(&before)));
+    let what = format!(
+        "{moves} moves in {:.1} s, relative to the fewest possible ({fewest})",
+        (ended - began).as_secs_f64()
+    );
+    goals.at_most(&what, moves as f64 / fewest as f64, 1.2, 2);
+}
+
+fn replicas(groups: &[Group]) -> Vec<usize> {
+    let on =
+        |node| groups.iter().flat_map(|group| &group.members).filter(|member| member.node == node).count();
+    (1..=SPARE).map(on).collect()
+}
+
+/// Asks the nodes themselves, so that the result does not depend on the driver's view.
+async fn leaders(fleet: &Fleet) -> Vec<usize> {
+    let mut counts = Vec::new();
+    for id in 1..=SPARE {
+        let replicas =
+            fleet.client.node_status_at(fleet.cluster.node(id).address()).await.expect("a status").replicas;
+        let leading = replicas.iter().filter(|replica| replica.role() == ReplicaRole::Leader);
+        counts.push(leading.filter(|replica| replica.group_name.starts_with("test/")).count());
+    }
+    counts
+}
+
+fn deviation_percent(counts: &[usize]) -> f64 {
+    let mean = counts.iter().sum::<usize>() as f64 / counts.len() as f64;
+    counts.iter().map(|count| (*count as f64 / mean - 1.0).abs() * 100.0).fold(0.0, f64::max)
+}
+
+/// The fewest moves that bring every node within the tolerance.
+fn fewest_moves(counts: &[usize]) -> usize {
+    let (total, divisor) = (counts.iter().sum::<usize>(), counts.len() * 100);
+    let (min, max) =
+        ((total * (100 - TOLERANCE_PERCENT)).div_ceil(divisor), total * (100 + TOLERANCE_PERCENT) / divisor);
+    let missing: usize = counts.iter().map(|count| min.saturating_sub(*count)).sum();
+    missing.max(counts.iter().map(|count| count.saturating_sub(max)).sum())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fewest_moves_reach_only_the_edge_of_the_tolerance() {
+        assert_eq!(fewest_moves(&[500, 500, 500, 500, 500, 500, 0]), 386);
+        assert_eq!(fewest_moves(&[130, 90, 90, 90]), 20);
+        assert_eq!(fewest_moves(&[110, 90]), 0);
+    }
+}

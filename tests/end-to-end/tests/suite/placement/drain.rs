@@ -1,0 +1,68 @@
+//! A drain is a request in the catalog, which any driver continues.
+
+use super::{Fixture, LARGE_DISK, SMALL_DISK, list, node, settings, texts};
+use quorate_end_to_end::{Background, Settings, binary};
+use serde_json::json;
+use std::process::Command;
+
+#[tokio::test]
+async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode() {
+    let mut fixture = Fixture::start(Settings { placement_acts: false, ..settings(5) }, 5).await;
+    for (name, nodes) in [("quick", "1,2,4"), ("blocked", "4,5")] {
+        fixture.create(name, &format!("--nodes {nodes}")).await;
+        fixture.cluster.submit(name, "add 7").await;
+    }
+    fixture.ok("placement pause").await;
+    fixture.refused("node drain 4", "PLACEMENT_PAUSED");
+    fixture.ok("node activate 4").await;
+    fixture.ok("placement resume").await;
+
+    // One group lacks a quorum, so the drain cannot finish before node 5 returns.
+    fixture.cluster.node_mut(5).kill();
+    fixture.plan_until("node 5 is silent", |plan| node(plan, 5)["health"] == "silent").await;
+    assert_eq!(fixture.history("move").await, json!([]), "the first drain was paused, and then canceled");
+    let mut command = Command::new(binary());
+    command.args(["node", "drain", "4", "--server", fixture.cluster.node(4).address()]);
+    let command = Background::spawn(&mut command, fixture.cluster.folder());
+    fixture.voters_become("test/quick", &[1, 2, 3]).await;
+    let output = command.kill();
+    assert_eq!(output.code, -1, "the command was still waiting: {output:?}");
+
+    let driver = fixture.json("placement plan").await["driver_node"].as_u64().expect("a node");
+    fixture.cluster.node_mut(driver).kill();
+    let plan = fixture.plan_until("another driver runs", |plan| plan["driver_node"] != driver).await;
+    assert!(node(&plan, 4)["state"] == "draining" && node(&plan, 4)["replicas"] == 1, "{plan}");
+    fixture.join([5]).await;
+    fixture
+        .plan_until("node 4 is empty", |plan| {
+            node(plan, 4)["replicas"] == 0 && list(&plan["moves"]).is_empty()
+        })
+        .await;
+    let history = fixture.json("placement history").await;
+    assert_eq!(texts(&history["decisions"], "rule"), ["drain"; 2], "{history}");
+    fixture.cluster.node_mut(4).kill();
+    for name in ["quick", "blocked"] {
+        assert_eq!(fixture.cluster.reply(name, "add 1").await, "8");
+    }
+}
+
+#[tokio::test]
+async fn full_disks_accept_new_groups_but_stop_a_drain_until_there_is_room() {
+    let configuration = format!("[placement]\n{SMALL_DISK}\n");
+    let fixture = Fixture::start(Settings { configuration, founders: Some(1), ..settings(2) }, 2).await;
+    fixture.cluster.upload("kv").await;
+    fixture.ok("group create test/data --plugin test/kv@1 --nodes 2").await;
+    fixture.cluster.submit("data", &format!("put key {}", "x".repeat(300_000))).await;
+    fixture
+        .plan_until("the size is known", |plan| node(plan, 2)["state_bytes"].as_u64() > Some(300_000))
+        .await;
+    fixture.create("new", "--nodes 1").await;
+
+    let refused = fixture.run("node drain 2 --wait 1h");
+    for text in ["NOT_ENOUGH_NODES", "test/data", "over 80% full", "--disk-fill-percent"] {
+        assert!(refused.code == 1 && refused.stderr.contains(text), "{text}: {refused:?}");
+    }
+    fixture.cluster.node(1).reconfigure(SMALL_DISK, LARGE_DISK);
+    fixture.ok("node reload 1").await;
+    fixture.voters_become("test/data", &[1]).await;
+}

@@ -1,0 +1,79 @@
+//! A node's answer to a survey.
+
+use super::profile::DISK_BYTES;
+use crate::{cluster::Simulation, disk::lock};
+use quorate_consensus::{Input, Request};
+use quorate_node::placement::{GroupSample, priorities};
+use quorate_types::{FolderId, GroupId, LeaderTransfer, NodeId, NodeReport, NodeVitals, Survey};
+use std::time::Duration;
+
+impl Simulation {
+    /// Reports, and starts the survey's transfers. Returns `None` if the node is down.
+    pub(super) fn answer_survey(&mut self, id: NodeId, survey: &Survey) -> Option<NodeReport> {
+        let uptime = self.clocks(id).monotonic;
+        let (vitals, samples) = (self.vitals(id, uptime)?, self.samples(id, uptime));
+        let report = self.running(id)?.reporter.report(uptime, survey, vitals, samples);
+        survey.transfers.iter().for_each(|transfer| self.start_transfer(id, *transfer));
+        Some(report)
+    }
+
+    fn vitals(&self, id: NodeId, uptime: Duration) -> Option<NodeVitals> {
+        let running = self.nodes[&id].running.as_ref()?;
+        let foreign_bytes = self.placement.foreign_bytes.get(&id).copied().unwrap_or(0);
+        let has_failed =
+            |node: &NodeId| self.nodes[node].running.as_ref().is_some_and(|other| other.is_disk_stalled);
+        let is_heard = |other: &NodeId| {
+            *other != id && self.nodes[other].suspended_until.is_none() && !has_failed(other)
+        };
+        Some(NodeVitals {
+            folder: FolderId(id.0),
+            uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
+            disk_total_bytes: DISK_BYTES,
+            disk_used_bytes: (foreign_bytes + self.state_bytes(id)).min(DISK_BYTES),
+            is_failed: running.is_disk_stalled,
+            is_ready: running.catalog.state().node(id).is_some(),
+            is_clock_wrong: running.clocks.is_wrong(id),
+            hears: self.reachable(id).into_iter().filter(is_heard).collect(),
+        })
+    }
+
+    /// The size of the states on a node's disk. A new replica takes no space until it has received something.
+    pub(super) fn state_bytes(&self, id: NodeId) -> u64 {
+        let disk = &self.nodes[&id].disk;
+        let has_state = |group: &GroupId| {
+            let log = disk.log(*group).map(|log| lock(log));
+            !group.is_catalog() && log.is_some_and(|log| !log.is_witness && log.last().index > 0)
+        };
+        disk.replicas()
+            .into_keys()
+            .filter(has_state)
+            .map(|group| self.placement.profile.workload(group).bytes)
+            .sum()
+    }
+
+    fn samples(&self, id: NodeId, uptime: Duration) -> Vec<GroupSample> {
+        let profile = &self.placement.profile;
+        let cpu_time = |load: u64| uptime.mul_f64(Duration::from_micros(load).as_secs_f64());
+        let replicas = self.nodes[&id].running.iter().flat_map(|running| &running.replicas);
+        let led = replicas.filter(|(group, local)| !group.is_catalog() && local.leads());
+        led.map(|(&group, local)| GroupSample {
+            group,
+            term: local.term,
+            bytes: profile.bytes_at(group, self.placement.sizes_fixed_at.unwrap_or(self.now)),
+            command_time: cpu_time(profile.workload(group).command_load),
+            query_time: cpu_time(profile.workload(group).query_load),
+            priorities: priorities(&local.applied().configuration),
+        })
+        .collect()
+    }
+
+    fn start_transfer(&mut self, id: NodeId, LeaderTransfer { group, term, to }: LeaderTransfer) {
+        let Some(local) = self.local(id, group).filter(|local| local.leads() && local.term == term) else {
+            return;
+        };
+        let members = &local.applied().configuration.members;
+        let Some(target) = members.iter().find(|member| member.node == to).copied() else { return };
+        let request = self.request(id);
+        self.tell(id, [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })]);
+    }
+}
