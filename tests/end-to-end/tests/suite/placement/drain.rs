@@ -19,7 +19,10 @@ async fn a_drain_outlives_its_command_and_the_catalog_leader_even_in_advise_mode
 
     // One group lacks a quorum, so the drain cannot finish before node 5 returns.
     fixture.cluster.node_mut(5).kill();
-    fixture.plan_until("node 5 is silent", |plan| node(plan, 5)["health"] == "silent").await;
+    // A hibernating leader would not step down, and the driver would start a move that waits.
+    let woken = fixture.cluster.quorate(&["query", "test/blocked", "get", "--timeout", "2s"]);
+    assert_ne!(woken.code, 0, "{woken:?}");
+    fixture.plan_until("the quorum is lost", |plan| plan["groups"]["without_quorum"] == 1).await;
     assert_eq!(fixture.history("move").await, json!([]), "the first drain was paused, and then canceled");
     let mut command = Command::new(binary());
     command.args(["node", "drain", "4", "--server", fixture.cluster.node(4).address()]);
