@@ -1,0 +1,148 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { call } from "../api/http";
+import { ownTenant } from "../api/session";
+import type { Token, TokenRole } from "../api/types";
+import { duration, variant } from "../format";
+import { t } from "../i18n";
+import { Action, Badge, Empty, Input, Listing, Notice, Page, Select, Table, Time, type Values } from "../ui";
+
+const DAY_MS = 86_400_000;
+const LIFETIMES_MS = [90, 30, 1, 365].map((days) => String(days * DAY_MS));
+
+function RoleSelect({ token }: { token: Token }): VNode {
+  const roles = token.tenant ? ["read", "write", "publish", "admin", "backup"] : ["operator", "admin", "backup"];
+  return (
+    <Select
+      key={roles[0]}
+      name="role"
+      label={t("Role")}
+      defaultValue={variant(token.role, "TOKEN_ROLE_") || undefined}
+      options={roles.map((role) => [role, role])}
+    />
+  );
+}
+
+function roleOf(values: Values): TokenRole {
+  return `TOKEN_ROLE_${values.text("role").toUpperCase()}` as TokenRole;
+}
+
+function NewTokenFields(): VNode {
+  const [tenant, setTenant] = useState(ownTenant() ?? "");
+  return (
+    <>
+      <Input name="name" label={t("Name")} required />
+      <Input
+        name="tenant"
+        label={t("Tenant")}
+        value={tenant}
+        readOnly={!!ownTenant()}
+        onInput={(event) => setTenant(event.currentTarget.value.trim())}
+        hint={!ownTenant() && t("Leave empty for a cluster-scoped token.")}
+      />
+      <div class="fields">
+        <RoleSelect token={{ tenant }} />
+        <Select
+          name="lifetime"
+          label={t("Lifetime")}
+          options={[...LIFETIMES_MS.map((ms): [string, string] => [ms, duration(ms)]), ["0", t("Unlimited")]]}
+        />
+      </div>
+    </>
+  );
+}
+
+async function createToken(values: Values): Promise<VNode> {
+  const { text } = await call("Access/CreateToken", {
+    name: values.text("name"),
+    tenant: values.text("tenant"),
+    role: roleOf(values),
+    validMs: values.text("lifetime"),
+  });
+  return (
+    <>
+      <Notice tone="warning">{t("Copy the token now. It cannot be shown again.")}</Notice>
+      <Input label={t("Token")} class="mono" value={text} readOnly onFocus={(event) => event.currentTarget.select()} />
+    </>
+  );
+}
+
+function TokenActions({ token }: { token: Token }): VNode {
+  const { id = "" } = token;
+  return (
+    <>
+      <Action
+        label={t("Change role")}
+        method="Access/ChangeToken"
+        command={(values) => ["token", "change", id, "--role", values.text("role")]}
+        run={(values) => call("Access/ChangeToken", { id, role: roleOf(values) })}
+      >
+        <RoleSelect token={token} />
+      </Action>
+      <Action
+        label={t("Revoke")}
+        kind="danger"
+        method="Access/RevokeToken"
+        confirm={token.name}
+        command={() => ["token", "revoke", id]}
+        run={() => call("Access/RevokeToken", { id })}
+      >
+        <p>{t("Clients that use this token lose access within 5 seconds.")}</p>
+      </Action>
+    </>
+  );
+}
+
+export function TokensScreen(): VNode {
+  const create = (
+    <Action label={t("Create token")} kind="primary" method="Access/CreateToken" run={createToken}>
+      <NewTokenFields />
+    </Action>
+  );
+  return (
+    <Page
+      title={t("Tokens")}
+      description={t("A token grants one role, in a tenant or in the cluster.")}
+      actions={create}
+    >
+      <Listing
+        method="Monitor/Tokens"
+        empty={
+          <Empty icon="tokens" title={t("No tokens yet")}>
+            {t("Create a cluster admin token first, and then one for each client.")}
+          </Empty>
+        }
+      >
+        {({ tokens }) => (
+          <Table
+            rows={tokens}
+            id={({ id }) => id}
+            columns={[
+              [
+                t("Name"),
+                ({ name, id }) => (
+                  <>
+                    {name} <span class="muted">#{id}</span>
+                  </>
+                ),
+              ],
+              [t("Scope"), ({ tenant }) => tenant ?? t("Cluster")],
+              [t("Role"), ({ role }) => <Badge>{variant(role, "TOKEN_ROLE_")}</Badge>],
+              [
+                t("Created"),
+                ({ createdMs, createdBy }) => (
+                  <>
+                    <Time ms={createdMs} />
+                    <small>{createdBy}</small>
+                  </>
+                ),
+              ],
+              [t("Expires"), ({ expiresMs }) => (expiresMs ? <Time ms={expiresMs} /> : t("Never"))],
+              ["", (token) => <TokenActions token={token} />, "actions"],
+            ]}
+          />
+        )}
+      </Listing>
+    </Page>
+  );
+}

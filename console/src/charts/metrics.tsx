@@ -1,0 +1,107 @@
+import type { VNode } from "preact";
+import { useRef } from "preact/hooks";
+import { call } from "../api/http";
+import { useLoad } from "../api/load";
+import type { GetMetricsResponse, NodeMetrics } from "../api/types";
+import { compact } from "../format";
+import { t } from "../i18n";
+import { Loaded, Missing } from "../ui";
+import { Interval } from "./interval";
+import { Plot } from "./plot";
+
+const SAMPLE_MS = 2000;
+const POINTS_MAX = 300;
+/** Nodes count these as errors, but they only route a request. */
+const REDIRECTS = ["NOT_LEADER", "WRONG_RANGE", "RANGE_MOVING"];
+
+interface Chart {
+  title: string;
+  format: (value: number) => string;
+  /** A line shows the rate of its metric, unless it has a quantile. */
+  lines: { label: string; metric: string; quantile?: number }[];
+}
+
+function rates(title: string, ...lines: [string, string][]): Chart {
+  return { title, format: compact, lines: lines.map(([label, metric]) => ({ label, metric })) };
+}
+
+function latency(title: string, metric: string): Chart {
+  return {
+    title,
+    format: (seconds) => (seconds < 1 ? `${compact(seconds * 1000)} ms` : `${compact(seconds)} s`),
+    lines: [50, 99].map((percent) => ({ label: `p${percent}`, metric, quantile: percent / 100 })),
+  };
+}
+
+/** Plots metrics from the moment that it is mounted, because nodes keep no history. */
+function LivePlots({
+  charts,
+  read,
+}: {
+  charts: Chart[];
+  read: (signal: AbortSignal) => Promise<GetMetricsResponse>;
+}): VNode {
+  const previous = useRef<NodeMetrics[]>([]);
+  const points = useRef<{ time: number; values: (number | null)[][] }[]>([]).current;
+  const sample = async (signal: AbortSignal): Promise<GetMetricsResponse> => {
+    const { nodes = [], coverage } = await read(signal);
+    for (const node of nodes)
+      node.series = node.series?.filter(({ labels }) => !REDIRECTS.includes(labels?.reason ?? ""));
+    const interval = new Interval(previous.current, nodes);
+    previous.current = nodes;
+    const values = charts.map(({ lines }) =>
+      lines.map(({ metric, quantile }) => (quantile ? interval.quantile(metric, quantile) : interval.rate(metric))),
+    );
+    if (points.push({ time: Date.now(), values }) > POINTS_MAX) points.shift();
+    return { coverage };
+  };
+  return (
+    <Loaded load={useLoad(sample, [], SAMPLE_MS)}>
+      {({ coverage }) => (
+        <>
+          <Missing coverage={coverage} />
+          <div class="plots">
+            {charts.map(({ title, format, lines }, chart) => (
+              <Plot
+                title={title}
+                format={format}
+                times={points.map(({ time }) => time)}
+                lines={lines.map(({ label }, line) => ({
+                  label,
+                  values: points.map(({ values }) => values[chart]?.[line] ?? null),
+                }))}
+              />
+            ))}
+          </div>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+/** The plots of one node, or of the cluster. */
+export function NodePlots({ node }: { node?: string }): VNode {
+  const charts = [
+    rates(t("Requests per second"), [t("Commands"), "quorate_commands_total"], [t("Queries"), "quorate_queries_total"]),
+    latency(t("Command latency"), "quorate_command_duration_seconds"),
+    rates(
+      t("Failures per second"),
+      [t("Errors"), "quorate_refusals_total"],
+      [t("Traps"), "quorate_plugin_traps_total"],
+    ),
+    latency(t("Query latency"), "quorate_query_duration_seconds"),
+  ];
+  const names = [...new Set(charts.flatMap(({ lines }) => lines.map(({ metric }) => metric)))];
+  return <LivePlots charts={charts} read={(signal) => call("Monitor/Metrics", { node, names }, signal)} />;
+}
+
+export function GroupPlots({ name }: { name: string }): VNode {
+  const queries = "quorate_group_query_duration_seconds";
+  const charts = [
+    rates(t("Requests per second"), [t("Commands"), "quorate_group_commands_total"], [t("Queries"), queries]),
+    latency(t("Command latency"), "quorate_group_command_duration_seconds"),
+    rates(t("Fuel per second"), [t("Fuel"), "quorate_group_fuel_total"]),
+    latency(t("Query latency"), queries),
+  ];
+  return <LivePlots charts={charts} read={(signal) => call("Monitor/GroupMetrics", { name }, signal)} />;
+}

@@ -1,0 +1,131 @@
+import type { VNode } from "preact";
+import { call } from "../api/http";
+import { denial } from "../api/session";
+import type { NodeSummary } from "../api/types";
+import { NodePlots } from "../charts/metrics";
+import { NONE } from "../format";
+import { GroupList } from "../groups/list";
+import { t } from "../i18n";
+import { href, navigate } from "../router";
+import { Action, Card, Empty, Facts, Input, Loaded, Notice, Page, Prose, Time, type Values } from "../ui";
+import { nodeFacts, NodesScreen, NodeState, useNodes } from "./nodes";
+
+export function NodeScreen({ id }: { id: string }): VNode {
+  // The list explains which role is missing.
+  return denial("Monitor/Nodes") ? <NodesScreen /> : <NodePage id={id} />;
+}
+
+function NodePage({ id }: { id: string }): VNode {
+  const load = useNodes();
+  const summary = load.data?.nodes?.find(({ node }) => node?.id === id);
+  return (
+    <Page
+      title={t("Node {id}", { id })}
+      parent={{ label: t("Nodes"), href: href(["nodes"]) }}
+      description={
+        summary && (
+          <>
+            <NodeState summary={summary} />
+            {summary.node?.address}
+          </>
+        )
+      }
+      actions={summary && <NodeActions node={id} draining={summary.node?.use === "NODE_USE_DRAINING"} />}
+    >
+      <Loaded load={load}>
+        {() =>
+          summary ? (
+            <Details summary={summary} />
+          ) : (
+            <Empty title={t("Not found")}>{t("The node may have been removed.")}</Empty>
+          )
+        }
+      </Loaded>
+      {!denial("Monitor/Metrics") && <NodePlots node={id} />}
+      <GroupList title={t("Replicas")} filters={{ node: id, ranges: true }} />
+    </Page>
+  );
+}
+
+function Details({ summary }: { summary: NodeSummary }): VNode {
+  const { node = {}, status = {} } = summary;
+  const failure = node.failure ?? status.failure;
+  const labels = Object.entries(node.labels ?? {}).map((pair) => pair.join("="));
+  return (
+    <Card>
+      {failure && (
+        <Notice tone="bad">
+          <Prose text={failure.message} />
+        </Notice>
+      )}
+      {(status.alarms ?? node.alarms)?.map((alarm) => (
+        <Notice tone="warning">
+          <Prose text={alarm} />
+        </Notice>
+      ))}
+      <Facts
+        facts={[
+          ...nodeFacts(summary),
+          [t("Labels"), labels.sort().join(", ") || NONE],
+          [t("Build"), status.release ?? NONE],
+          [t("Data format"), status.dataFormat ?? NONE],
+          [t("Certificate expires"), <Time ms={status.certificateEndsMs} />],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function NodeActions({ node, draining }: { node: string; draining: boolean }): VNode {
+  const setLabel = (values: Values): Promise<unknown> => {
+    const [key, value] = [values.text("key"), values.text("value")];
+    return call("Nodes/SetLabels", value ? { node, set: { [key]: value } } : { node, remove: [key] });
+  };
+  return (
+    <>
+      <Action label={t("Set label")} method="Nodes/SetLabels" run={setLabel}>
+        <Input name="key" label={t("Label")} placeholder="zone" required />
+        <Input
+          name="value"
+          label={t("Value")}
+          hint={t("Leave empty to remove the label, or to restore its configured value.")}
+        />
+      </Action>
+      {draining ? (
+        <Action
+          key="activate"
+          label={t("Activate")}
+          method="Nodes/SetUse"
+          command={() => ["node", "activate", node]}
+          run={() => call("Nodes/SetUse", { node, use: "NODE_USE_ACTIVE" })}
+        >
+          <p>{t("The drain ends, and the node accepts new replicas again.")}</p>
+        </Action>
+      ) : (
+        <Action
+          key="drain"
+          label={t("Drain")}
+          method="Nodes/Drain"
+          command={() => ["node", "drain", node]}
+          run={() => call("Nodes/Drain", { node })}
+        >
+          <p>
+            {t(
+              "The placement driver moves this node's replicas to other nodes. The Placement page shows its progress.",
+            )}
+          </p>
+        </Action>
+      )}
+      <Action
+        label={t("Remove")}
+        kind="danger"
+        method="Nodes/Remove"
+        confirm={`node ${node}`}
+        command={() => ["node", "remove", node]}
+        run={() => call("Nodes/Remove", { node }).then(() => navigate(href(["nodes"])))}
+      >
+        <p>{t("Drain the node first. Its ID can never be used again.")}</p>
+      </Action>
+    </>
+  );
+}

@@ -1,0 +1,121 @@
+import type { VNode } from "preact";
+import { call } from "../api/http";
+import { useLoad } from "../api/load";
+import { denial } from "../api/session";
+import type { DescribeGroupResponse } from "../api/types";
+import { GroupPlots } from "../charts/metrics";
+import { t } from "../i18n";
+import { href } from "../router";
+import { Badge, groupHref, Loaded, Notice, Page, Prose, Requires, Tabs } from "../ui";
+import { GroupConsumers } from "./consumers";
+import { Events } from "./events";
+import { DetachedActions, GroupActions } from "./lifecycle";
+import { Logs } from "./logs";
+import { Playground } from "./playground";
+import { machineKind } from "./plugins";
+import { Ranges } from "./ranges";
+import { Replicas } from "./replicas";
+import { Settings } from "./settings";
+import { Versions } from "./versions";
+
+const CATALOG = "quorate/catalog";
+
+export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: string }): VNode {
+  const load = useLoad((signal) => call("Groups/Describe", { name }, signal), [name]);
+  const group = load.data?.group;
+  const [logical = name, range] = name.split(":");
+  const tabs = {
+    overview: t("Overview"),
+    playground: t("Playground"),
+    events: t("Events"),
+    logs: t("Logs"),
+    versions: t("Versions"),
+    settings: t("Settings"),
+  };
+  const description = group?.plugin && (
+    <>
+      {group.plugin}
+      <Badge>{machineKind(group.kind)}</Badge>
+      {group.paused && <Badge tone="warning">{t("Paused")}</Badge>}
+      {group.source && <Badge>{t("Copied from {name}", { name: group.source.name })}</Badge>}
+    </>
+  );
+  return (
+    <Page
+      title={name}
+      description={description}
+      parent={range ? { label: logical, href: groupHref(logical) } : { label: t("Groups"), href: href(["groups"]) }}
+      actions={
+        group &&
+        !range &&
+        name !== CATALOG &&
+        (group.phase ? <DetachedActions group={group} /> : <GroupActions group={group} />)
+      }
+    >
+      {name !== CATALOG && (
+        <Tabs
+          tabs={Object.entries(tabs).map(([id, label]) => ({ label, href: groupHref(name, id), current: id === tab }))}
+        />
+      )}
+      <Loaded load={load}>{(described) => <Tab key={tab} name={name} tab={tab} described={described} />}</Loaded>
+    </Page>
+  );
+}
+
+function Tab({
+  name,
+  tab,
+  described: { group = {}, upgrades },
+}: {
+  name: string;
+  tab: string;
+  described: DescribeGroupResponse;
+}): VNode {
+  switch (tab) {
+    case "playground":
+      return (
+        <Requires method="Commands/Query">
+          <Playground name={name} routed={!!group.sharding || name.includes(":")} plugin={group.plugin} />
+        </Requires>
+      );
+    case "events": {
+      const retained = !!Number(group.limits?.eventRetentionMs);
+      return (
+        <Requires method="Commands/Watch">
+          <Events name={name} retained={retained} />
+          <GroupConsumers group={name} retained={retained} />
+        </Requires>
+      );
+    }
+    case "logs":
+      return (
+        <Requires method="Monitor/Logs">
+          <Logs name={name} />
+        </Requires>
+      );
+    case "versions":
+      return <Versions group={group} upgrades={upgrades} />;
+    case "settings":
+      return <Settings group={group} />;
+    default:
+      return (
+        <>
+          {group.alarms
+            ?.filter(({ endedMs }) => !endedMs)
+            .map(({ what }) => (
+              <Notice tone="bad">
+                <Prose text={what} />
+              </Notice>
+            ))}
+          {group.sharding ? (
+            <Requires method="Groups/Ranges">
+              <Ranges name={name} />
+            </Requires>
+          ) : (
+            <Replicas group={group} />
+          )}
+          {name !== CATALOG && !denial("Monitor/GroupMetrics") && <GroupPlots name={name} />}
+        </>
+      );
+  }
+}

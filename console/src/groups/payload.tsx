@@ -1,0 +1,16 @@
+import type { VNode } from "preact";
+import { type Bytes, display, download } from "../bytes";
+import { t } from "../i18n";
+import { Button } from "../ui";
+
+/** A plugin's bytes, unchanged. A long payload is cut off, and offered as a file. */
+export function Payload({ bytes, charactersMax }: { bytes: Bytes; charactersMax: number }): VNode {
+  const text = display(bytes);
+  if (text.length <= charactersMax) return <>{text}</>;
+  return (
+    <>
+      {text.slice(0, charactersMax)}…{" "}
+      <Button onClick={() => download("payload.bin", bytes)}>{t("Download all")}</Button>
+    </>
+  );
+}

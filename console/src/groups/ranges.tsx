@@ -1,0 +1,175 @@
+import type { VNode } from "preact";
+import { call } from "../api/http";
+import type { ListRangesResponse, Range, Resharding } from "../api/types";
+import { display, fromBase64, fromText, toBase64, toHex } from "../bytes";
+import { bytes, count, load, nodeIds, number } from "../format";
+import { t } from "../i18n";
+import { Action, Card, groupHref, GroupLink, Input, Loaded, NodeLink, Notice, Prose, Table, usePages } from "../ui";
+
+const RANGES_PER_MAP = 1000;
+/** The lowest load that gets the strongest color, so that an idle group does not look hot. */
+const HOT_MILLICORES_MIN = 10;
+const HASH_DIGITS = 8;
+
+const sizeOf = ({ sizeBytes }: Range): string => (sizeBytes ? bytes(sizeBytes) : t("Unknown"));
+const loadOf = ({ millicores }: Range): string => (millicores ? load(number(millicores) * 1000) : t("Unknown"));
+
+function keysOf({ bounds }: Range, hashed: boolean): string {
+  const border = (position: string): string =>
+    hashed ? toHex(fromBase64(position)).slice(0, HASH_DIGITS) : display(fromBase64(position));
+  return bounds
+    ? `[${bounds.start ? border(bounds.start) : "−∞"}, ${bounds.end === undefined ? "∞" : border(bounds.end)})`
+    : t("None");
+}
+
+function isResharding({ name }: Range, { reshardings = [] }: ListRangesResponse): boolean {
+  return reshardings.some(({ source, target }) => name === source || name === target);
+}
+
+export function Ranges({ name }: { name: string }): VNode {
+  const [list, pager] = usePages(
+    (page, signal) => call("Groups/Ranges", { ...page, pageSize: RANGES_PER_MAP, name, statistics: true }, signal),
+    [name],
+  );
+  const sharding = list.data?.sharding;
+  const hashed = sharding?.partitioning === "PARTITIONING_HASHED";
+  const last = list.data?.finished?.at(-1);
+  return (
+    <Card
+      title={t("Ranges")}
+      description={
+        sharding &&
+        `${hashed ? t("Hashed") : t("Ordered")} · ${t("{count} in total", { count: count(sharding.ranges) })}`
+      }
+    >
+      <Loaded load={list}>
+        {(page) => (
+          <>
+            <RangeMap page={page} hashed={hashed} />
+            {pager}
+            {page.reshardings?.map((resharding) => (
+              <Progress key={resharding.number} resharding={resharding} />
+            ))}
+            {last?.reason && (
+              <Notice tone="warning">
+                {t("The last split or merge failed:")} {last.failure}
+              </Notice>
+            )}
+            <Table
+              rows={page.ranges}
+              id={({ id }) => id}
+              columns={[
+                [t("Range"), (range) => <GroupLink name={range.name} />],
+                [hashed ? t("Hashes") : t("Keys"), (range) => keysOf(range, hashed), "mono"],
+                [t("Leader"), (range) => <NodeLink id={range.leaderNode} />],
+                [t("Nodes"), (range) => nodeIds(range.nodes)],
+                [t("Size"), sizeOf, "number"],
+                [t("CPU load"), loadOf, "number"],
+                [
+                  "",
+                  (range) => range.bounds && <RangeActions range={range} busy={isResharding(range, page)} />,
+                  "actions",
+                ],
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function RangeMap({ page, hashed }: { page: ListRangesResponse; hashed: boolean }): VNode {
+  const ranges = page.ranges?.filter(({ bounds }) => bounds) ?? [];
+  const hottest = Math.max(HOT_MILLICORES_MIN, ...ranges.map(({ millicores }) => number(millicores)));
+  // The table has the same links, so the keyboard skips the map.
+  return (
+    <>
+      <div class="range-map">
+        {ranges.map((range) => {
+          const text = [keysOf(range, hashed), sizeOf(range), loadOf(range)].join("\n");
+          const style = { flexGrow: String(number(range.sizeBytes) + 1), "--heat": number(range.millicores) / hottest };
+          return (
+            <a
+              key={range.id}
+              href={groupHref(range.name ?? "")}
+              title={text}
+              tabIndex={-1}
+              class={isResharding(range, page) ? "moving" : ""}
+              style={style}
+            >
+              <span>{text}</span>
+            </a>
+          );
+        })}
+      </div>
+      <small class="row">
+        {t("Width shows size. Color shows CPU load:")}{" "}
+        <span class="row">
+          0% <i class="heat-scale" /> {load(hottest * 1000)}
+        </span>
+      </small>
+    </>
+  );
+}
+
+function Progress({
+  resharding: { source = "", target, merge, movedBytes, waitsFor, stopping },
+}: {
+  resharding: Resharding;
+}): VNode {
+  const values = { source, target, size: bytes(movedBytes) };
+  return (
+    <Notice tone="info">
+      <div class="problem">
+        <div>
+          {merge
+            ? t("Merging {source} into {target}: {size} moved.", values)
+            : t("Splitting {target} from {source}: {size} moved.", values)}
+          <p class="muted">
+            <Prose text={waitsFor} />
+          </p>
+        </div>
+        <Action
+          label={t("Stop")}
+          method="Groups/StopResharding"
+          disabled={stopping}
+          command={() => ["group", "stop-resharding", source]}
+          run={() => call("Groups/StopResharding", { name: source })}
+        >
+          <p>{t("Keys that have already moved stay in their new range.")}</p>
+        </Action>
+      </div>
+    </Notice>
+  );
+}
+
+function RangeActions({ range: { name = "", bounds }, busy }: { range: Range; busy: boolean }): VNode {
+  const disabled = busy && t("The range is already splitting or merging.");
+  return (
+    <>
+      <Action
+        label={t("Split")}
+        method="Groups/Split"
+        disabled={disabled}
+        command={(values) => ["group", "split", name, ...(values.raw("at") ? ["--at", values.raw("at")] : [])]}
+        run={(values) => call("Groups/Split", { name, at: toBase64(fromText(values.raw("at"))) || undefined })}
+      >
+        <Input
+          name="at"
+          label={t("Split at")}
+          hint={t("The first key of the new range. Leave empty to move half of the data.")}
+        />
+      </Action>
+      <Action
+        label={t("Merge")}
+        method="Groups/Merge"
+        disabled={bounds?.end === undefined ? t("The last range has no next range to merge into.") : disabled}
+        command={() => ["group", "merge", name]}
+        run={() => call("Groups/Merge", { name })}
+      >
+        <p>{t("All keys of this range move to the next range.")}</p>
+      </Action>
+    </>
+  );
+}

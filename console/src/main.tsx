@@ -1,0 +1,10 @@
+import "./styles/base.css";
+import "./styles/shell.css";
+import "./styles/controls.css";
+import "./styles/content.css";
+import "./styles/charts.css";
+import { render } from "preact";
+import { App } from "./shell/app";
+import { restorePreferences } from "./shell/preferences";
+
+void restorePreferences().finally(() => render(<App />, document.getElementById("app") ?? document.body));

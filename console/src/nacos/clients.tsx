@@ -1,0 +1,101 @@
+import type { VNode } from "preact";
+import { count, NONE } from "../format";
+import { t } from "../i18n";
+import { Badge, type Column, Empty, Notice, Table, Time } from "../ui";
+import type { GrayName } from "./configs/model";
+
+export interface ClientStatus {
+  client: { profile: { labels: { ip: string; tag?: string }; app: string; agent: string }; md5: string };
+  gateway: string;
+  reported_ms: number;
+  gray?: GrayName;
+  current?: boolean;
+}
+
+/** The reply to the `listeners` query. */
+export interface Clients {
+  counts: { total: number; md5s: Record<string, number> };
+  partial: boolean;
+  clients: ClientStatus[];
+}
+
+const ADDRESS_ORDER = new Intl.Collator("en", { numeric: true });
+
+function outdatedFirst(a: ClientStatus, b: ClientStatus): number {
+  return (
+    Number(!!a.current) - Number(!!b.current) ||
+    ADDRESS_ORDER.compare(a.client.profile.labels.ip, b.client.profile.labels.ip)
+  );
+}
+
+/** Lists listeners or subscribers. */
+export function ClientTable({
+  reported,
+  columns = [],
+}: {
+  reported: Clients;
+  columns?: Column<ClientStatus>[];
+}): VNode {
+  const { counts, clients, partial } = reported;
+  return (
+    <>
+      {partial && (
+        <Notice tone="warning">{t("A gateway has reached its reporting limit, so clients may be missing.")}</Notice>
+      )}
+      {clients.length < counts.total && (
+        <Notice tone="info">
+          {t("Showing {listed} of {total} clients.", { listed: count(clients.length), total: count(counts.total) })}
+        </Notice>
+      )}
+      <Table
+        rows={clients.toSorted(outdatedFirst)}
+        id={(_, index) => index}
+        empty={
+          counts.total ? undefined : (
+            <Empty title={t("No clients reported")}>
+              {t(
+                "Subscribe from an application. Its gateway reports it within seconds, unless the tenant is at its storage quota.",
+              )}
+            </Empty>
+          )
+        }
+        columns={[
+          [
+            t("Address"),
+            ({
+              client: {
+                profile: { labels },
+              },
+            }) => (
+              <>
+                {labels.ip} {labels.tag && <Badge>{labels.tag}</Badge>}
+              </>
+            ),
+            "mono",
+          ],
+          ...columns,
+          [
+            t("Application"),
+            ({ client }) => (
+              <>
+                {client.profile.app || NONE}
+                <small>{client.profile.agent}</small>
+              </>
+            ),
+          ],
+          [
+            t("Gateway"),
+            (row) => (
+              <>
+                {row.gateway}
+                <small>
+                  <Time ms={row.reported_ms} />
+                </small>
+              </>
+            ),
+          ],
+        ]}
+      />
+    </>
+  );
+}

@@ -1,0 +1,123 @@
+import type { VNode } from "preact";
+import { useLoad } from "../../api/load";
+import { t } from "../../i18n";
+import { navigate } from "../../router";
+import { Loaded, Notice, Page, Tabs } from "../../ui";
+import { DEFAULT_GROUP, type Scope } from "../layout";
+import { ReviewedAction } from "../review";
+import { link, Location } from "../scope";
+import { askAbout, get, type Gray, remove } from "./api";
+import { ConfigForm } from "./form";
+import { GrayEditor, Grays } from "./grays";
+import { History } from "./history";
+import { Listeners } from "./listeners";
+import { type Target, typeOf, type Version } from "./model";
+import { configLink } from "./parts";
+
+function parent(scope: Scope): { label: string; href: string } {
+  return { label: t("Configurations"), href: link(scope, "configurations") };
+}
+
+export function NewConfiguration({ scope }: { scope: Scope }): VNode {
+  return (
+    <Page title={t("Create configuration")} parent={parent(scope)} description={<Location scope={scope} />}>
+      <ConfigForm
+        target={{ ...scope, group: DEFAULT_GROUP, dataId: "" }}
+        initial={{ content: "", about: { type: "text" } }}
+        onPublished={(target) => navigate(configLink(target))}
+      />
+    </Page>
+  );
+}
+
+function Delete({ target, published, grays }: { target: Target; published: Version; grays: Gray[] }): VNode {
+  const run = async (seen: { published: Version; grays: Gray[] }): Promise<void> => {
+    // The plugin compares only the published version, and gray releases have no history to restore them from.
+    const [current] = await askAbout<Gray[]>(target, "grays", {});
+    if (JSON.stringify(current) !== JSON.stringify(seen.grays))
+      throw new Error(t("Nothing was deleted, because another user has changed a gray release."));
+    await remove(target, seen.published);
+    navigate(link(target, "configurations"));
+  };
+  return (
+    <ReviewedAction
+      label={t("Delete")}
+      kind="danger"
+      confirm={target.dataId}
+      read={() => Promise.resolve({ published, grays })}
+      run={run}
+    >
+      {() => (
+        <p>
+          {t(
+            "Clients lose this configuration immediately, and its gray releases are discarded. Its history stays for 30 days.",
+          )}
+        </p>
+      )}
+    </ReviewedAction>
+  );
+}
+
+export function Configuration({
+  target,
+  tab = "",
+  release,
+}: {
+  target: Target;
+  tab?: string;
+  release?: string;
+}): VNode {
+  const load = useLoad(
+    async (signal) => {
+      const [published, [grays]] = await Promise.all([
+        get(target, signal),
+        askAbout<Gray[]>(target, "grays", {}, signal),
+      ]);
+      return { published, grays };
+    },
+    [target],
+  );
+  const { published, grays = [] } = load.data ?? {};
+  const content = (): VNode => {
+    if (tab === "history") return <History target={target} />;
+    if (tab === "listeners") return <Listeners target={target} published={published} grays={grays} />;
+    if (tab === "gray")
+      return release ? (
+        <GrayEditor target={target} release={release} published={published} />
+      ) : (
+        <Grays target={target} grays={grays} />
+      );
+    return (
+      <>
+        {!published && (
+          <Notice tone="info">
+            {t("This configuration is not published. Write its content, or restore a version from its history.")}
+          </Notice>
+        )}
+        {grays.length > 0 && <Notice tone="info">{t("Clients in a gray release do not receive this version.")}</Notice>}
+        <ConfigForm
+          target={target}
+          stored={published}
+          initial={{ content: "", about: { type: typeOf(target.dataId) } }}
+        />
+      </>
+    );
+  };
+  const tabs = Object.entries({
+    "": t("Content"),
+    history: t("History"),
+    gray: t("Gray releases"),
+    listeners: t("Listeners"),
+  });
+  return (
+    <Page
+      title={target.dataId}
+      parent={parent(target)}
+      description={<Location scope={target} group={target.group} />}
+      actions={!tab && published && <Delete target={target} published={published} grays={grays} />}
+    >
+      <Tabs tabs={tabs.map(([name, label]) => ({ label, href: configLink(target, name), current: name === tab }))} />
+      <Loaded load={load}>{content}</Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,47 @@
+import { Store } from "./store";
+
+/** The current location. Routes are in the URL fragment, so they work behind any path prefix. */
+export interface Route {
+  /** The decoded path segments. */
+  path: string[];
+  query: URLSearchParams;
+}
+
+type Query = Record<string, string | undefined>;
+
+function decode(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}
+
+function parse(): Route {
+  const [path = "", query] = location.hash.slice(1).split("?");
+  return { path: path.split("/").filter(Boolean).map(decode), query: new URLSearchParams(query) };
+}
+
+export const route = new Store(parse());
+addEventListener("hashchange", () => route.set(parse()));
+
+/** Returns a link to a screen. Segments and parameters may contain any text; empty parameters are omitted. */
+export function href(path: string[], query: Query = {}): string {
+  const search = new URLSearchParams();
+  for (const [name, value] of Object.entries(query)) if (value) search.set(name, value);
+  return `#/${path.map(encodeURIComponent).join("/")}${search.size ? `?${search.toString()}` : ""}`;
+}
+
+export function navigate(link: string): void {
+  location.hash = link;
+}
+
+/** A hook for a query parameter, such as a filter. Setting it adds no history entry. */
+export function useParameter(name: string): [string, (value: string) => void] {
+  const set = (value: string): void => {
+    const { path, query } = route.get();
+    history.replaceState(null, "", href(path, { ...Object.fromEntries(query), [name]: value }));
+    route.set(parse());
+  };
+  return [route.use().query.get(name) ?? "", set];
+}

@@ -1,0 +1,252 @@
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { strToU8, zipSync } from "fflate";
+import type { Browser, Page } from "playwright-core";
+import { act, button, fill, launch, MARKUP, open, row, sees, signIn, skip, visit } from "./support/browser";
+import { Cluster } from "./support/cluster";
+import { append, configPath, editor, type Gateway, startGateway } from "./support/nacos";
+
+const dialog = (page: Page) => page.locator("dialog");
+
+/** Opens an action's dialog, and waits for its preview. */
+async function preview(page: Page, label: string, fields: Record<string, string>, expected: string) {
+  await button(page, label).first().click();
+  await fill(dialog(page), fields);
+  await sees(dialog(page), expected);
+}
+
+/** Submits the open dialog. With `expected`, waits for that result or error and then dismisses the dialog. */
+async function confirm(page: Page, expected?: string) {
+  await dialog(page).locator("[type=submit]").click();
+  if (expected) {
+    await sees(dialog(page), expected);
+    await page.keyboard.press("Escape");
+  }
+  await dialog(page).waitFor({ state: "detached" });
+}
+
+describe("Nacos screens", { skip }, () => {
+  let cluster: Cluster, gateway: Gateway, browser: Browser, writer: string;
+  const asWriter = (steps: (page: Page) => Promise<unknown>) => visit(browser, cluster.url(), writer, steps);
+
+  before(async () => {
+    cluster = await Cluster.start();
+    gateway = await startGateway(cluster);
+    browser = await launch();
+    writer = await cluster.token("write", "acme", "editor");
+  });
+  after(async () => {
+    await browser?.close();
+    await gateway?.stop();
+    await cluster?.stop();
+  });
+
+  test("a configuration is created, edited, deleted and restored, with markup as text", () =>
+    asWriter(async (page) => {
+      await open(page, "nacos/configurations/new");
+      await fill(page, { dataId: "订单.json", app: MARKUP, tags: MARKUP, description: MARKUP });
+      await append(page, MARKUP);
+      await sees(page, "Possible syntax error");
+      await act(page, "Publish");
+      await sees(page, "MD5");
+      await fill(page, { type: "html", app: "" });
+      await append(page, "second");
+      await act(page, "Publish");
+      await button(page, "Discard draft").waitFor({ state: "detached" });
+      assert.equal((await gateway.describe("订单.json")).appName, "");
+      await act(page, "Delete", { confirm: "订单.json" });
+      await assert.rejects(gateway.read("订单.json"), /not exist/);
+
+      await open(page, "nacos/configurations?show=removed&content=second");
+      await row(page, MARKUP).getByRole("link").click();
+      await row(page, "editor").nth(2).getByRole("button").click();
+      await sees(dialog(page).locator(".cm-content"), MARKUP);
+      assert.equal(await page.locator("#injected").count(), 0, "no markup in the editor's shadow root");
+      await confirm(page);
+      const { content, type, appName } = await gateway.describe("订单.json");
+      assert.deepEqual([content, type, appName], [MARKUP, "json", MARKUP]);
+    }));
+
+  test("concurrent changes are never overwritten", () =>
+    asWriter(async (page) => {
+      await gateway.publish("shared", "base");
+      await open(page, configPath("shared"));
+      await append(page, " mine");
+      await preview(page, "Publish", {}, "mine");
+      await gateway.publish("shared", "base", { desc: "theirs" });
+      // Polling has found the change, which must not become the draft's base.
+      await sees(page, "Edit conflict");
+      await confirm(page, "Nothing was saved");
+      assert.equal(await gateway.read("shared"), "base");
+      await button(page, "Continue with my draft").click();
+      await act(page, "Publish");
+      const { content, desc } = await gateway.describe("shared");
+      assert.deepEqual([content, desc], ["base mine", "theirs"]);
+
+      await open(page, "nacos/configurations/new");
+      await fill(page, { dataId: "shared" });
+      await append(page, "new");
+      await preview(page, "Publish", {}, "new");
+      await confirm(page, "Nothing was saved");
+      assert.equal(await gateway.read("shared"), "base mine");
+    }));
+
+  test("a draft survives a reload and a revoked token, and keeps its line ends", async () => {
+    await gateway.publish("windows", "\uFEFFa=1\r\nb=2", { schema: "kept" });
+    await gateway.publish("mixed", "a\r\nb\nc");
+    await visit(browser, cluster.url(), await cluster.token("write", "acme", "revoked"), async (page) => {
+      await open(page, configPath("windows"));
+      await editor(page).press("Control+End");
+      await editor(page).press("Enter");
+      await append(page, "c=3");
+      await page.reload();
+      await preview(page, "Publish", {}, "c=3");
+      const { tokens } = await cluster.call("Access/ListTokens", { tenant: "acme" });
+      await cluster.call("Access/RevokeToken", { id: tokens!.find(({ name }) => name === "revoked")!.id });
+      await signIn(page, writer);
+      await confirm(page);
+      await open(page, configPath("mixed"));
+      await append(page, "d");
+      await act(page, "Publish");
+    });
+    const { content, schema } = await gateway.describe("windows");
+    assert.deepEqual([content, schema], ["\uFEFFa=1\r\nb=2\r\nc=3", "kept"]);
+    assert.equal(await gateway.read("mixed"), "a\r\nb\ncd");
+  });
+
+  test("gray releases are started, observed, promoted and stopped", () =>
+    asWriter(async (page) => {
+      const beta = {
+        "X-Real-IP": "192.0.2.2",
+        "Client-AppName": MARKUP,
+        "User-Agent": MARKUP,
+        "Vipserver-Tag": MARKUP,
+      };
+      const received = () =>
+        Promise.all([{}, beta, { "Vipserver-Tag": "blue" }].map((client) => gateway.read("gray", client)));
+      const start = async (fields: Record<string, string>, text: string) => {
+        await open(page, configPath("gray", "gray/new"));
+        await fill(page, fields);
+        await append(page, text);
+        await act(page, "Publish");
+      };
+      await gateway.publish("gray", "v");
+      await start({ ips: "192.0.2.1, 192.0.2.2," }, "-beta");
+      await gateway.listen("gray", beta);
+      await start({ kind: "tag", tag: "blue" }, "-blue");
+      assert.deepEqual(await received(), ["v", "v-beta", "v-blue"]);
+      await open(page, configPath("gray", "listeners"));
+      await sees(row(page, /192.0.2.2.*Up to date.*Beta/), MARKUP);
+
+      await open(page, configPath("gray", "gray"));
+      await preview(page, "Promote", {}, "-beta");
+      await confirm(page);
+      await act(row(page, "blue"), "Stop", { confirm: "blue" });
+      await sees(page, "No gray releases");
+      assert.deepEqual(await received(), ["v-beta", "v-beta", "v-beta"]);
+
+      await open(page, configPath("gray"));
+      await preview(page, "Delete", { confirm: "gray" }, "Clients lose this configuration");
+      await gateway.publish("gray", "late", { tag: "blue" });
+      await confirm(page, "Nothing was deleted");
+      assert.deepEqual(await received(), ["v-beta", "v-beta", "late"]);
+    }));
+
+  test("export, import and copy preserve configurations", () =>
+    asWriter(async (page) => {
+      const content = "\uFEFFid: 9007199254740993\r\n名: 值\n";
+      const stored = async (namespace: string) => {
+        const { content, type, appName, desc, configTags } = await gateway.describe("a.b.yml", namespace);
+        return [content, type, appName, desc, configTags];
+      };
+      await gateway.publish("a.b.yml", content, {
+        tenant: "dev",
+        type: "toml",
+        appName: "shop",
+        desc: MARKUP,
+        config_tags: "x,y",
+      });
+      let file = "";
+      for (const format of ["legacy", "current"]) {
+        await open(page, "nacos/configurations?namespace=dev");
+        const [download] = await Promise.all([page.waitForEvent("download"), act(page, "Export", { format })]);
+        file = await download.path();
+        await open(page, `nacos/configurations?namespace=${format}`);
+        await preview(page, "Import", { file }, "New: 1");
+        await confirm(page, "Published: 1");
+      }
+      assert.deepEqual(await stored("current"), [content, "toml", "shop", MARKUP, "x,y"]);
+      assert.deepEqual(await stored("legacy"), [content, "yaml", "shop", "", ""]);
+
+      await preview(page, "Copy", { namespace: "legacy" }, "Changed: 1");
+      await confirm(page, "Skipped: 1");
+      await preview(page, "Copy", { namespace: "legacy", overwrite: "on" }, "Changed: 1");
+      await gateway.publish("a.b.yml", "after the preview", { tenant: "legacy" });
+      await confirm(page, "Failed: 1");
+      await preview(page, "Copy", { namespace: "legacy", overwrite: "on" }, "Changed: 1");
+      await confirm(page, "Published: 1");
+      assert.deepEqual(await stored("legacy"), await stored("dev"));
+
+      await preview(page, "Import", { file }, "Identical: 1");
+      const buffer = Buffer.from(zipSync({ [`G/${MARKUP}`]: strToU8("a") }));
+      await page.setInputFiles("[name=file]", { name: "a.zip", mimeType: "application/zip", buffer });
+      await sees(row(dialog(page), "Refused"), MARKUP);
+    }));
+
+  test("a content search covers configurations of the maximum size", () =>
+    asWriter(async (page) => {
+      for (const name of ["a", "b", "c"])
+        await gateway.publish(name, `needle-${name}`.padStart(2 ** 20, "needle-"), { tenant: "large" });
+      await open(page, "nacos/configurations?namespace=large&content=needle-c");
+      assert.deepEqual(await page.locator("tbody a").allInnerTexts(), ["c"]);
+    }));
+
+  test("namespaces, services and instances are managed, with markup as text", () =>
+    asWriter(async (page) => {
+      // Service names and addresses cannot contain spaces.
+      const name = '<img/id="injected">?#%';
+      const hosts = async () =>
+        JSON.parse(await gateway.call("GET", "ns/instance/list", { serviceName: name, namespaceId: "team" })).hosts;
+      const metadata = JSON.stringify({ [MARKUP]: MARKUP });
+      await open(page, "nacos/namespaces");
+      await act(page, "Create namespace", { id: "team", name: MARKUP, description: MARKUP });
+      await open(page, "nacos/services?namespace=team");
+      await act(page, "Create service", { name, kind: "persistent", metadata });
+      await gateway.register(name, name, { namespaceId: "team", metadata });
+      await row(page, name).getByRole("link").click();
+      await act(page, "Take offline");
+      await act(page, "Edit", { weight: "2.5" });
+      assert.deepEqual(await hosts(), []);
+      await act(row(page, "2.5"), "Bring online");
+      assert.equal((await hosts())[0].weight, 2.5);
+      await act(page, "Edit", { reset: "on" });
+      assert.equal((await hosts())[0].weight, 1);
+      await act(page, "Edit service", { threshold: "0.25" });
+      await sees(page.locator(".facts").filter({ hasText: "0.25" }), MARKUP);
+      await act(page, "Deregister", { confirm: `${name}:8080` });
+      await act(page, "Delete", { confirm: name });
+      await open(page, "nacos/namespaces");
+      await act(row(page, MARKUP), "Delete", { confirm: "team" });
+      assert.doesNotMatch(await gateway.call("GET", "console/namespaces"), /team/);
+    }));
+
+  test("the read role can change nothing, and is told why", async () => {
+    for (const fields of [{}, {}, { tag: "blue" }]) await gateway.publish("locked", "original", fields);
+    await gateway.register("locked", "192.0.2.1");
+    await visit(browser, cluster.url(), await cluster.token("read"), async (page) => {
+      const lists = ["configurations", "namespaces", "services", "services/DEFAULT_GROUP/locked"].map(
+        (path) => `nacos/${path}`,
+      );
+      for (const path of [...lists, ...["history", "gray", ""].map((tab) => configPath("locked", tab))]) {
+        await open(page, path);
+        const denied = '[aria-disabled=true][title*="write"]';
+        assert.ok(await page.locator(`main button${denied}`).count(), path);
+        assert.deepEqual(
+          await page.locator(`main button:not(${denied})`).allInnerTexts(),
+          path === lists[0] ? ["Export"] : [],
+        );
+      }
+      assert.equal(await editor(page).getAttribute("aria-readonly"), "true");
+    });
+  });
+});
