@@ -76,6 +76,13 @@ impl From<ResolveError> for BackupError {
         let kind = match error {
             ResolveError::NotFound(..) => errors::BACKUP_NOT_FOUND,
             ResolveError::NotCovered(..) => errors::BACKUP_POINT_NOT_COVERED,
+            ResolveError::Sharded(ref name) => {
+                let remedy = format!(
+                    "replay one range, as {}:ID, or restore the group by time; `quorate backup list` shows the ranges",
+                    name.logical()
+                );
+                return Self::new(errors::RANGE_REQUIRED, error.to_string()).with_remedy(remedy);
+            }
             ResolveError::Ambiguous(_) => errors::ARCHIVE_AMBIGUOUS,
             ResolveError::Missing(..) => errors::ARCHIVE_OBJECT_MISSING,
         };

@@ -11,8 +11,9 @@ use crate::{
 use futures::future::select_all;
 use quorate_proto::v1::{
     access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
-    consumers_client::ConsumersClient, groups_client::GroupsClient, nodes_client::NodesClient,
-    placement_client::PlacementClient, plugins_client::PluginsClient,
+    consumers_client::ConsumersClient, forks_client::ForksClient, groups_client::GroupsClient,
+    monitor_client::MonitorClient, nodes_client::NodesClient, placement_client::PlacementClient,
+    plugins_client::PluginsClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -119,6 +120,16 @@ impl Attempt {
 
     pub(crate) fn access(&self) -> AccessClient<Authorized> {
         AccessClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
+    }
+
+    pub(crate) fn forks(&self) -> ForksClient<Authorized> {
+        ForksClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
+    }
+
+    pub(crate) fn monitor(&self) -> MonitorClient<Authorized> {
+        MonitorClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 

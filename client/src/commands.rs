@@ -1,6 +1,10 @@
-use crate::{Client, ClientError, Consistency, Queried, Submitted, attempt::Call, retry::Repeat};
+use crate::{
+    Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route, retry::Repeat,
+};
 use bytes::Bytes;
-use quorate_proto::v1::{QueryRequest, SubmitRequest};
+use quorate_proto::v1::{QueryRequest, QueryResponse, SubmitRequest};
+use quorate_types::Route;
+use std::time::Duration;
 
 impl Client {
     /// Submits a command to `group` (`tenant/name`) and waits until it is applied.
@@ -31,16 +35,28 @@ impl Client {
         request: impl Into<Bytes>,
         consistency: Consistency,
     ) -> Result<Queried, ClientError> {
+        self.query_at(group, None, &request.into(), consistency, self.config().deadline).await?.try_into()
+    }
+
+    /// Queries a group or one range, without following redirects to other ranges.
+    pub(crate) async fn query_at(
+        &self,
+        group: &str,
+        route: Option<&Route>,
+        request: &Bytes,
+        consistency: Consistency,
+        deadline: Duration,
+    ) -> Result<QueryResponse, ClientError> {
         let (consistency, max_staleness_ms) = consistency.to_wire();
-        let request = request.into();
         let request = || QueryRequest {
             group: group.to_owned(),
             request: request.clone(),
             consistency: consistency.into(),
             max_staleness_ms,
+            route: route.map(wire_route),
         };
-        let call = Call { leader_only: false, ..self.at_leader(group, Repeat::Read) };
-        self.ask(call, request).await?.try_into()
+        let call = Call { leader_only: false, deadline, ..self.at_leader(group, Repeat::Read) };
+        self.ask(call, request).await
     }
 
     pub(crate) fn at_leader<'a>(&self, group: &'a str, repeat: Repeat) -> Call<'a> {

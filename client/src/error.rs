@@ -26,6 +26,29 @@ pub struct ClientError {
     pub metadata: Box<BTreeMap<String, String>>,
     /// The call failed between client and node. The reason alone cannot tell: a reset stream is `INTERNAL`.
     pub(crate) is_of_transport: bool,
+    /// Set if the last attempt went to the wrong range, even if an earlier attempt makes the outcome unknown.
+    pub(crate) misroute: Option<Misroute>,
+}
+
+/// A refusal that shows the cached range map to be out of date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Misroute {
+    /// The range does not own the key. For a command with a ticket, this is the final answer to all its attempts.
+    WrongRange,
+    /// The name no longer identifies a range. This says nothing about earlier attempts.
+    NoSuchRange,
+}
+
+impl Misroute {
+    fn of(reason: &str) -> Option<Self> {
+        match reason {
+            reason::WRONG_RANGE => Some(Self::WrongRange),
+            reason::GROUP_NOT_FOUND | reason::KEY_REQUIRED | reason::RANGE_REQUIRED => {
+                Some(Self::NoSuchRange)
+            }
+            _ => None,
+        }
+    }
 }
 
 impl ClientError {
@@ -48,6 +71,7 @@ impl ClientError {
             reason::DEADLINE_EXCEEDED,
             reason::NOT_LEADER,
             reason::OVERLOADED,
+            reason::RANGE_MOVING,
             reason::SESSION_WINDOW_FULL,
         ];
         self.is_of_transport
@@ -69,6 +93,7 @@ impl ClientError {
             cure: kind.remedy.to_owned(),
             metadata: Box::default(),
             is_of_transport: false,
+            misroute: None,
         }
     }
 
@@ -98,7 +123,8 @@ impl ClientError {
         let mut metadata: Box<BTreeMap<_, _>> = Box::new(metadata.into_iter().collect());
         let cause = metadata.remove(reason::metadata::CAUSE).unwrap_or_default();
         let cure = metadata.remove(reason::metadata::CURE).unwrap_or_default();
-        Self { code, reason, message, cause, cure, metadata, is_of_transport: false }
+        let misroute = Misroute::of(&reason);
+        Self { code, reason, message, cause, cure, metadata, is_of_transport: false, misroute }
     }
 
     /// The answer to something that may have been done is lost.
@@ -112,7 +138,7 @@ impl ClientError {
     /// The answer to a command of a session is lost, and asking again came to this.
     pub(crate) fn unresolved(last: &Self) -> Self {
         let how = format!("the retry failed: {}", last.message);
-        Self { metadata: last.metadata.clone(), ..Self::lost(&how) }.explain(
+        Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::lost(&how) }.explain(
             "a response was lost, and no node could report the command's outcome in time",
             "retry with the same sequence number while the session is open; after it has ended, check \
              the state",

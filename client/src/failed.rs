@@ -53,6 +53,16 @@ impl Failed {
         }
     }
 
+    /// Like [`Failed::of`], for a method that nodes before release 0.3.0 lack.
+    pub(crate) fn of_feature(address: &str, status: &Status, feature: &str) -> Self {
+        match Self::of(address, status) {
+            Self::Told(_) if status.code() == Code::Unimplemented => {
+                Self::Told(ClientError::unsupported(address, feature))
+            }
+            failed => failed,
+        }
+    }
+
     pub(crate) fn error(self) -> ClientError {
         match self {
             Self::Unsent(error) | Self::Told(error) | Self::Lost(error) => error,

@@ -28,7 +28,7 @@ impl Client {
     /// Like [`Client::create_group`], but also returns the placement preferences that the nodes cannot satisfy.
     ///
     /// # Errors
-    /// Fails like [`Client::create_group`]. Setting `spread` or `lead` requires a finalized cluster.
+    /// Fails like [`Client::create_group`]. Setting `spread`, `lead` or `sharding` requires a finalized cluster.
     pub async fn create_group_with_warnings(
         &self,
         request: CreateGroupRequest,
@@ -36,6 +36,9 @@ impl Client {
         // An older node would silently ignore the preferences.
         if request.spread.is_some() || !request.lead.is_empty() {
             self.require_placement_driver(&request.name).await?;
+        }
+        if request.sharding.is_some() {
+            self.require_ranges(&request.name).await?;
         }
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
@@ -53,7 +56,7 @@ impl Client {
     /// # Errors
     /// Fails if no node can respond before the deadline.
     pub async fn list_groups(&self, tenant: Option<&str>) -> Result<Vec<Group>, ClientError> {
-        self.list_group_pages(tenant, false).await
+        self.list_group_pages(tenant, false, false).await
     }
 
     /// Like [`Client::list_groups`], but includes deleted groups and unfinished imports, which are named
@@ -62,13 +65,27 @@ impl Client {
     /// # Errors
     /// Fails if no node can respond before the deadline.
     pub async fn list_all_groups(&self, tenant: Option<&str>) -> Result<Vec<Group>, ClientError> {
-        self.list_group_pages(tenant, true).await
+        self.list_group_pages(tenant, true, false).await
+    }
+
+    /// Like [`Client::list_groups`], but lists each range of a sharded group, as `tenant/name:ID`, in place of the
+    /// group. `include_detached` adds the groups that [`Client::list_all_groups`] adds.
+    ///
+    /// # Errors
+    /// Fails if no node can respond before the deadline.
+    pub async fn list_groups_and_ranges(
+        &self,
+        tenant: Option<&str>,
+        include_detached: bool,
+    ) -> Result<Vec<Group>, ClientError> {
+        self.list_group_pages(tenant, include_detached, true).await
     }
 
     async fn list_group_pages(
         &self,
         tenant: Option<&str>,
         include_detached: bool,
+        expand_ranges: bool,
     ) -> Result<Vec<Group>, ClientError> {
         let mut groups = Vec::new();
         let mut page_token = String::new();
@@ -79,6 +96,7 @@ impl Client {
                 page_size: PAGE_SIZE,
                 page_token: page_token.clone(),
                 include_detached,
+                expand_ranges,
             };
             let run = |attempt: Attempt| {
                 let request = attempt.request(request.clone());

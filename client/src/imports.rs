@@ -6,9 +6,9 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::v1::{
-    BeginImportRequest, BeginImportResponse, ExportedToken, FinishImportRequest, FinishImportResponse,
-    ImportTokensRequest, UploadStateHeader, UploadStateRequest, imports_client::ImportsClient,
-    upload_state_request::Part,
+    BeginImportRequest, BeginImportResponse, BeginShardedImportRequest, BeginShardedImportResponse,
+    ExportedToken, FinishImportRequest, FinishImportResponse, ImportTokensRequest, UploadStateHeader,
+    UploadStateRequest, imports_client::ImportsClient, upload_state_request::Part,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -95,6 +95,21 @@ impl Client {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move { ImportsClient::new(attempt.channel()).begin(request).await }
+        };
+        Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
+    }
+
+    /// Starts the import of a sharded group. Upload and finish each range, and then finish the group.
+    ///
+    /// # Errors
+    /// Fails like [`Client::begin_import`], and if the ranges do not cover every key exactly once.
+    pub async fn begin_sharded_import(
+        &self,
+        request: BeginShardedImportRequest,
+    ) -> Result<BeginShardedImportResponse, ClientError> {
+        let run = |attempt: Attempt| {
+            let request = attempt.request(request.clone());
+            async move { ImportsClient::new(attempt.channel()).begin_sharded(request).await }
         };
         Ok(self.call(self.anywhere(Repeat::Harmless), run).await?.into_inner())
     }

@@ -17,6 +17,7 @@
 //! ```
 //!
 //! A [`GroupHandle`] applies each command exactly once, resumes watches after failures, and manages consumers.
+//! For a sharded group, [`GroupHandle::for_key`] adds the routing key.
 //!
 //! # Retries
 //! The client retries a call until its [deadline](ClientConfig::deadline) if the request certainly had no effect:
@@ -60,17 +61,21 @@ mod credentials;
 mod deletion;
 mod error;
 mod failed;
+mod forks;
 mod group;
 mod groups;
 mod heard;
 mod imports;
 mod items;
 mod key_support;
+pub mod kv;
 mod leaders;
+mod monitor;
 mod nodes;
 mod pipeline;
 mod placement;
 mod plugins;
+mod ranges;
 mod recovery;
 mod retry;
 mod seldom;
@@ -91,10 +96,13 @@ pub use error::ClientError;
 pub use failed::never_processed;
 pub use group::{Follow, FollowItem, GroupHandle};
 pub use imports::StateUpload;
+pub use monitor::Monitor;
 pub use pipeline::{Pipeline, Submission};
 pub use plugins::UploadProgress;
 /// The stable error codes used in [`ClientError::reason`].
 pub use quorate_proto::reason;
+/// All messages of the gRPC API, including those of [`Monitor`].
+pub use quorate_proto::v1;
 /// A type re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
     AuditRecord, CatchUpResponse, ChangeMembersRequest, ChangeTenantRequest, ClusterVersionResponse,
@@ -108,10 +116,18 @@ pub use quorate_proto::v1::{
 };
 /// A type of the backup and import calls, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
-    BeginImportRequest, BeginImportResponse, ExportCatalogRequest, ExportCatalogResponse, ExportDescription,
-    ExportRequest, ExportedEntry, ExportedToken, FinishImportResponse, FollowCursor, FollowGap,
-    FollowRequest, FollowResponse, ImportedTimer, LogEntries, LogPosition, PluginIdentity, UploadStateHeader,
+    BeginImportRequest, BeginImportResponse, BeginShardedImportRequest, BeginShardedImportResponse,
+    ExportCatalogRequest, ExportCatalogResponse, ExportDescription, ExportRequest, ExportedEntry,
+    ExportedToken, FinishImportResponse, FollowCursor, FollowGap, FollowRequest, FollowResponse,
+    ImportedRange, ImportedTimer, LogEntries, LogPosition, PluginIdentity, UploadStateHeader,
     follow_response,
+};
+/// A type of the calls for sharded groups, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{
+    Bounds, FinishedResharding, ListRangesRequest, ListRangesResponse, MergeRangesRequest,
+    MergeRangesResponse, Partitioning, Range, ReplaceRangeRequest, ReplaceRangeResponse, Resharding,
+    ShardGroupRequest, ShardGroupResponse, Sharding, ShardingOptions, ShardingPolicy, SplitRangeRequest,
+    SplitRangeResponse, StopReshardingRequest, StopReshardingResponse,
 };
 /// A type of the placement calls, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
@@ -125,6 +141,7 @@ pub use quorate_proto::v1::{
     ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,
 };
 pub use quorate_types::mask_tokens;
+pub use ranges::RangeMap;
 pub use session::{OnceCommand, Session};
 pub use transfer::ResponseStream;
 pub use watch::{EventStream, Watch, WatchItem, WatchOptions, WatchStart, Watched};

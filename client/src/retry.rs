@@ -61,6 +61,14 @@ const REDIRECTIONS_MAX: u32 = 3;
 /// may be what keeps the group from discarding the replies of later commands.
 const WINDOW_REFUSALS_MAX: u32 = 3;
 
+/// The retry delays for a key that is moving between ranges. A move takes three commits, so the usual delays would
+/// multiply the time for which the key is unavailable.
+pub(crate) fn moving_backoff() -> Backoff {
+    const SHORTEST: Duration = Duration::from_millis(10);
+    const LONGEST: Duration = Duration::from_millis(40);
+    Backoff::new(SHORTEST, LONGEST)
+}
+
 /// The part of the time of an attempt that is left at most when a node has waited for a majority to the end. Nodes keep
 /// half of it for the answer, and may look for the last time a little before.
 const REST_PART: u32 = 5;
@@ -79,6 +87,7 @@ pub(crate) struct Route<'a> {
     backoff: Backoff,
     /// While nobody leads.
     leader_backoff: Backoff,
+    moving_backoff: Backoff,
     /// The node that was said to lead.
     leader: Option<String>,
     /// The place in the list of addresses.
@@ -108,6 +117,7 @@ impl<'a> Route<'a> {
             repeat,
             backoff: Backoff::new(config.backoff_min, config.backoff_max),
             leader_backoff: Backoff::new(config.backoff_min, config.leader_wait_max),
+            moving_backoff: moving_backoff(),
             leader: group.and_then(|group| client.leaders().of(group)),
             turn: client.first_turn(),
             redirections: 0,
@@ -256,6 +266,7 @@ impl<'a> Route<'a> {
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
                 Next::Retry(self.backoff.wait().max(error.retry_after()))
             }
+            reason::RANGE_MOVING => Next::Retry(self.moving_backoff.wait().max(error.retry_after())),
             reason::TOKEN_INVALID if !mem::replace(&mut self.token_refused, true) => {
                 Next::Retry(Duration::ZERO)
             }

@@ -6,7 +6,10 @@ mod command;
 mod configuration;
 mod encoding;
 mod order;
+mod range_order;
+mod range_state;
 mod retention;
+mod routes;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +18,9 @@ pub use command::{Command, Ticket};
 pub use configuration::Configuration;
 pub use encoding::ENTRY_FORMAT;
 pub use order::{Activation, Order};
+pub use range_order::{RangeOrder, Release, SLICE_PART_BYTES_MAX, SetBounds, SlicePart};
 pub use retention::{ConsumerChange, ConsumerCommand, KeyedCommand};
+pub use routes::Routing;
 
 /// The size of a state's digest.
 const DIGEST_BYTES: usize = 32;

@@ -24,4 +24,16 @@ pub mod metadata {
     pub const RETRY_AFTER_MS: &str = "retry_after_ms";
     /// With [`NOT_LEADER`](super::NOT_LEADER): the number of the leader's node, when one is known.
     pub const LEADER_NODE: &str = "leader_node";
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE) and [`RANGE_MOVING`](super::RANGE_MOVING): the name of the range that
+    /// refused the request.
+    pub const RANGE: &str = "range";
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the range's lowest position, in hexadecimal. A gRPC status
+    /// omits the bounds and their generation if they exceed 3 KiB.
+    pub const RANGE_START: &str = "range_start";
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the range's exclusive upper bound in hexadecimal, if it has one.
+    pub const RANGE_END: &str = "range_end";
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the generation of those bounds.
+    pub const RANGE_GENERATION: &str = "range_generation";
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the name of the range to try next, if one is known.
+    pub const NEIGHBOR: &str = "neighbor";
 }

@@ -2,8 +2,8 @@
 
 use crate::{
     cargo::{self, cargo},
-    clients::Libraries,
-    place, plugins, release, setup, unpacked,
+    clients::{Libraries, Server},
+    console, place, plugins, release, setup, unpacked,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -26,7 +26,7 @@ const BUILT: [&str; 8] = [
 /// Passed on to the program as they are; see its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     setup::ready()?;
-    let components = plugins::build()?;
+    let components = plugins::prebuilt().map_or_else(plugins::build, Ok)?;
     // What is measured is what is released. A picture takes no more than the build that tests have, too.
     let is_measured = arguments.first().is_none_or(|first| first != DASHBOARD);
     let (profile, binary, program) = if is_measured {
@@ -44,6 +44,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         build.args(["--package", "quorate-client-conformance", "--example", "quorate-rust-driver"]);
     }
     cargo::run(build.args(profile))?;
+    if let Some((_, options)) = arguments.split_first().filter(|(first, _)| *first == "console") {
+        return console::bench(&Server { binary, plugins: components }, options);
+    }
     let mut program = Command::new(program);
     program.args(arguments).env("QUORATE_BINARY", binary).env("QUORATE_PLUGINS", components);
     if needs_drivers {

@@ -3,7 +3,7 @@
 use crate::{
     cargo::{self, cargo, say},
     clients::Libraries,
-    components, place, setup, tools,
+    components, console, place, setup, tools,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -27,6 +27,7 @@ pub(crate) fn run() -> Result<()> {
         deny.join().expect("installing does not panic")
     })?;
     dependencies(&deny)?;
+    console::check()?;
     Libraries::all().check()
 }
 

@@ -13,6 +13,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         [subject] if subject == "upgrade" => released::demo(),
         [subject] if subject == "restore" => restore(),
         [subject] if subject == "heal" => heal(),
+        [subject] if subject == "ranges" => ranges(),
         _ => cargo::run(Command::new(place::binary()?).arg("demo").args(arguments)),
     }
 }
@@ -34,6 +35,11 @@ fn restore() -> Result<()> {
 /// Runs the end-to-end test in which a cluster repairs and balances itself, with its output.
 fn heal() -> Result<()> {
     cargo::run(&mut end_to_end_test("placement::demo::")?)
+}
+
+/// Runs the end-to-end test in which a sharded group grows and shrinks, with its output.
+fn ranges() -> Result<()> {
+    cargo::run(&mut end_to_end_test("typed_kv::demo::")?)
 }
 
 fn end_to_end_test(filter: &str) -> Result<Command> {

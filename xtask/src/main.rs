@@ -7,6 +7,7 @@ mod cargo;
 mod check;
 mod clients;
 mod components;
+mod console;
 mod cores;
 mod demo;
 mod docs;
@@ -55,7 +56,8 @@ enum Command {
     /// Build everything and run the demo on three nodes
     Demo {
         /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, `heal`
-        /// automatic repair and balancing, and `nacos` Nacos clients; anything else is passed to `quorate demo`
+        /// automatic repair and balancing, `ranges` automatic splits and merges, and `nacos` Nacos clients;
+        /// anything else is passed to `quorate demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -67,6 +69,12 @@ enum Command {
     },
     /// Check, test or regenerate the Python, TypeScript, Go and Java client libraries
     Clients(clients::Arguments),
+    /// Build, check or test the web console
+    Console {
+        /// The task to run
+        #[arg(default_value = "build")]
+        task: console::Task,
+    },
     /// Run simulated clusters: many seeds, one seed, or deliberately injected bugs
     Sim {
         /// Arguments for the simulator: --seeds N, --first SEED, --steps N, --seed S, --planted, --help
@@ -78,7 +86,7 @@ enum Command {
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
-        /// backup, clients, protection, nacos, machine or peers; add --help for its options
+        /// backup, clients, console, protection, nacos, ranges, machine or peers; add --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -121,10 +129,15 @@ fn main() -> anyhow::Result<()> {
         Command::Test { released: false } => test::run(),
         Command::Test { released: true } => released::test(),
         Command::Clients(arguments) => clients::run(&arguments),
+        Command::Console { task } => console::run(task),
         Command::Sim { arguments } => sim::run(&arguments),
         Command::Fuzz(arguments) => fuzz::run(arguments),
         Command::Bench { arguments } => match arguments.split_first() {
             Some((first, others)) if first == "peers" => peers::run("compare", others),
+            // A missed goal must not prevent the comparison with RheaKV.
+            Some((first, [])) if first == "ranges" => {
+                bench::run(&arguments).and(peers::run("compare", &["--scenario=ranges".to_owned()]))
+            }
             _ => bench::run(&arguments),
         },
         Command::Profile { arguments } => peers::run("profile", &arguments),

@@ -37,7 +37,7 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     cargo::run(
         peers
             .env(BINARY, quorate)
-            .env("QUORATE_PLUGINS", plugins::build_only("kv")?)
+            .env("QUORATE_PLUGINS", plugins::prebuilt().map_or_else(|| plugins::build_only("kv"), Ok)?)
             .env("QUORATE_PEERS", &cache)
             .env("TMPDIR", &data)
             .env("PATH", path_with(&go::programs()?)?),

@@ -3,12 +3,12 @@
 use crate::{cargo::say, cores::on_all_cores, languages, place};
 use anyhow::{Context, Result};
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
 };
 
 /// The folders of plugins, and the name each built component gets. Those that take longest come first.
-const FOLDERS: [(&str, &str); 12] = [
+const FOLDERS: [(&str, &str); 14] = [
     ("plugins/naming", "naming"),
     ("plugins/config", "config"),
     ("plugins/counter", "counter"),
@@ -16,6 +16,8 @@ const FOLDERS: [(&str, &str); 12] = [
     ("plugins/lock", "lock"),
     ("plugins/queue", "queue"),
     ("tests/plugins/faulty", "faulty"),
+    ("tests/plugins/ledger-memory", "ledger-memory"),
+    ("tests/plugins/ledger-store", "ledger-store"),
     ("tests/plugins/tally-memory", "tally-memory"),
     ("tests/plugins/tally-store", "tally-store"),
     ("tests/plugins/second-counter", "second-counter"),
@@ -24,7 +26,7 @@ const FOLDERS: [(&str, &str); 12] = [
 ];
 
 /// The plugins that are there in every language, in `examples/plugins/LANGUAGE`.
-const IN_EVERY_LANGUAGE: [&str; 2] = ["balance", "dictionary"];
+const IN_EVERY_LANGUAGE: [&str; 3] = ["balance", "dictionary", "notes"];
 
 /// Typed plugins: the language that builds each, its directory, and the name of its component.
 const TYPED: [(&str, &str, &str); 4] = [
@@ -52,7 +54,10 @@ pub(crate) fn build() -> Result<PathBuf> {
         }
         // What an earlier run left.
         fs::remove_file(&skipped).ok();
-        of_languages.extend(IN_EVERY_LANGUAGE.map(|name| {
+        // A Python component is slow to build, so the SDK's own tests run `notes` natively.
+        let examples =
+            IN_EVERY_LANGUAGE.into_iter().filter(|&name| (language.name, name) != ("python", "notes"));
+        of_languages.extend(examples.map(|name| {
             let component = folder.join(format!("{}-{name}.wasm", language.name));
             (format!("examples/plugins/{}/{name}", language.name), component)
         }));
@@ -70,6 +75,13 @@ pub(crate) fn build() -> Result<PathBuf> {
     let waiting = [first, &of_languages[..], others].concat();
     on_all_cores(waiting, |(source, component)| build_one(&source, &component))?;
     Ok(folder)
+}
+
+/// The directory that `QUORATE_PLUGINS` names. A benchmark needs it if its baseline cannot load the current plugins.
+pub(crate) fn prebuilt() -> Option<PathBuf> {
+    let directory = PathBuf::from(env::var_os("QUORATE_PLUGINS")?);
+    say(&format!("using the plugins in {}, set by QUORATE_PLUGINS", directory.display()));
+    Some(directory)
 }
 
 /// Builds only the one of this name, and returns the same folder.

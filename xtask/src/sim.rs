@@ -17,8 +17,10 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 pub(crate) fn test() -> Result<()> {
     build()?;
     cargo::run(Command::new(place::simulation()?).args(["--seeds", "500", "--everywhere"]))?;
-    let placement = ["--scenario", "placement", "--seeds", "30", "--everywhere"];
-    cargo::run(Command::new(place::simulation()?).args(placement))?;
+    for (scenario, seeds) in [("placement", "30"), ("ranges", "20")] {
+        let arguments = ["--scenario", scenario, "--seeds", seeds, "--everywhere"];
+        cargo::run(Command::new(place::simulation()?).args(arguments))?;
+    }
     cargo::run(Command::new(place::simulation()?).arg("--planted"))
 }
 

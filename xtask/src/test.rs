@@ -3,7 +3,7 @@
 use crate::{
     cargo::{self, cargo, say},
     clients::{Libraries, Server},
-    failed_tests, place, plugins, released, seaweedfs, setup, sim, unpacked,
+    console, failed_tests, place, plugins, released, seaweedfs, setup, sim, unpacked,
     workspaces::{self, cargo_on},
 };
 use anyhow::Result;
@@ -44,6 +44,7 @@ pub(crate) fn run() -> Result<()> {
     released::give_if_built(&mut tests)?;
     failed_tests::run(tests)?;
     libraries.test(&server)?;
+    console::test(&server)?;
     sim::test()?;
     libraries.report_skipped();
     plugins::say_what_was_skipped();

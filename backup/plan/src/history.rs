@@ -19,6 +19,8 @@ pub struct History {
     /// The start times of the backups that uploaded the chunks. Chunks are too many to keep by name.
     pub(crate) chunk_times: BTreeSet<u64>,
     pub(crate) has_retired: bool,
+    /// The time of the history's mark in the record of a backup service.
+    pub(crate) followed_ms: Option<u64>,
     /// In a summary, the last of the log objects whose names were merged.
     pub(crate) last_merged: Option<LogName>,
 }
@@ -62,6 +64,7 @@ impl History {
             stored_bytes: 0,
             chunk_times: BTreeSet::new(),
             has_retired: false,
+            followed_ms: None,
             last_merged: None,
         }
     }

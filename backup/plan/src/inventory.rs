@@ -39,16 +39,20 @@ impl Inventory {
     pub fn add_run_mark(&mut self, id: &HistoryId, mark: Mark) {
         if let Some(history) = self.histories.get_mut(id).filter(|history| !history.is_empty()) {
             history.marks.insert(mark);
+            history.followed_ms = history.followed_ms.max(Some(mark.time_ms));
         }
     }
 
     /// The non-empty histories in `scope`, oldest first for each name. A group name with an ID selects only that group.
     pub fn histories_in(&self, scope: &Scope) -> impl Iterator<Item = &History> + use<'_> {
         let scope = scope.clone();
-        let group = if let Scope::Group(name) = &scope { name.detached_id() } else { None };
+        let group = match &scope {
+            Scope::Group(name) if name.range_id().is_none() => name.detached_id(),
+            _ => None,
+        };
         self.histories.values().filter(move |history| {
             scope.contains(&history.id.name)
-                && group.is_none_or(|id| id == history.id.group)
+                && group.is_none_or(|id| id == history.id.whole())
                 && !history.is_empty()
         })
     }

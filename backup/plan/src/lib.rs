@@ -1,8 +1,9 @@
 //! Pure decisions about backup archives: object names, restorable ranges and retention.
 //!
-//! Object names carry the indexes and times that these decisions need, so a listing is their only input. All times are
-//! milliseconds since the Unix epoch, on the source cluster's clock.
+//! Object names carry the indexes and times that these decisions need, so a listing is their only input, except for
+//! a [`cut`]. All times are milliseconds since the Unix epoch, on the source cluster's clock.
 
+pub mod cut;
 pub mod follow;
 mod history;
 mod inventory;
@@ -11,6 +12,7 @@ mod resolve;
 pub mod restore;
 mod retention;
 mod scope;
+pub mod sharded;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -15,6 +15,8 @@ pub struct HistoryId {
     pub group: GroupId,
     /// The number of times that the group had been recovered from quorum loss.
     pub epoch: u64,
+    /// For a range, the ID of its sharded group.
+    pub sharded: Option<GroupId>,
 }
 
 impl HistoryId {
@@ -24,10 +26,22 @@ impl HistoryId {
         tenant_of(&self.name)
     }
 
+    /// The ID of the sharded group for a range, and otherwise the group's own.
+    #[must_use]
+    pub fn whole(&self) -> GroupId {
+        self.sharded.unwrap_or(self.group)
+    }
+
     /// The path under which the history's objects are stored.
     #[must_use]
     pub fn prefix(&self) -> String {
-        format!("{}/{}-{}", Scope::Group(self.name.clone()).prefix(self.cluster), self.group, self.epoch)
+        let sharded = self.sharded.map(|id| format!("-{id}")).unwrap_or_default();
+        format!(
+            "{}/{}-{}{sharded}",
+            Scope::Group(self.name.clone()).prefix(self.cluster),
+            self.group,
+            self.epoch
+        )
     }
 
     /// The full name of one of the history's objects.
@@ -147,9 +161,15 @@ impl ObjectName {
                 Self::Plugin(cluster, tenant, digest.parse().ok()?)
             }
             (Scope::Group(name), [history, kind, file]) => {
-                let [group, epoch] = numbers(history)?[..] else { return None };
+                let (name, group, epoch, sharded) = match numbers(history)?[..] {
+                    [group, epoch] => (name, group, epoch, None),
+                    [group, epoch, sharded] => {
+                        (name.range(GroupId(group)), group, epoch, Some(GroupId(sharded)))
+                    }
+                    _ => return None,
+                };
                 Self::Part(
-                    HistoryId { cluster, name, group: GroupId(group), epoch },
+                    HistoryId { cluster, name, group: GroupId(group), epoch, sharded },
                     Part::parse(kind, file)?,
                 )
             }

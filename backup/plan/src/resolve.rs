@@ -73,6 +73,9 @@ pub enum ResolveError {
     /// The described histories or clusters all match.
     #[error("the archive has more than one match: {}", .0.join(", "))]
     Ambiguous(Vec<String>),
+    /// The request needs one log, but names a sharded group.
+    #[error("group {0} is sharded, and each of its ranges has its own log and indexes")]
+    Sharded(GroupName),
     /// The target is in a span for which an object is lost.
     #[error("indexes {} to {} of group {} cannot be restored: a manifest or log object is missing from {}", .1.start(), .1.end(), .0.name, .0.prefix())]
     Missing(HistoryId, RangeInclusive<u64>),
@@ -90,11 +93,11 @@ impl Inventory {
         selector: &Selector,
     ) -> Result<(&History, Range), ResolveError> {
         let (scope, target) = (Scope::Group(selector.name.clone()), selector.target);
-        let candidates: Vec<&History> = self
+        let (candidates, ranges): (Vec<&History>, Vec<&History>) = self
             .histories_in(&scope)
             .filter(|history| cluster.is_none_or(|cluster| cluster == history.id.cluster))
             .filter(|history| selector.epoch.is_none_or(|epoch| epoch == history.id.epoch))
-            .collect();
+            .partition(|history| history.id.name == selector.name.base());
         let matches: Vec<_> =
             candidates.iter().filter_map(|history| Some((*history, history.find(target)?))).collect();
         let spans_clusters = matches.windows(2).any(|pair| pair[0].0.id.cluster != pair[1].0.id.cluster);
@@ -116,6 +119,7 @@ impl Inventory {
             Some((history, Err(span))) => Err(ResolveError::Missing(history.id.clone(), span)),
             None => Err(match nearest(candidates.into_iter(), target) {
                 Some(range) => ResolveError::NotCovered(scope, target, range),
+                None if !ranges.is_empty() => ResolveError::Sharded(selector.name.clone()),
                 None => ResolveError::NotFound(scope, selector.epoch),
             }),
         }
@@ -156,7 +160,7 @@ fn nearest<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> 
 
 impl History {
     /// The latest time up to `time_ms` that was archived, even if its objects have since been lost.
-    fn point_before(&self, time_ms: u64) -> Option<u64> {
+    pub(crate) fn point_before(&self, time_ms: u64) -> Option<u64> {
         if self.find(Target::Time(time_ms)).is_some() {
             return Some(time_ms);
         }
@@ -173,7 +177,7 @@ impl History {
     }
 
     /// The range that covers the target, or else the lost span that would.
-    fn find(&self, target: Target) -> Option<Result<Range, RangeInclusive<u64>>> {
+    pub(crate) fn find(&self, target: Target) -> Option<Result<Range, RangeInclusive<u64>>> {
         let target = match target {
             Target::Before(time) => Target::Time(self.point_before(time)?),
             exact => exact,

@@ -3,7 +3,7 @@
 //! A plan is a sequence of steps. The objects of one step may be deleted in any order, but only after all earlier steps.
 //! Wherever the deletion stops, every listed range can be restored, and nothing appears to be lost.
 
-use crate::{BaseName, History, Inventory, LogName, Part, Scope};
+use crate::{BaseName, History, HistoryId, Inventory, LogName, Part, Scope};
 use quorate_types::ClusterId;
 
 /// A backup that takes longer is abandoned, because pruning does not protect its objects indefinitely.
@@ -49,7 +49,11 @@ impl Inventory {
             .histories
             .range(id..)
             .take_while(|(other, _)| (other.cluster, other.group) == (id.cluster, id.group));
-        let is_superseded = epochs.skip(1).any(|(_, later)| later.anchor(cutoff_ms).is_some());
+        // Sharding a group continues its log under the name of a range.
+        let as_range = HistoryId { name: id.name.range(id.group), sharded: Some(id.group), ..id.clone() };
+        let continued = self.histories.get_key_value(&as_range).filter(|_| id.sharded.is_none());
+        let is_superseded =
+            epochs.skip(1).chain(continued).any(|(_, later)| later.anchor(cutoff_ms).is_some());
         let has_ended = (is_superseded || !group_exists) && history.last_activity_ms() < cutoff_ms;
         if has_ended { history.expire_all(now_ms) } else { history.expire_before(cutoff_ms, now_ms) }
     }

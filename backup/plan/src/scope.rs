@@ -10,7 +10,7 @@ pub enum Scope {
     Cluster,
     /// All groups of a tenant.
     Tenant(TenantName),
-    /// All groups that have had this name.
+    /// All groups that have had this name, with their ranges.
     Group(GroupName),
 }
 
@@ -21,7 +21,7 @@ impl Scope {
         match self {
             Self::Cluster => true,
             Self::Tenant(tenant) => tenant.as_str() == group.tenant(),
-            Self::Group(name) => name.base() == group.base(),
+            Self::Group(name) => name.base() == group.base() || name.base() == group.logical(),
         }
     }
 
@@ -44,6 +44,16 @@ impl Scope {
         }
     }
 
+    /// The name of the group or tenant; empty for a cluster.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match self {
+            Self::Cluster => String::new(),
+            Self::Tenant(tenant) => tenant.to_string(),
+            Self::Group(name) => name.to_string(),
+        }
+    }
+
     /// The next larger scope.
     #[must_use]
     pub fn parent(&self) -> Option<Self> {
@@ -60,7 +70,9 @@ impl Scope {
         match self {
             Self::Cluster => cluster.to_string(),
             Self::Tenant(tenant) => format!("{cluster}/tenants/{tenant}"),
-            Self::Group(name) => format!("{cluster}/tenants/{}/groups/{}", name.tenant(), name.base().name()),
+            Self::Group(name) => {
+                format!("{cluster}/tenants/{}/groups/{}", name.tenant(), name.logical().name())
+            }
         }
     }
 }

@@ -3,7 +3,7 @@ use quorate_types::{GroupId, PluginDigest};
 
 fn id(cluster: u8, group: u64, epoch: u64) -> HistoryId {
     let cluster = [cluster; 16][..].try_into().unwrap();
-    HistoryId { cluster, name: "acme/orders".parse().unwrap(), group: GroupId(group), epoch }
+    HistoryId { cluster, name: "acme/orders".parse().unwrap(), group: GroupId(group), epoch, sharded: None }
 }
 
 // In these histories, entry N has the time 10 N.

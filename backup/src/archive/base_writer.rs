@@ -35,6 +35,7 @@ pub fn history_of(description: &ExportDescription) -> Result<HistoryId> {
             name: group.name.parse::<GroupName>().ok()?.base(),
             group: GroupId(group.id),
             epoch: description.state.as_ref()?.epoch,
+            sharded: group.range.map(|range| GroupId(range.sharded)),
         })
     });
     history.ok_or_else(|| incomplete("the export does not identify its cluster, group and position"))

@@ -8,10 +8,10 @@ use crate::{
 use prost::Message;
 use quorate_proto::{
     errors,
-    v1::{ExportCatalogResponse as Catalog, GroupPhase},
+    v1::{ExportCatalogResponse as Catalog, Group, GroupPhase},
 };
 use quorate_types::{ClusterId, TenantName};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Archive {
     /// Stores a snapshot of a cluster's or a tenant's catalog, whose plugins must already be archived. Each tenant gets
@@ -124,6 +124,12 @@ pub(super) fn owner(name: &str) -> &str {
     name.split_once('/').map_or(name, |(tenant, _)| tenant)
 }
 
+/// The name and ID of a group in service. For a range, they are those of its sharded group.
+pub(crate) fn whole_of(group: &Group) -> Option<(&str, u64)> {
+    let name = group.name.split(':').next().filter(|_| group.phase() == GroupPhase::Unspecified)?;
+    Some((name, group.range.map_or(group.id, |range| range.sharded)))
+}
+
 /// The records of one tenant, without tokens, audit records or the time.
 fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
     let groups: Vec<_> =
@@ -158,7 +164,10 @@ fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
         later.groups.iter().any(|group| group.plugin == plugin.reference)
             && catalog.plugins.iter().all(|known| known.reference != plugin.reference)
     });
-    catalog.groups.retain(|group| later.groups.iter().all(|successor| successor.name != group.name));
+    let successors: BTreeMap<_, _> = later.groups.iter().filter_map(whole_of).collect();
+    catalog.groups.retain(|group| {
+        whole_of(group).is_none_or(|(name, id)| successors.get(name).is_none_or(|successor| *successor == id))
+    });
     catalog.paused_groups.extend(later.paused_groups.iter().filter(|id| !known.contains(id)));
     catalog.groups.extend(later.groups);
     catalog.tenants.extend(later.tenants);

@@ -97,7 +97,13 @@ impl Archive {
         Ok(RestorePoint { history: history.clone(), range, base, index })
     }
 
-    async fn index_at(&self, history: &History, range: Range, time_ms: u64) -> Result<u64> {
+    /// The cluster to which reads are restricted, if any.
+    #[must_use]
+    pub fn selected_cluster(&self) -> Option<ClusterId> {
+        self.cluster
+    }
+
+    pub(crate) async fn index_at(&self, history: &History, range: Range, time_ms: u64) -> Result<u64> {
         if time_ms >= range.until_ms {
             return Ok(range.last);
         }

@@ -33,6 +33,7 @@ mod wire {
 
 pub use base_reader::{Base, StateReader};
 pub use base_writer::{BaseSummary, BaseWriter, history_of};
+pub(crate) use catalogs::whole_of;
 pub use key::Key;
 pub use listing::RestorePoint;
 pub use location::Credentials;

@@ -64,6 +64,7 @@ impl Archive {
                 epoch: history.epoch,
                 index: mark.index,
                 time_ms: mark.time_ms,
+                sharded: history.sharded.map(|id| id.0),
             })
             .collect();
         let run =
@@ -93,11 +94,14 @@ impl Archive {
     ) -> Result<RunRecord> {
         let object = ObjectName::Run(cluster, scope.clone(), keep_ms);
         let wire::Run { updated_ms, archived_until_ms, marks } = self.get_message(&object).await?;
-        let marks = marks.into_iter().map(|wire::RunMark { name, group, epoch, index, time_ms }| {
+        let marks = marks.into_iter().map(|wire::RunMark { name, group, epoch, index, time_ms, sharded }| {
             // A tenant's record must not affect the backups of other tenants.
             let name = name.parse().ok().filter(|name| scope.contains(name));
             let name = name.ok_or_else(|| corrupt(&object, "it names a group outside its scope"))?;
-            Ok((HistoryId { cluster, name, group: GroupId(group), epoch }, Mark { index, time_ms }))
+            Ok((
+                HistoryId { cluster, name, group: GroupId(group), epoch, sharded: sharded.map(GroupId) },
+                Mark { index, time_ms },
+            ))
         });
         Ok(RunRecord {
             cluster,

@@ -7,12 +7,12 @@ use super::{
 };
 use crate::{
     BackupError, Progress, Unit,
-    archive::Archive,
-    plan::{History, Mark, Scope, follow::Poll},
+    archive::{Archive, whole_of},
+    plan::{History, Inventory, Mark, Scope, follow::Poll},
 };
 use futures::{StreamExt, stream};
 use quorate_client::Client;
-use quorate_proto::v1::ExportCatalogResponse;
+use quorate_proto::v1::{ExportCatalogResponse, RecordBackupRequest};
 use quorate_types::{ClusterId, GroupName};
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub enum GroupOutcome {
 pub struct Backup {
     /// The source cluster.
     pub cluster: ClusterId,
-    /// Every group of the scope.
+    /// Every group of the scope. A sharded group is listed by range, unless it failed.
     pub groups: BTreeMap<GroupName, GroupOutcome>,
     /// The archived catalog, or the reason why it was not archived. `None` if the scope is one group.
     pub catalog: Option<Result<ExportCatalogResponse, BackupError>>,
@@ -62,17 +62,21 @@ pub async fn create(
     progress: &Progress,
 ) -> Result<Backup, BackupError> {
     let view = View::read(client, scope, ViewOptions { access: true, local: options.local }).await?;
-    let groups: Vec<_> = match scope {
+    let mut groups: Vec<_> = match scope {
         Scope::Group(name) => vec![(view.group(name)?, None)],
         _ => view.groups.iter().filter(|group| !group.is_deleted).map(|group| (group, None)).collect(),
     };
+    let sharded: BTreeMap<_, _> = groups
+        .extract_if(.., |(group, _)| group.history.sharded.is_some())
+        .map(|(range, _)| (range.history.whole(), range.whole_name()))
+        .collect();
     let capture = Capture::prepare(client, archive, scope, &view, progress).await?;
     let capture = &Capture { rewrites_plugins: options.full, ..capture };
     let inventory = capture.archive.inventory(scope).await?;
     let (clock, polled_ms) = (view.clock, view.clock.now_ms());
     let polls = capture.poll(&groups, "").await;
 
-    let task = progress.task("Backing up", Unit::Groups, Some(groups.len() as u64));
+    let task = progress.task("Backing up", Unit::Groups, Some((groups.len() + sharded.len()) as u64));
     let backups = groups.iter().zip(&polls).map(|(&(group, _), poll)| {
         let archived = inventory.histories.get(&group.history).filter(|_| !options.full);
         async move {
@@ -86,7 +90,18 @@ pub async fn create(
     });
     let backups = stream::iter(backups).buffer_unordered(SMALL_REQUESTS_MAX);
     let mut groups: BTreeMap<_, _> = backups.inspect(|_| task.advance(1)).collect().await;
+    for (id, name) in sharded {
+        let ranges = capture.store_sharded(id, &inventory, *options).await;
+        groups.extend(ranges.unwrap_or_else(|error| vec![(name, GroupOutcome::Failed(error))]));
+        task.advance(1);
+    }
+    let record = async |groups: &BTreeMap<GroupName, GroupOutcome>| {
+        if !options.local && !groups.values().any(|outcome| matches!(outcome, GroupOutcome::Failed(_))) {
+            capture.record(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() }).await;
+        }
+    };
     if matches!(scope, Scope::Group(_)) {
+        record(&groups).await;
         return Ok(Backup { cluster: view.cluster, groups, catalog: None });
     }
 
@@ -98,11 +113,14 @@ pub async fn create(
             if matches!(outcome, GroupOutcome::Failed(_)) && now.group(name).is_err() {
                 *outcome = GroupOutcome::Deleted;
                 let name = name.to_string();
-                catalog.groups.retain(|group| group.name != name);
+                catalog.groups.retain(|group| whole_of(group).is_none_or(|(whole, _)| whole != name));
             }
         }
     }
     let stored = capture.store_catalog(&catalog, &[]).await;
+    if stored.is_ok() {
+        record(&groups).await;
+    }
     Ok(Backup { cluster: view.cluster, groups, catalog: Some(stored.map(|()| catalog)) })
 }
 
@@ -116,19 +134,22 @@ pub async fn export_group(
     name: &GroupName,
     options: &ExportOptions,
     progress: &Progress,
-) -> Result<Exported, BackupError> {
+) -> Result<(), BackupError> {
     let scope = Scope::Group(name.clone());
     let view = View::read(client, &scope, ViewOptions { access: false, local: options.local }).await?;
     let group = view.group(name)?;
     let capture = Capture::prepare(client, archive, &scope, &view, progress).await?;
     let capture = Capture { rewrites_plugins: options.full, ..capture };
+    if let Some(sharded) = group.history.sharded {
+        return capture.store_sharded(sharded, &Inventory::default(), *options).await.map(drop);
+    }
     let polls = capture.poll(&[(group, None)], "").await;
-    capture.export(group, &polls[0], *options, view.clock).await
+    capture.export(group, &polls[0], *options, view.clock).await.map(drop)
 }
 
 impl Capture {
     /// The group's last index, if the newest base ends there and has all its objects.
-    async fn unchanged_index(
+    pub(super) async fn unchanged_index(
         &self,
         history: Option<&History>,
         poll: &Poll,

@@ -10,6 +10,7 @@ mod log;
 mod metrics;
 mod poll;
 mod run;
+mod sharded;
 mod view;
 
 pub use base::Exported;
@@ -23,9 +24,12 @@ use crate::{
     plan::{Scope, follow::Position},
 };
 use quorate_client::Client;
-use quorate_proto::{errors, v1::LogPosition};
+use quorate_proto::{
+    errors,
+    v1::{LogPosition, RecordBackupRequest},
+};
 use quorate_types::{ClusterId, NodeId, PluginDigest, TenantName};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 use tokio::sync::{Mutex, Semaphore, watch};
 use view::{View, ViewOptions};
 
@@ -37,6 +41,8 @@ const LOG_READS_MAX: usize = 6;
 const LOG_OBJECTS_MAX: usize = 12;
 /// Concurrent requests for small objects.
 const SMALL_REQUESTS_MAX: usize = 16;
+/// The time allowed for recording a backup in the cluster.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster, the archive and the concurrency limits that all transfers of one command share.
 struct Capture {
@@ -81,6 +87,14 @@ impl Capture {
             rewrites_plugins: false,
             uploaded_plugins: Mutex::default(),
         })
+    }
+
+    /// Tells the cluster how far the scope is archived, for monitoring. The backup is valid even if that fails.
+    async fn record(&self, request: RecordBackupRequest) {
+        let request = RecordBackupRequest { scope: self.scope.name(), ..request };
+        if let Err(error) = self.client.with_deadline(RECORD_TIMEOUT).monitor().record_backup(request).await {
+            tracing::info!("cannot record the backup in the cluster: {}", error.message);
+        }
     }
 
     /// Reads the catalog again. Fails with `BACKUP_INCOMPLETE` if it is that of another cluster.

@@ -7,7 +7,7 @@ use crate::{
 use quorate_client::Client;
 use quorate_proto::{
     errors,
-    v1::{ExportCatalogRequest, ExportCatalogResponse, Group, GroupPhase, MemberRole},
+    v1::{ExportCatalogRequest, ExportCatalogResponse, Group, GroupPhase, MemberRole, RangeMembership},
 };
 use quorate_types::{ClusterId, GroupId, GroupName, NodeId};
 use std::{
@@ -42,6 +42,7 @@ pub(super) struct SourceGroup {
     pub(super) history: HistoryId,
     pub(super) is_deleted: bool,
     pub(super) created_ms: u64,
+    pub(super) membership: Option<RangeMembership>,
     /// The addresses of the nodes that have a replica with data.
     pub(super) replicas: BTreeMap<NodeId, String>,
 }
@@ -72,6 +73,11 @@ impl View {
         let tenant = match scope {
             Scope::Cluster => "",
             Scope::Tenant(tenant) => tenant.as_str(),
+            Scope::Group(name) if name.range_id().is_some() => {
+                let message = format!("{name} is only one range of a sharded group");
+                let remedy = format!("name the whole group, {}", name.logical());
+                return Err(BackupError::new(errors::INVALID_ARGUMENT, message).with_remedy(remedy));
+            }
             Scope::Group(name) => name.tenant(),
         };
         let is_cluster = *scope == Scope::Cluster;
@@ -91,7 +97,8 @@ impl View {
         let mut groups = Vec::new();
         for group in &catalog.groups {
             let group = SourceGroup::new(cluster, group, &addresses)?;
-            if !matches!(scope, Scope::Group(name) if *name != group.name && *name != group.history.name) {
+            if !matches!(scope, Scope::Group(name) if *name != group.whole_name() && *name != group.name.logical())
+            {
                 groups.push(group);
             }
         }
@@ -110,10 +117,10 @@ impl View {
         }
     }
 
-    /// The group that has exactly this name.
+    /// The group that has exactly this name, or one of its ranges.
     pub(super) fn group(&self, name: &GroupName) -> Result<&SourceGroup, BackupError> {
         let missing = || BackupError::new(errors::GROUP_NOT_FOUND, format!("group {name} does not exist"));
-        self.groups.iter().find(|group| group.name == *name).ok_or_else(missing)
+        self.groups.iter().find(|group| group.whole_name() == *name).ok_or_else(missing)
     }
 
     /// Whether the catalogs differ in anything that a restore uses.
@@ -144,12 +151,25 @@ impl SourceGroup {
             .filter(|member| matches!(member.role(), MemberRole::Voter | MemberRole::Learner))
             .filter_map(|member| Some((NodeId(member.node), addresses.get(&member.node)?.clone())));
         Ok(Self {
-            history: HistoryId { cluster, name: name.base(), group: GroupId(group.id), epoch: group.epoch },
+            history: HistoryId {
+                cluster,
+                name: name.base(),
+                group: GroupId(group.id),
+                epoch: group.epoch,
+                sharded: group.range.map(|range| GroupId(range.sharded)),
+            },
             name,
             is_deleted: group.phase() == GroupPhase::Deleted,
             created_ms: group.created_ms,
+            membership: group.range,
             replicas: replicas.collect(),
         })
+    }
+
+    /// The current name of the sharded group for a range, and otherwise the group's own.
+    pub(super) fn whole_name(&self) -> GroupName {
+        let name = self.name.logical();
+        if self.is_deleted { name.detached(self.history.whole()) } else { name }
     }
 
     pub(super) fn unreachable(&self) -> BackupError {

@@ -63,7 +63,7 @@ impl DecodedBase {
             .map_err(|error| refused(errors::ARCHIVE_FORMAT_UNSUPPORTED, &error))?;
         let limits = description.initial_limits.ok_or_else(|| corrupt(&"it has no limits"))?.into();
         let identity = ReplayIdentity {
-            group: GroupInfo { id: history.id.group, name: history.id.name.clone() },
+            group: GroupInfo { id: history.id.group, name: history.id.name.logical() },
             initial_plugin: PluginDigest::try_from(&description.initial_plugin[..])
                 .map_err(|error| corrupt(&error))?,
             initial_settings: GroupSettings { execution, limits },

@@ -88,6 +88,12 @@ impl Drop for Worker {
 }
 
 impl ReplayContext {
+    /// Whether the history is that of a range.
+    #[must_use]
+    pub fn is_range(&self) -> bool {
+        self.history.id.sharded.is_some()
+    }
+
     /// Blocks until a future completes.
     ///
     /// # Errors

@@ -42,7 +42,8 @@ struct ReplayedState {
 }
 
 /// Reconstructs the state at `index`. A base without a tail is streamed from the archive, and runs no plugin.
-/// Otherwise, a memory machine saves its state under any limits that `overrides` raises.
+/// Otherwise, a memory machine saves its state under any limits that `overrides` raises. With `returns_outgoing`, a
+/// range takes its outgoing slice back.
 ///
 /// # Errors
 /// Fails if the archive does not cover the index or is damaged, if a recorded digest differs, or if the plugin cannot
@@ -51,12 +52,14 @@ pub async fn state_at(
     archive: &Archive,
     history: &History,
     index: u64,
+    returns_outgoing: bool,
     overrides: &SettingsEdit,
     options: &ReplayOptions,
     progress: &Progress,
 ) -> Result<ImportableState, BackupError> {
     let base = DecodedBase::for_index(archive, history, index).await?;
     if base.header.point.index == index
+        && !returns_outgoing
         && base.stored.description.has_state
         && let Some(summary) = StateSummary::of_base(&base.identity, &base.header)
     {
@@ -64,18 +67,24 @@ pub async fn state_at(
         return Ok(ImportableState::new(&base, summary, None, source));
     }
     let overrides = overrides.clone();
-    run(archive, history, options, progress, move |context| replay_state(context, &base, index, &overrides))
-        .await
+    run(archive, history, options, progress, move |context| {
+        replay_state(context, &base, index, returns_outgoing, &overrides)
+    })
+    .await
 }
 
 fn replay_state(
     context: &ReplayContext,
     base: &DecodedBase,
     index: u64,
+    returns_outgoing: bool,
     overrides: &SettingsEdit,
 ) -> Result<ImportableState, BackupError> {
     let mut replay = Replay::start(context, base, index)?;
     replay.run_to(index)?;
+    if returns_outgoing {
+        replay.machine.replayer.return_outgoing()?;
+    }
     let settings =
         limits::overridden(base.identity.settings_at(replay.machine.replayer.applied()), overrides)?;
     let (summary, reader) = replay.machine.replayer.into_state_under(&settings.limits)?;

@@ -16,6 +16,7 @@ mod scratch;
 mod spool;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod verify;
 
 pub use bisect::{Bisection, Change, Search};
@@ -24,9 +25,10 @@ pub use context::{ReplayContext, run};
 pub use cursor::Replay;
 pub use importable::{ImportableState, state_at};
 pub use scratch::Scratch;
+pub(crate) use timeline::timeline;
 pub use verify::{ReplayVerification, verify_history};
 
-use quorate_machine::CodeCacheConfig;
+use quorate_machine::{CodeCacheConfig, Engine};
 use std::path::PathBuf;
 
 /// The local resources that a replay uses.
@@ -36,6 +38,8 @@ pub struct ReplayOptions {
     pub scratch: Option<PathBuf>,
     /// Keeps compiled plugins between replays. An unusable cache is skipped.
     pub code_cache: Option<CodeCacheConfig>,
+    /// An existing engine, with its own cache and limits. By default, each replay starts one.
+    pub engine: Option<Engine>,
 }
 
 /// The entries `after + 1..=last` of one restorable range.

@@ -19,7 +19,7 @@ const PLUGINS_KEPT_MAX: usize = 2;
 
 type Recent = VecDeque<(CodeId, Arc<dyn Plugin>)>;
 
-/// The engine's watchdog is never ticked: fuel bounds every call, and a slow computer must not change an outcome.
+/// A replay never ticks the watchdog: fuel bounds every call, and a slow computer must not change an outcome.
 pub(super) struct Compiler {
     pub(super) engine: Engine,
     recent: Mutex<Recent>,
@@ -27,6 +27,9 @@ pub(super) struct Compiler {
 
 impl Compiler {
     pub(super) fn new(options: &ReplayOptions) -> Result<Self, BackupError> {
+        if let Some(engine) = options.engine.clone() {
+            return Ok(Self { engine, recent: Mutex::default() });
+        }
         let config = EngineConfig { instances_max: INSTANCES_MAX, ..EngineConfig::default() };
         let engine = Engine::new(&EngineConfig { code_cache: options.code_cache.clone(), ..config.clone() })
             .or_else(|_| Engine::new(&config))

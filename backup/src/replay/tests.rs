@@ -101,21 +101,25 @@ fn assert_diverged<T>(result: Result<T, BackupError>, text: &str) {
 async fn only_a_faithful_history_is_verified_and_restored() {
     let [scratch, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let code_cache = CodeCacheConfig { folder: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
-    let options = ReplayOptions { scratch: Some(scratch.path().to_owned()), code_cache: Some(code_cache) };
+    let options = ReplayOptions {
+        scratch: Some(scratch.path().to_owned()),
+        code_cache: Some(code_cache),
+        engine: None,
+    };
     let silent = Progress::default();
 
     let (archive, history, expected) = record(&options, Flaw::None).await;
     let verified = verify_history(&archive, &history, &options, &silent).await.unwrap();
     assert_eq!(verified, ReplayVerification { entries: 3, digests: 4, bases: 1 });
     let mut state =
-        state_at(&archive, &history, 4, &SettingsEdit::default(), &options, &silent).await.unwrap();
+        state_at(&archive, &history, 4, false, &SettingsEdit::default(), &options, &silent).await.unwrap();
     assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
     drop(state);
 
     let (archive, history, _) = record(&options, Flaw::Command).await;
     assert_diverged(verify_history(&archive, &history, &options, &silent).await, "digest at index 4");
     assert_diverged(
-        state_at(&archive, &history, 4, &SettingsEdit::default(), &options, &silent).await,
+        state_at(&archive, &history, 4, false, &SettingsEdit::default(), &options, &silent).await,
         "last match was at index 3",
     );
 

@@ -52,10 +52,10 @@ impl Restorer {
                 &self.progress,
             )
             .await?;
-            archive.resolve(&Selector::new(source.clone(), Target::Latest)).await
+            self.resolve(&archive, &Selector::new(source.clone(), Target::Latest)).await
         };
-        let point = self.cancellable(export).await?;
+        let selection = self.cancellable(export).await?;
         let with_consumers = source.base() == name;
-        self.import_alone(&archive, point, name, with_consumers).await
+        self.import_alone(&archive, selection, name, with_consumers).await
     }
 }

@@ -1,16 +1,17 @@
 //! Restores one group.
 
 use super::{
-    RestoreReport, RestoredGroup, Restorer,
+    RestoreOptions, RestoreReport, RestoredGroup, Restorer,
     import::{Import, required},
     plugins::Plugins,
     refused, retained,
+    selection::Selection,
 };
 use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
     limits,
-    plan::{Selector, time_text},
+    plan::{Scope, Selector, time_text},
     replay::{ImportableState, state_at},
 };
 use bytes::Bytes;
@@ -27,7 +28,7 @@ const CLOCK_SKEW_MS_MAX: u64 = 1_000;
 /// A group to create from a point in the archive.
 pub(super) struct GroupPlan {
     pub(super) name: GroupName,
-    pub(super) point: RestorePoint,
+    pub(super) selection: Selection,
     pub(super) paused: bool,
     pub(super) with_consumers: bool,
 }
@@ -44,15 +45,26 @@ impl Restorer {
         selector: &Selector,
         name: GroupName,
     ) -> Result<RestoreReport, BackupError> {
-        let point = self.cancellable(archive.resolve(selector)).await?;
+        let selection = self.cancellable(self.resolve(archive, selector)).await?;
         self.cancellable(self.check_target(&name)).await?;
-        let groups = vec![self.import_alone(archive, point, name, true).await?];
+        let groups = vec![self.import_alone(archive, selection, name, true).await?];
         Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
     }
 
+    pub(super) async fn resolve(
+        &self,
+        archive: &Archive,
+        selector: &Selector,
+    ) -> Result<Selection, BackupError> {
+        self.select(archive, &archive.inventory(&Scope::Group(selector.name.clone())).await?, selector).await
+    }
+
     pub(super) async fn check_target(&self, name: &GroupName) -> Result<(), BackupError> {
-        if name.detached_id().is_some() {
-            return Err(refused(format!("a new group cannot be named {name}"), "omit the `~ID` suffix"));
+        if *name != name.logical() {
+            return Err(refused(
+                format!("a new group cannot be named {name}"),
+                "omit the `~ID` or `:ID` suffix",
+            ));
         }
         self.check_permission(Some(name.tenant()))?;
         self.check_placement()?;
@@ -72,11 +84,11 @@ impl Restorer {
     pub(super) async fn import_alone(
         &self,
         archive: &Archive,
-        point: RestorePoint,
+        selection: Selection,
         name: GroupName,
         with_consumers: bool,
     ) -> Result<RestoredGroup, BackupError> {
-        let plan = GroupPlan { name, point, paused: self.options.paused, with_consumers };
+        let plan = GroupPlan { name, selection, paused: self.options.paused, with_consumers };
         let result = self.import(archive, &plan).await;
         if result.is_err() {
             self.withdraw_plugins().await;
@@ -89,22 +101,29 @@ impl Restorer {
         archive: &Archive,
         plan: &GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
-        let mut warnings = Vec::new();
-        let mut plugins = self.plugins.lock().await;
-        let (mut state, request) =
-            self.cancellable(self.prepare(&mut plugins, archive, plan, &mut warnings)).await?;
-        let tables = mem::take(&mut state.summary.tables);
-        let (tables, retained) =
-            retained::encode(tables, &self.options.settings, plan.with_consumers, &mut warnings);
+        let point = match &plan.selection {
+            Selection::Single(point) => point,
+            Selection::Sharded(points) => return self.import_sharded(archive, plan, points).await,
+        };
+        let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
+        let state = self.cancellable(self.state(archive, point, false)).await?;
+        // A backup service follows a group for a moment before it learns that the group is sharded.
+        if state.summary.range.as_ref().is_some_and(|range| !range.bounds.is_all()) {
+            let message = format!(
+                "{} had begun to split at index {}, and its other ranges are not archived",
+                point.history.id.name, point.index
+            );
+            return Err(refused(message, "restore an earlier point, with --at or --index"));
+        }
+        let request = self
+            .cancellable(self.prepare(&mut plugins, archive, plan, point, &state, &mut restored.warnings))
+            .await?;
 
         // Not cancellable: only the response names the group that an abort must delete.
-        let mut import = Import::begin(&self.client, &self.progress, request).await?;
-        let now_ms = import.group.created_ms;
-        let overdue_timers = state.summary.timers.iter().filter(|(_, at_ms)| *at_ms <= now_ms).count() as u64;
-        warnings.extend(clock_warning(&plan.point, now_ms));
-
+        let group = required(self.client.begin_import(request).await?.group)?;
+        let mut import = Import::of(&self.client, &self.progress, group);
         let transfer = async {
-            let address = import.upload(tables, state).await?;
+            let address = self.upload(&mut import, plan, point, state, &mut restored).await?;
             drop(plugins);
             import.finish(&address).await
         };
@@ -112,28 +131,53 @@ impl Restorer {
             Ok(finished) => finished,
             Err(error) => import.abort(error).await?,
         };
-        Ok(RestoredGroup {
-            group: required(finished.group)?,
-            state_bytes: import.state_bytes,
-            retained,
-            overdue_timers,
-            replaced: Some(finished.replaced).filter(|name| !name.is_empty()),
-            warnings,
-        })
+        restored.complete(finished)
     }
 
-    /// Reconstructs the state, and then publishes its plugin.
-    async fn prepare(
+    pub(super) async fn state(
+        &self,
+        archive: &Archive,
+        point: &RestorePoint,
+        returns_outgoing: bool,
+    ) -> Result<ImportableState, BackupError> {
+        let RestoreOptions { settings, replay, .. } = &self.options;
+        state_at(archive, &point.history, point.index, returns_outgoing, settings, replay, &self.progress)
+            .await
+    }
+
+    /// Uploads a state, adds it to the totals in `restored`, and returns the receiving node's address.
+    pub(super) async fn upload(
+        &self,
+        import: &mut Import<'_>,
+        plan: &GroupPlan,
+        point: &RestorePoint,
+        mut state: ImportableState,
+        restored: &mut RestoredGroup,
+    ) -> Result<String, BackupError> {
+        let tables = mem::take(&mut state.summary.tables);
+        let (tables, retained) =
+            retained::encode(tables, &self.options.settings, plan.with_consumers, &mut restored.warnings);
+        restored.retained.add_range(retained);
+        let now_ms = import.group.created_ms;
+        restored.overdue_timers +=
+            state.summary.timers.iter().filter(|(_, at_ms)| *at_ms <= now_ms).count() as u64;
+        restored.warnings.extend(clock_warning(point, now_ms));
+        let address = import.upload(tables, state).await?;
+        restored.state_bytes += import.state_bytes;
+        Ok(address)
+    }
+
+    /// Publishes a state's plugin, and describes the group that is to receive the state.
+    pub(super) async fn prepare(
         &self,
         plugins: &mut Plugins,
         archive: &Archive,
         plan: &GroupPlan,
+        point: &RestorePoint,
+        state: &ImportableState,
         warnings: &mut Vec<String>,
-    ) -> Result<(ImportableState, BeginImportRequest), BackupError> {
-        let RestorePoint { history, index, .. } = &plan.point;
-        let state =
-            state_at(archive, history, *index, &self.options.settings, &self.options.replay, &self.progress)
-                .await?;
+    ) -> Result<BeginImportRequest, BackupError> {
+        let history = &point.history;
         let summary = &state.summary;
         let settings =
             retained::admitting(&summary.tables, &summary.settings, &self.options.settings, warnings);
@@ -147,7 +191,7 @@ impl Restorer {
         let preferences = original.placement.unwrap_or_default();
         let group = CreateGroupRequest {
             name: plan.name.to_string(),
-            plugin: self.provide_plugin(plugins, archive, plan, &state, warnings).await?,
+            plugin: self.provide_plugin(plugins, archive, plan, point, state, warnings).await?,
             replicas: voters.replicas,
             nodes: self.options.placement.nodes.clone(),
             witnesses: voters.witnesses,
@@ -157,6 +201,7 @@ impl Restorer {
             freeze_after_traps: summary.freeze_after,
             spread: preferences.spread,
             lead: preferences.lead,
+            sharding: None,
         };
         let source = GroupSource {
             cluster: history.id.cluster.to_string(),
@@ -167,14 +212,13 @@ impl Restorer {
             time_ms: summary.time_ms,
             digest: Bytes::copy_from_slice(&summary.digest.0),
         };
-        let request = BeginImportRequest {
+        Ok(BeginImportRequest {
             group: Some(group),
             execution: settings.execution.number(),
             source: Some(source),
             replace: self.options.replace,
             paused: plan.paused,
-        };
-        Ok((state, request))
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_client::{Client, Group};
 use quorate_proto::{
     errors, reason,
-    v1::{BeginImportRequest, FinishImportResponse, ImportedTimer, UploadStateHeader},
+    v1::{FinishImportResponse, ImportedTimer, UploadStateHeader},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -26,20 +26,16 @@ pub(super) struct Import<'a> {
     /// The ID of the node that receives the state.
     node: u64,
     /// That node's address, once the state is durable there. From then on, the import may have finished.
-    uploaded_to: Option<String>,
+    pub(super) uploaded_to: Option<String>,
     pub(super) state_bytes: u64,
 }
 
 impl<'a> Import<'a> {
-    pub(super) async fn begin(
-        client: &'a Client,
-        progress: &'a Progress,
-        request: BeginImportRequest,
-    ) -> Result<Self, BackupError> {
-        let name = request.group.as_ref().map(|group| group.name.clone()).unwrap_or_default();
-        let response = client.begin_import(request).await?;
-        let group = required(response.group)?;
-        Ok(Self { client, progress, name, group, node: response.node, uploaded_to: None, state_bytes: 0 })
+    /// The import of a group that the cluster has created under a temporary name.
+    pub(super) fn of(client: &'a Client, progress: &'a Progress, group: Group) -> Self {
+        let name = group.name.split('~').next().unwrap_or_default().to_owned();
+        let node = group.members.first().map_or(0, |member| member.node);
+        Self { client, progress, name, group, node, uploaded_to: None, state_bytes: 0 }
     }
 
     /// Streams the tables and the state to the receiving node, and returns that node's address.

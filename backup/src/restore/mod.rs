@@ -13,11 +13,14 @@ mod plugins;
 mod report;
 mod retained;
 mod scope;
+mod selection;
+mod sharded;
 
 pub use placement::Placement;
 pub use report::{RestoreReport, RestoredGroup};
 pub use retained::Retained;
 pub use scope::ScopeRequest;
+pub use selection::Selecting;
 
 use crate::{BackupError, Progress, replay::ReplayOptions};
 use quorate_client::{Client, Node, Token, TokenRole};

@@ -3,7 +3,7 @@
 use super::{Restorer, counters::Probe, group::GroupPlan};
 use crate::{
     BackupError,
-    archive::Archive,
+    archive::{Archive, RestorePoint},
     plan::restore::NeededPlugin,
     replay::{self, ImportableState},
 };
@@ -59,10 +59,11 @@ impl Restorer {
         plugins: &mut Plugins,
         archive: &Archive,
         plan: &GroupPlan,
+        point: &RestorePoint,
         state: &ImportableState,
         warnings: &mut Vec<String>,
     ) -> Result<String, BackupError> {
-        let (source, digest) = (&plan.point.history.id, state.summary.plugin);
+        let (source, digest) = (&point.history.id, state.summary.plugin);
         let source_tenant = source.tenant();
         let component = || archive.read_plugin(source.cluster, &source_tenant, digest);
 
@@ -70,7 +71,7 @@ impl Restorer {
             Some(warning) => warning.clone(),
             None => {
                 let code = CodeId { plugin: digest, execution: state.summary.settings.execution };
-                self.probe(archive, plan, code, &component().await?).await
+                self.probe(archive, point, code, &component().await?).await
             }
         };
         plugins.probed.insert(digest, warning.clone());
@@ -93,12 +94,12 @@ impl Restorer {
     async fn probe(
         &self,
         archive: &Archive,
-        plan: &GroupPlan,
+        point: &RestorePoint,
         code: CodeId,
         component: &[u8],
     ) -> Option<String> {
         let probe = Probe::for_component(component)?;
-        let (history, options) = (&plan.point.history, &self.options.replay);
+        let (history, options) = (&point.history, &self.options.replay);
         let probed =
             replay::run(archive, history, options, &self.progress, move |context| probe.run(context, code));
         probed.await.unwrap_or_else(|error| {

@@ -1,15 +1,19 @@
 //! The results of a restore.
 
-use super::Retained;
+use super::{Retained, import::required};
 use crate::BackupError;
-use quorate_client::Group;
+use quorate_client::{FinishImportResponse, Group, MemberRole};
 use quorate_types::GroupName;
 
 /// A group that is complete and has its name.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RestoredGroup {
     /// The new group's catalog record, which includes its source.
     pub group: Group,
+    /// The number of voters with data, in each range of a sharded group.
+    pub replicas: u64,
+    /// For a sharded group, the time up to which all ranges are complete, in milliseconds since the Unix epoch.
+    pub ranges_until_ms: Option<u64>,
     /// The size of the uploaded state, in bytes.
     pub state_bytes: u64,
     /// The events, consumers and idempotency keys that were copied.
@@ -20,6 +24,19 @@ pub struct RestoredGroup {
     pub replaced: Option<String>,
     /// Hazards, and differences from the source that were not requested.
     pub warnings: Vec<String>,
+}
+
+impl RestoredGroup {
+    pub(super) fn count_replicas(&mut self, group: &Group) {
+        let voters = group.members.iter().filter(|member| member.role() == MemberRole::Voter);
+        self.replicas = self.replicas.max(voters.count() as u64);
+    }
+
+    pub(super) fn complete(mut self, finished: FinishImportResponse) -> Result<Self, BackupError> {
+        let group = required(finished.group)?;
+        self.count_replicas(&group);
+        Ok(Self { group, replaced: Some(finished.replaced).filter(|name| !name.is_empty()), ..self })
+    }
 }
 
 /// What a restore changed.

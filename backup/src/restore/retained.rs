@@ -18,6 +18,15 @@ pub struct Retained {
     pub idempotency_keys: u64,
 }
 
+impl Retained {
+    /// Adds the items of one range. All ranges have the same consumers.
+    pub(super) fn add_range(&mut self, range: Self) {
+        self.events += range.events;
+        self.consumers = self.consumers.max(range.consumers);
+        self.idempotency_keys += range.idempotency_keys;
+    }
+}
+
 /// The source's settings, with any limit raised that was lowered after the events or keys were stored.
 pub(super) fn admitting(
     tables: &Tables,

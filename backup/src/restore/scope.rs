@@ -9,13 +9,13 @@ use super::{
 };
 use crate::{
     BackupError, Unit,
-    archive::{Archive, RestorePoint},
+    archive::{Archive, RestorePoint, whole_of},
     plan::{Inventory, Scope, Selector, Target, time_text},
 };
 use futures::{StreamExt, stream};
 use quorate_proto::{
     errors,
-    v1::{ExportCatalogResponse, Group, GroupPhase},
+    v1::{ExportCatalogResponse, Group},
 };
 use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest, PluginReference, TenantName};
 use std::collections::{BTreeSet, HashMap};
@@ -140,23 +140,33 @@ impl Restorer {
         request: &ScopeRequest,
         report: &mut RestoreReport,
     ) -> Result<Vec<GroupPlan>, BackupError> {
-        let existing = self.client.list_groups(request.tenant.as_ref().map(TenantName::as_str)).await?;
-        let existing: HashMap<&str, &Group> =
-            existing.iter().map(|group| (group.name.as_str(), group)).collect();
-        let mut plans = Vec::new();
-        for group in catalog.groups.iter().filter(|group| group.phase() == GroupPhase::Unspecified) {
-            let name: GroupName = parse(&group.name)?;
-            let selector = Selector::new(name.detached(GroupId(group.id)), request.target);
-            match (archive.resolve_in(inventory, &selector).await, existing.get(group.name.as_str())) {
-                (Err(error), _) => report.failed.push((group.name.clone(), error)),
-                (Ok(point), Some(current)) if is_restored_from(current, &point) => report.skipped.push(name),
+        let listed = self
+            .client
+            .list_groups_and_ranges(request.tenant.as_ref().map(TenantName::as_str), false)
+            .await?;
+        let mut existing = HashMap::<&str, Vec<&Group>>::new();
+        for (group, (name, _)) in listed.iter().filter_map(|group| Some((group, whole_of(group)?))) {
+            existing.entry(name).or_default().push(group);
+        }
+        let (mut plans, mut seen) = (Vec::new(), BTreeSet::new());
+        for group in &catalog.groups {
+            let Some((text, id)) = whole_of(group).filter(|whole| seen.insert(*whole)) else { continue };
+            let name: GroupName = parse(text)?;
+            let selector = Selector::new(name.detached(GroupId(id)), request.target);
+            match (self.select(archive, inventory, &selector).await, existing.get(text)) {
+                (Err(error), _) => report.failed.push((text.to_owned(), error)),
+                (Ok(selection), Some(current))
+                    if selection.points().iter().all(|point| is_restored_from(current, point)) =>
+                {
+                    report.skipped.push(name);
+                }
                 (Ok(_), Some(_)) if !self.options.replace => {
                     let error = name_taken(&name).with_remedy("add --replace to replace existing groups");
-                    report.failed.push((group.name.clone(), error));
+                    report.failed.push((text.to_owned(), error));
                 }
-                (Ok(point), _) => {
+                (Ok(selection), _) => {
                     let paused = self.options.paused || catalog.paused_groups.contains(&group.id);
-                    plans.push(GroupPlan { name, point, paused, with_consumers: true });
+                    plans.push(GroupPlan { name, selection, paused, with_consumers: true });
                 }
             }
         }
@@ -219,9 +229,9 @@ fn omitted_groups(
     let archived = inventory.histories.values().filter(|history| {
         history.id.cluster == cluster && history.bases.iter().any(|base| base.time_ms <= until_ms)
     });
-    let mut names: BTreeSet<_> = archived.map(|history| history.id.name.to_string()).collect();
-    for group in &catalog.groups {
-        names.remove(&group.name);
+    let mut names: BTreeSet<_> = archived.map(|history| history.id.name.logical().to_string()).collect();
+    for (name, _) in catalog.groups.iter().filter_map(whole_of) {
+        names.remove(name);
     }
     let time = time_text(catalog.time_ms);
     let warning = |name: String| {
@@ -230,9 +240,10 @@ fn omitted_groups(
     names.into_iter().map(warning).collect()
 }
 
-fn is_restored_from(group: &Group, point: &RestorePoint) -> bool {
+/// Whether a group, or one of its ranges, was created from the point.
+fn is_restored_from(groups: &[&Group], point: &RestorePoint) -> bool {
     let id = &point.history.id;
-    group.source.as_ref().is_some_and(|source| {
+    groups.iter().filter_map(|group| group.source.as_ref()).any(|source| {
         source.cluster == id.cluster.to_string() && (source.group, source.index) == (id.group.0, point.index)
     })
 }

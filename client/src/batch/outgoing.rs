@@ -118,7 +118,7 @@ impl Numbering {
         let traceparent = trace.map(ToString::to_string).unwrap_or_default();
         let tracestate = trace.map(|trace| trace.state().to_owned()).unwrap_or_default();
         match asked {
-            Asked::Submit(SubmitRequest { group, command, ticket, idempotency_key }) => {
+            Asked::Submit(SubmitRequest { group, command, ticket, idempotency_key, route }) => {
                 let group = self.groups.number(group, &mut message.groups);
                 message.commands.push(BatchedCommand {
                     sequence,
@@ -128,10 +128,11 @@ impl Numbering {
                     timeout_ms,
                     traceparent,
                     tracestate,
+                    route,
                     idempotency_key,
                 });
             }
-            Asked::Query(QueryRequest { group, request, consistency, max_staleness_ms }) => {
+            Asked::Query(QueryRequest { group, request, consistency, max_staleness_ms, route }) => {
                 let group = self.groups.number(group, &mut message.groups);
                 message.queries.push(BatchedQuery {
                     sequence,
@@ -142,6 +143,7 @@ impl Numbering {
                     timeout_ms,
                     traceparent,
                     tracestate,
+                    route,
                 });
             }
         }
@@ -150,13 +152,13 @@ impl Numbering {
 
 impl Asked {
     fn size(&self) -> usize {
-        let (group, bytes) = match self {
-            Self::Submit(SubmitRequest { group, command, idempotency_key, .. }) => {
-                (group, command.len() + idempotency_key.len())
+        let (group, route, bytes) = match self {
+            Self::Submit(SubmitRequest { group, command, idempotency_key, route, .. }) => {
+                (group, route, command.len() + idempotency_key.len())
             }
-            Self::Query(QueryRequest { group, request, .. }) => (group, request.len()),
+            Self::Query(QueryRequest { group, request, route, .. }) => (group, route, request.len()),
         };
-        REQUEST_FRAME_BYTES + group.len() + bytes
+        REQUEST_FRAME_BYTES + group.len() + route.as_ref().map_or(0, |route| route.key.len()) + bytes
     }
 }
 

@@ -1,15 +1,16 @@
 //! A query's answer, and then every change after it.
 
-use super::GroupHandle;
+use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
-    ClientError, Consistency, Event, EventStream, Queried, WatchItem, WatchOptions, WatchStart, items::Items,
-    reason,
+    Client, ClientError, Consistency, Event, EventStream, Queried, WatchItem, WatchOptions, WatchStart,
+    items::Items, ranges::range_id, reason,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use quorate_types::Backoff;
 use std::{
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
 };
 use tokio::time::sleep;
@@ -35,6 +36,8 @@ impl GroupHandle {
     /// Runs a linearizable query, and streams its answer and all later events on `topics`, or on all topics if `topics`
     /// is empty. The group does not need to retain events.
     ///
+    /// In a sharded group, the snapshot is that of the routing key's range, and the events are those of all ranges.
+    ///
     /// # Errors
     /// Fails if the first watch or the first query fails. Each of the two has the client's deadline.
     pub async fn follow(
@@ -59,13 +62,22 @@ impl GroupHandle {
         }
         let config = self.client.config();
         let backoff = Backoff::new(config.backoff_min, config.backoff_max);
-        let mut follower =
-            Follower { group: self.clone(), query: query.into(), options, events: None, applied: 0, backoff };
+        let mut follower = Follower {
+            group: self.clone(),
+            query: query.into(),
+            options,
+            events: None,
+            applied: 0,
+            range: None,
+            backoff,
+        };
         let first = follower.snapshot().await?;
         let rest = stream::try_unfold(follower, |mut follower| async move {
             Ok(follower.next().await?.map(|item| (item, follower)))
         });
-        Ok(Follow(Items::new(stream::iter([Ok(first)]).chain(rest).take_until(self.client.clone().closed()))))
+        Ok(Follow(Items::new(
+            stream::iter([Ok(first)]).chain(rest).take_until(Client::clone(&self.client).closed()),
+        )))
     }
 }
 
@@ -77,23 +89,38 @@ struct Follower {
     events: Option<EventStream>,
     /// The log index that the latest snapshot reflects.
     applied: u64,
+    /// The ID of the range to whose log `applied` refers, if the group is sharded.
+    range: Option<u64>,
     backoff: Backoff,
 }
 
 impl Follower {
     async fn snapshot(&mut self) -> Result<FollowItem, ClientError> {
-        // The watch starts first, so that the linearizable answer is at least as recent as its starting point.
-        let events = self.group.watch(self.options.clone()).await?;
-        let answer = self.group.query(self.query.clone(), Consistency::Linearizable).await?;
-        (self.events, self.applied) = (Some(events), answer.applied);
+        let Self { group, query, options, .. } = &*self;
+        // The watch starts first, so that the linearizable answer is at least as recent as its starting point. After a
+        // redirect it starts again, because the answer would also reflect events of the key's previous range.
+        let open = |range: Arc<SharedSession>, deadline| async move {
+            let events = group.watch(options.clone()).await?;
+            let (client, route) = (&group.client, group.route.as_ref());
+            let answer =
+                client.query_at(&range.group, route, query, Consistency::Linearizable, deadline).await?;
+            Ok((events, answer.range.or(range_id(&range.group)), Queried::try_from(answer)?))
+        };
+        let (events, range, answer) = group.routed(Deduplication::None, open).await?;
+        (self.events, self.range, self.applied) = (Some(events), range, answer.applied);
         Ok(FollowItem::Snapshot(answer))
+    }
+
+    fn is_in_snapshot(&self, event: &Event) -> bool {
+        (event.range.is_none() || event.range == self.range)
+            && event.position.is_some_and(|at| at.index <= self.applied)
     }
 
     async fn next(&mut self) -> Result<Option<FollowItem>, ClientError> {
         while let Some(events) = &mut self.events {
             let Some(item) = events.next().await else { return Ok(None) };
             match item {
-                Ok(WatchItem::Event(event)) if event.position.is_none_or(|at| at.index > self.applied) => {
+                Ok(WatchItem::Event(event)) if !self.is_in_snapshot(&event) => {
                     self.backoff.reset();
                     return Ok(Some(FollowItem::Event(event)));
                 }

@@ -2,6 +2,7 @@
 
 mod consumers;
 mod follow;
+mod routing;
 mod sessions;
 mod submit;
 
@@ -10,23 +11,27 @@ pub(crate) use sessions::SharedSessions;
 
 use crate::{Client, ClientError, Consistency, EventStream, Queried, WatchOptions};
 use bytes::Bytes;
+use quorate_types::Route;
+use routing::Deduplication;
 use sessions::SharedSession;
 use std::{sync::Arc, time::Duration};
 
 /// Commands, queries, events and consumers of one group. Created by [`Client::group`].
 ///
-/// Cloning is cheap. All handles for a group, from one client and its clones, share one session.
+/// Cloning is cheap. All handles for a group, from one client and its clones, share one session per range, and one
+/// map of the ranges.
 #[derive(Clone, Debug)]
 pub struct GroupHandle {
-    client: Client,
+    client: Arc<Client>,
     session: Arc<SharedSession>,
+    route: Option<Route>,
 }
 
 impl Client {
     /// Returns a handle for the group `name` (`tenant/name`), without contacting the cluster.
     #[must_use]
     pub fn group(&self, name: &str) -> GroupHandle {
-        GroupHandle { client: self.clone(), session: self.sessions().of(name) }
+        GroupHandle { client: Arc::new(self.clone()), session: self.sessions().of(name), route: None }
     }
 }
 
@@ -40,13 +45,13 @@ impl GroupHandle {
     /// Returns a clone with another time limit for each call, including its retries.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self { client: self.client.with_deadline(deadline), session: self.session.clone() }
+        Self { client: Arc::new(self.client.with_deadline(deadline)), ..self.clone() }
     }
 
     /// Returns a clone whose calls are part of a distributed trace: see [`Client::in_trace`].
     #[must_use]
     pub fn in_trace(&self, traceparent: &str, tracestate: &str) -> Self {
-        Self { client: self.client.in_trace(traceparent, tracestate), session: self.session.clone() }
+        Self { client: Arc::new(self.client.in_trace(traceparent, tracestate)), ..self.clone() }
     }
 
     /// Runs a read-only query at the given consistency level.
@@ -58,7 +63,11 @@ impl GroupHandle {
         request: impl Into<Bytes>,
         consistency: Consistency,
     ) -> Result<Queried, ClientError> {
-        self.open_client()?.query(self.name(), request, consistency).await
+        let request = &request.into();
+        let send = |range: Arc<SharedSession>, deadline| async move {
+            self.client.query_at(&range.group, self.route.as_ref(), request, consistency, deadline).await
+        };
+        self.routed(Deduplication::None, send).await?.try_into()
     }
 
     /// Opens a watch that resumes on another node after a failure. Returns once the watch has started.

@@ -2,6 +2,7 @@
 
 use crate::{
     Client, ClientError,
+    ranges::RangeCache,
     retry::Repeat,
     window::{Sequence, Window},
 };
@@ -24,17 +25,19 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Requests the node's default session timeout.
 const DEFAULT_TIMEOUT_MS: u64 = 0;
 
-/// One session for each group, shared by all clones of a client.
+/// One session for each group or range, shared by all clones of a client.
 #[derive(Debug, Default)]
 pub(crate) struct SharedSessions {
     groups: Mutex<FxHashMap<String, Arc<SharedSession>>>,
     closed: SetOnce<()>,
 }
 
-/// The session of one group. It is opened by the first command, and again after it has expired.
+/// The session of one group or range. It is opened by the first command, and again after it has expired.
 #[derive(Debug, Default)]
 pub(super) struct SharedSession {
     pub(super) group: String,
+    /// Names the sessions that routed commands use instead of this one, if the group is sharded.
+    pub(super) ranges: RangeCache,
     current: Mutex<Option<Arc<Window>>>,
     /// Held while opening, so that concurrent commands open only one session.
     opening: tokio::sync::Mutex<()>,
@@ -65,10 +68,9 @@ impl SharedSession {
         lock(&self.current).as_ref()?.try_take()
     }
 
-    /// Opens the session if necessary, and waits for room in its window, until the deadline of a call that began at
-    /// `started`.
-    pub(super) async fn take(&self, client: &Client, started: Instant) -> Result<Sequence, ClientError> {
-        let deadline = client.config().deadline;
+    /// Opens the session if necessary, and waits for room in its window, for at most `deadline`.
+    pub(super) async fn take(&self, client: &Client, deadline: Duration) -> Result<Sequence, ClientError> {
+        let started = Instant::now();
         let time_left = || deadline.saturating_sub(started.elapsed());
         let too_late = |_| ClientError::too_late(deadline);
         let opening = timeout(time_left(), self.opening.lock()).await.map_err(too_late)?;

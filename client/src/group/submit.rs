@@ -1,11 +1,13 @@
 //! Commands with a session, with an idempotency key, or with neither.
 
-use super::GroupHandle;
-use crate::{ClientError, Submitted, attempt::Call, reason, retry::Repeat, seldom::seldom};
+use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
+use crate::{
+    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::Repeat, seldom::seldom,
+};
 use bytes::Bytes;
 use quorate_proto::v1::SubmitRequest;
 use quorate_types::{Backoff, IdempotencyKey};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 impl GroupHandle {
@@ -18,23 +20,35 @@ impl GroupHandle {
     /// [`ClientError::outcome_unknown`] returns `true` if a response was lost, and no retry succeeded before the
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
-        let (command, config, started) = (command.into(), self.client.config(), Instant::now());
-        let time_left = || config.deadline.saturating_sub(started.elapsed());
+        let command = command.into();
+        self.routed(Deduplication::Session, |range, deadline| self.submit_in(range, &command, deadline)).await
+    }
+
+    async fn submit_in(
+        &self,
+        session: Arc<SharedSession>,
+        command: &Bytes,
+        deadline: Duration,
+    ) -> Result<Submitted, ClientError> {
+        let (config, started) = (self.client.config(), Instant::now());
+        let time_left = || deadline.saturating_sub(started.elapsed());
         let mut backoff = Backoff::new(config.backoff_min, config.backoff_max);
         loop {
             let client = self.open_client()?;
-            let sequence = match self.session.try_take() {
+            let sequence = match session.try_take() {
                 Some(sequence) => sequence,
-                None => seldom(|| self.session.take(client, started)).await?,
+                None => seldom(|| session.take(client, time_left())).await?,
             };
-            let request = || SubmitRequest { ticket: Some(sequence.ticket()), ..self.request(&command) };
-            let error = match client.ask(self.call(Repeat::Deduplicated, time_left()), request).await {
+            let request =
+                || SubmitRequest { ticket: Some(sequence.ticket()), ..self.request(&session, command) };
+            let call = self.call(&session, Repeat::Deduplicated, time_left());
+            let error = match client.ask(call, request).await {
                 Ok(response) => return response.try_into(),
                 Err(error) => error,
             };
             // After an ambiguous attempt the reason is OUTCOME_UNKNOWN, so a new ticket cannot cause a duplicate.
             match error.reason.as_str() {
-                reason::SESSION_EXPIRED => self.session.forget(&sequence.window),
+                reason::SESSION_EXPIRED => session.forget(&sequence.window),
                 reason::SESSION_WINDOW_FULL => {}
                 _ => return Err(error.if_unknown("query the state before submitting the command again")),
             }
@@ -62,9 +76,13 @@ impl GroupHandle {
         command: impl Into<Bytes>,
     ) -> Result<Submitted, ClientError> {
         key.parse::<IdempotencyKey>().map_err(|error| ClientError::invalid(error.to_string()))?;
-        let (client, command) = (self.open_client()?, command.into());
-        let request = || SubmitRequest { idempotency_key: key.to_owned(), ..self.request(&command) };
-        let response = client.ask(self.call(Repeat::Deduplicated, client.config().deadline), request).await;
+        let (client, command) = (&self.client, &command.into());
+        let send = |range: Arc<SharedSession>, deadline| async move {
+            let request =
+                || SubmitRequest { idempotency_key: key.to_owned(), ..self.request(&range, command) };
+            client.ask(self.call(&range, Repeat::Deduplicated, deadline), request).await
+        };
+        let response = self.routed(Deduplication::IdempotencyKey, send).await;
         let response = response.map_err(|error| error.if_unknown("retry with the same idempotency key"))?;
         client.connections().key_support.confirm();
         response.try_into()
@@ -76,16 +94,23 @@ impl GroupHandle {
     /// If [`ClientError::outcome_unknown`] returns `true`, the command may have been applied, or may be applied later.
     /// After any other error, the command was not applied and will not be.
     pub async fn submit_at_most_once(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
-        let (client, command) = (self.open_client()?, command.into());
-        let call = self.call(Repeat::Once, client.config().deadline);
-        client.ask(call, || self.request(&command)).await?.try_into()
+        let command = &command.into();
+        let send = |range: Arc<SharedSession>, deadline| async move {
+            self.client.ask(self.call(&range, Repeat::Once, deadline), || self.request(&range, command)).await
+        };
+        self.routed(Deduplication::None, send).await?.try_into()
     }
 
-    fn request(&self, command: &Bytes) -> SubmitRequest {
-        SubmitRequest { group: self.name().to_owned(), command: command.clone(), ..SubmitRequest::default() }
+    fn request(&self, range: &SharedSession, command: &Bytes) -> SubmitRequest {
+        SubmitRequest {
+            group: range.group.clone(),
+            command: command.clone(),
+            route: self.route.as_ref().map(wire_route),
+            ..SubmitRequest::default()
+        }
     }
 
-    fn call(&self, repeat: Repeat, deadline: Duration) -> Call<'_> {
-        Call { deadline, retries_entry_full: true, ..self.client.at_leader(self.name(), repeat) }
+    fn call<'a>(&self, range: &'a SharedSession, repeat: Repeat, deadline: Duration) -> Call<'a> {
+        Call { deadline, retries_entry_full: true, ..self.client.at_leader(&range.group, repeat) }
     }
 }

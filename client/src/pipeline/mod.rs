@@ -1,11 +1,13 @@
 //! Many commands to one group on their way at once.
 
+mod keyed;
 mod run;
 mod stream;
 mod waiting;
 
 use crate::{Client, ClientError, Submitted};
 use bytes::Bytes;
+use keyed::KeyQueues;
 use run::Run;
 use std::{
     pin::Pin,
@@ -34,6 +36,7 @@ pub struct Pipeline {
     room_bytes: Arc<Semaphore>,
     room_bytes_max: u32,
     running: JoinHandle<()>,
+    keyed: Arc<KeyQueues>,
 }
 
 /// A future that resolves to the result of a pipelined command. Dropping it does not cancel the command.
@@ -56,9 +59,11 @@ impl Client {
         let bytes =
             usize::try_from(room_bytes_max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
         let commands_max = config.pipeline_commands_max.clamp(1, Semaphore::MAX_PERMITS);
+        let room = Arc::new(Semaphore::new(commands_max));
         Pipeline {
             commands,
-            room: Arc::new(Semaphore::new(commands_max)),
+            keyed: KeyQueues::new(self.group(group), room.clone()),
+            room,
             room_bytes: Arc::new(Semaphore::new(bytes)),
             room_bytes_max,
             running: tokio::spawn(Run::new(self.clone(), group.to_owned(), waiting).run()),
@@ -74,7 +79,32 @@ impl Pipeline {
     /// # Errors
     /// Returns `BEHIND_FAILURE` if an earlier failure has ended the pipeline. The command was not submitted.
     pub async fn submit(&mut self, command: impl Into<Bytes>) -> Result<Submission, ClientError> {
-        let command = command.into();
+        let (waiting, submission) = self.admit(command.into()).await?;
+        self.commands.send(waiting).map_err(|_| ClientError::behind_failure())?;
+        Ok(submission)
+    }
+
+    /// Like [`Pipeline::submit`], with a [routing key](crate::GroupHandle::for_key).
+    ///
+    /// Commands with the same key are applied in submission order, even while the key moves to another range. For that,
+    /// each key has one command in flight. There is no order between keys, or relative to commands without a key.
+    ///
+    /// # Errors
+    /// Returns `BEHIND_FAILURE` if an earlier failure has ended the pipeline. The command was not submitted.
+    pub async fn submit_for_key(
+        &mut self,
+        key: impl Into<Bytes>,
+        command: impl Into<Bytes>,
+    ) -> Result<Submission, ClientError> {
+        let (waiting, submission) = self.admit(command.into()).await?;
+        if self.commands.is_closed() {
+            return Err(ClientError::behind_failure());
+        }
+        self.keyed.push(key.into(), waiting);
+        Ok(submission)
+    }
+
+    async fn admit(&self, command: Bytes) -> Result<(Waiting, Submission), ClientError> {
         // A command that is larger than the whole waits until it is alone.
         let bytes = u32::try_from(command.len()).unwrap_or(u32::MAX).min(self.room_bytes_max);
         let ended = |_| ClientError::behind_failure();
@@ -85,9 +115,7 @@ impl Pipeline {
             Err(_) => self.room_bytes.clone().acquire_many_owned(bytes).await.map_err(ended)?,
         };
         let (told, answer) = oneshot::channel();
-        let waiting = Waiting::new(command, told, [room, room_bytes]);
-        self.commands.send(waiting).map_err(|_| ClientError::behind_failure())?;
-        Ok(Submission { answer })
+        Ok((Waiting::new(command, told, [room, room_bytes]), Submission { answer }))
     }
 
     /// Closes the pipeline and waits until every command has a result. Each [`Submission`] reports its own error.
@@ -95,6 +123,7 @@ impl Pipeline {
         drop(self.commands);
         // It ends when all is answered; if it panicked, the submissions tell.
         let _ = self.running.await;
+        self.keyed.drained().await;
     }
 }
 

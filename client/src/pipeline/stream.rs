@@ -266,6 +266,6 @@ fn result_of(answer: SubmitStreamResponse) -> Result<Submitted, ClientError> {
 }
 
 /// Whether a node goes on with the commands behind this one.
-fn goes_on_behind(result: &Result<Submitted, ClientError>) -> bool {
+pub(super) fn goes_on_behind(result: &Result<Submitted, ClientError>) -> bool {
     result.as_ref().err().is_none_or(|error| error.code == Code::InvalidArgument)
 }

@@ -21,8 +21,9 @@ async fn callers_that_are_ready_travel_in_one_message_and_each_has_its_answer() 
         b"3" => Err(told(Code::NotFound, reason::GROUP_NOT_FOUND, &[])),
         _ => Ok(applied(1, format!("{} {:?}", request.group, request.command))),
     });
-    node.query
-        .answers(|request| Ok(QueryResponse { applied: 9, outcome: applied(1, request.request).outcome }));
+    node.query.answers(|request| {
+        Ok(QueryResponse { applied: 9, range: None, outcome: applied(1, request.request).outcome })
+    });
     let client = connected([&node]).await;
     let submit = async |caller: usize| {
         let group = format!("acme/{}", caller % 3);

@@ -18,6 +18,7 @@ fn started(cursor: &str) -> Message {
 
 fn event(index: u64, cursor: &str) -> Event {
     Event {
+        range: None,
         position: Some(Position { index, ordinal: 0, time_ms: 1 }),
         cursor: cursor.to_owned(),
         ..Event::default()

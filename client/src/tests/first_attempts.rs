@@ -99,7 +99,9 @@ async fn an_answer_of_the_known_leader_that_is_too_large_is_lost() {
 async fn a_query_that_the_known_leader_never_answers_is_asked_of_another_node() {
     let (client, leader, other) = knowing_its_leader().await;
     leader.query.hangs();
-    other.query.answers(|_| Ok(QueryResponse { applied: 9, outcome: applied(1, "other").outcome }));
+    other
+        .query
+        .answers(|_| Ok(QueryResponse { applied: 9, range: None, outcome: applied(1, "other").outcome }));
     let patience = ClientConfig { connect_timeout: Duration::from_millis(50), deadline: GUARD, ..config() };
     let impatient = client.with_config(patience);
     let answer = soon("an answer", impatient.query(GROUP, "x", Consistency::Local)).await;

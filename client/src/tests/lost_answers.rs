@@ -45,7 +45,7 @@ async fn a_query_whose_connection_breaks_is_asked_again() {
     let (came, mut calls) = mpsc::unbounded_channel();
     one.query.set(hang(came));
     let outcome = applied(1, "5").outcome;
-    two.query.answers(move |_| Ok(QueryResponse { applied: 9, outcome: outcome.clone() }));
+    two.query.answers(move |_| Ok(QueryResponse { applied: 9, range: None, outcome: outcome.clone() }));
     let cut = async {
         calls.recv().await.expect("open");
         one.cut();

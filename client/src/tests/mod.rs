@@ -11,6 +11,7 @@ mod lost_answers;
 mod pipeline;
 mod pipeline_failures;
 mod queries;
+mod ranges;
 mod refused_streams;
 mod sessions;
 mod silence;

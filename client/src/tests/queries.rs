@@ -6,7 +6,7 @@ use std::{sync::mpsc, time::Duration};
 use tonic::{Code, Status};
 
 fn answer(applied_index: u64, reply: &'static str) -> QueryResponse {
-    QueryResponse { applied: applied_index, outcome: applied(1, reply).outcome }
+    QueryResponse { applied: applied_index, range: None, outcome: applied(1, reply).outcome }
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ async fn a_query_is_asked_of_the_next_node_while_the_first_says_nothing() {
     let (hanging, node) = (FakeNode::start().await, FakeNode::start().await);
     hanging.query.hangs();
     let outcome = applied(1, "5").outcome;
-    node.query.answers(move |_| Ok(QueryResponse { applied: 9, outcome: outcome.clone() }));
+    node.query.answers(move |_| Ok(QueryResponse { applied: 9, range: None, outcome: outcome.clone() }));
     let client = connected([&hanging, &node]).await.with_config(impatient());
     let queried = soon("an answer", client.query(GROUP, "x", Consistency::Local)).await.expect("answered");
     assert_eq!((queried.applied, hanging.query.calls()), (9, 1));

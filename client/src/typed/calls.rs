@@ -32,18 +32,25 @@ pub struct Query<P, T> {
 }
 
 /// Equal arguments give equal bytes, which a retry with an idempotency key requires.
-fn encode(method: &str, args: &impl Serialize) -> Result<String, String> {
+/// Also binds `group` to the routing key.
+fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serialize) -> Result<String, String> {
     let args =
         quorate_values::to_json(args).map_err(|error| format!("invalid arguments for {method}: {error}"))?;
     let args = if args.is_null() { serde_json::json!({}) } else { args };
+    if !P::ROUTING_KEYS.is_empty() {
+        let declared = P::ROUTING_KEYS.iter().find(|(name, _)| *name == method);
+        *group = group
+            .for_key(declared.and_then(|(_, field)| args[field].as_str()).unwrap_or_default().to_owned());
+    }
     Ok(format!(r#"{{"method":{},"args":{args}}}"#, serde_json::Value::from(method)))
 }
 
 impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
     /// Prepares a command. `args` is a record, or `()` for none.
     pub fn new(group: &GroupHandle, method: &str, args: &impl Serialize) -> Self {
-        let request = encode(method, args);
-        Self { group: group.clone(), request, delivery: Delivery::Session, types: PhantomData }
+        let mut group = group.clone();
+        let request = encode::<P>(&mut group, method, args);
+        Self { group, request, delivery: Delivery::Session, types: PhantomData }
     }
 
     /// Uses [`GroupHandle::submit_with_key`]. Replaces an earlier [`Command::at_most_once`].
@@ -79,8 +86,9 @@ impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
 impl<P: Plugin, T: DeserializeOwned> Query<P, T> {
     /// Prepares a query. `args` is a record, or `()` for none.
     pub fn new(group: &GroupHandle, method: &str, args: &impl Serialize) -> Self {
-        let request = encode(method, args);
-        Self { group: group.clone(), request, consistency: Consistency::default(), types: PhantomData }
+        let mut group = group.clone();
+        let request = encode::<P>(&mut group, method, args);
+        Self { group, request, consistency: Consistency::default(), types: PhantomData }
     }
 
     /// Sets how stale the result may be.

@@ -21,6 +21,9 @@ pub trait Plugin: 'static {
     type Event: Variants;
     /// The plugin's own rejections.
     type Rejection: Variants;
+    /// Each method that has a routing key, with the name of that argument. If there is any, all other methods use the
+    /// empty key.
+    const ROUTING_KEYS: &[(&str, &str)] = &[];
 }
 
 /// A generated enum of events or rejections.

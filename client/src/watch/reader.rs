@@ -47,6 +47,8 @@ pub(super) struct Reader {
     /// Empty if the node sends no cursors.
     cursor: String,
     last_event: Option<EventId>,
+    /// Whether the last event came from a range of a sharded group.
+    is_merged: bool,
     /// Events may have been lost between two calls, and the node will not report it.
     has_gap: bool,
     backoff: Backoff,
@@ -70,6 +72,7 @@ impl Reader {
             call,
             cursor: started.cursor.clone(),
             last_event: None,
+            is_merged: false,
             has_gap: false,
             backoff: Backoff::new(client.config().backoff_min, client.config().backoff_max),
         };
@@ -98,6 +101,7 @@ impl Reader {
         let item = match self.call.message(idle_timeout).await.map(|response| response.message) {
             Ok(Some(Message::Event(event))) => {
                 self.last_event = Some(EventId::next(self.last_event, &event));
+                self.is_merged = event.range.is_some();
                 WatchItem::Event(event)
             }
             Ok(Some(Message::Progress(progress))) => WatchItem::Progress(progress.cursor),
@@ -124,7 +128,8 @@ impl Reader {
             return Err(error);
         }
         tracing::debug!(group = self.request.group, %error, "resuming the watch");
-        let has_cursor = fails_over && !self.cursor.is_empty();
+        // An event ID refers to one log, so it cannot resume the merged events of a sharded group.
+        let has_cursor = (fails_over || self.is_merged) && !self.cursor.is_empty();
         self.request.start = has_cursor.then(|| Start::After(self.cursor.clone()));
         let after = self.last_event.filter(|_| !has_cursor);
         self.call = if fails_over { self.fail_over(after).await? } else { self.reopen(after).await? };

@@ -108,7 +108,7 @@ uint64_t quorate_random(void);
 /* Proposes a command. Traps unless called from a lifecycle callback on the leader. */
 void quorate_propose(quorate_bytes command);
 /* Sets a timer (see QUORATE_TIMERS) for log time `at_ms`, in milliseconds since the Unix epoch. Replaces any timer
- * with the same ID. Allowed only in apply and fired. */
+ * with the same ID. Allowed only in apply, fired, release and adopt. */
 void quorate_set_timer(uint64_t id, uint64_t at_ms);
 /* Cancels a timer. Does nothing if the timer is not set. */
 void quorate_cancel_timer(uint64_t id);
@@ -149,13 +149,13 @@ quorate_scan quorate_prefix(quorate_bytes prefix);
 quorate_scan quorate_reversed(quorate_scan scan);
 bool quorate_next(quorate_scan *scan, quorate_pair *pair);
 
-/* ---- snapshots (memory machines only) ---- */
+/* ---- snapshots of memory machines, and slices (see ranges.h) ---- */
 
-/* Appends bytes to the snapshot. Allowed only in save. Every replica must write the same bytes. */
+/* Appends bytes to the snapshot. Allowed only in save and release. Every replica must write the same bytes. */
 void quorate_write(quorate_bytes bytes);
-/* Reads the whole snapshot. Allowed only in load and migrate. */
+/* Reads the whole snapshot. Allowed only in load, migrate and adopt. */
 quorate_bytes quorate_read_all(void);
-/* Reads up to `limit` bytes of the snapshot. Returns an empty slice at the end. Allowed only in load and migrate. */
+/* Reads up to `limit` bytes of the snapshot. Returns an empty slice at the end. Allowed only in load, migrate and adopt. */
 quorate_bytes quorate_read(uint32_t limit);
 
 /* ---- exports ---- */

@@ -2,7 +2,8 @@
 //
 // Every replica applies the same committed commands in log order, so a state machine must be deterministic. Export
 // either a store machine (package store) or a memory machine (package memory) from an init function of package main.
-// If in doubt, start with a store machine. The packages timers, lifecycle and upgrade export optional interfaces.
+// If in doubt, start with a store machine. The packages timers, lifecycle, upgrade and resharding export optional
+// interfaces.
 //
 // Apply and Query return the reply, or an error from [Reject] to reject the request. Any other error, or a panic,
 // fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log.

@@ -76,15 +76,31 @@ export interface Lifecycle<P extends unknown[]> {
   shutdown?(...args: P): void;
 }
 
+/**
+ * Lets ranges split and merge. Each function starts with the parameters `P`. Its context has the index 0, and cannot
+ * emit events. If it throws, the state is unchanged. Requires `exports = ["resharding"]`.
+ */
+export interface Resharding<P extends unknown[]> {
+  /**
+   * Chooses a border at or above `floor`, removes the state of all positions from there upwards, and returns it as a
+   * slice of about `size` bytes. The border is `floor` if no state remains at or above it.
+   */
+  release?(...args: [...P, floor: Uint8Array, size: number]): { border: Key; slice: Key };
+  /** Adds a slice to the state, and sets the timers that it needs. */
+  adopt?(...args: [...P, slice: Uint8Array]): void;
+}
+
 /** A definition's own members, on `this`. Through a mapped type, TypeScript infers them before it checks the methods. */
 export type Members<T> = { [K in keyof T]: T[K] } & ThisType<{ [K in keyof T]: unknown extends T[K] ? Helper : T[K] }>;
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- A method that uses `this` cannot be inferred that early.
 type Helper = (...args: any[]) => any;
 
 /** The component's interfaces. Export `machine`, and those that quorate.toml lists. */
-export type Exports = Record<"machine" | "lifecycle" | "timers" | "upgrade", object>;
+export type Exports = Record<"machine" | "lifecycle" | "resharding" | "timers" | "upgrade", object>;
 
 /** @internal Runs a call from the host. A Rejection rejects it, and any other exception is logged and traps. */
 export function answer<T>(call: () => T): T;
 /** @internal */
 export function log(level: "trace" | "debug" | "info" | "warn" | "error", ...values: unknown[]): void;
+/** @internal The first key after all keys with this prefix, or null if there is none. */
+export function endOf(prefix: Uint8Array): Uint8Array | null;

@@ -67,6 +67,16 @@ export function compare(one, other) {
   return one.length - other.length;
 }
 
+/** The first key after all keys with this prefix, or null if there is none. */
+export function endOf(prefix) {
+  let length = prefix.length;
+  while (length && prefix[length - 1] === 0xff) length--;
+  if (!length) return null;
+  const end = prefix.slice(0, length);
+  end[length - 1]++;
+  return end;
+}
+
 /** Encodes an integer from 0 to 2^64 - 1 as 8 big-endian bytes, so that keys sort in numeric order. */
 export function ordered(number) {
   const whole = BigInt(number);
@@ -262,6 +272,39 @@ export function upgrade(definition, migrate) {
     stateVersion: () => definition.stateVersion,
     // Of migrating an error is a text. A number of 32 bits may come with a sign.
     migrate: (from) => answer(() => migrate(from >>> 0), (rejection) => rejection.message),
+  };
+}
+
+/** The maximum number of bytes transferred per host call. */
+const CHUNK_BYTES_MAX = 1 << 20;
+
+export function writeAll(stream, data) {
+  for (let at = 0; at < data.length; at += CHUNK_BYTES_MAX) stream.write(data.slice(at, at + CHUNK_BYTES_MAX));
+}
+
+export function readAll(stream) {
+  const chunks = [];
+  for (let chunk; (chunk = stream.read(CHUNK_BYTES_MAX)).length; ) chunks.push(chunk);
+  return join(...chunks);
+}
+
+/** The interface `resharding` of a definition. */
+export function resharding(definition, state, stream) {
+  const message = (rejection) => rejection.message;
+  return {
+    release: (timeMs, floor, size) =>
+      answer(() => {
+        const { border, slice } = definition.release(new Context(0, 0, timeMs), ...state(), floor, size >>> 0) ?? {};
+        if (border === undefined || slice === undefined) throw new TypeError("`release` must return { border, slice }");
+        writeAll(stream, bytes(slice));
+        return bytes(border);
+      }, message),
+    adopt: (timeMs) =>
+      void answer(() => {
+        const result = definition.adopt(new Context(0, 0, timeMs), ...state(), readAll(stream));
+        if (kind(result).endsWith("Generator")) throw new TypeError("`adopt` is a generator; remove the `*`");
+        return result;
+      }, message),
   };
 }
 

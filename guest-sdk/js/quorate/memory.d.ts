@@ -1,10 +1,10 @@
-import type { Callback, Context, Data, Exports, Host, Lifecycle, Members, Reply, U64 } from "./core.js";
+import type { Callback, Context, Data, Exports, Host, Lifecycle, Members, Reply, Resharding, U64 } from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 export type { Callback, Context, Data, Host } from "./core.js";
 
 /** A machine that keeps its state in its own properties. */
-export interface MemoryMachine extends Lifecycle<[callback: Callback]> {
+export interface MemoryMachine extends Lifecycle<[callback: Callback]>, Resharding<[context: Context]> {
   /** A rejection must leave the state unchanged. */
   apply(context: Context, command: Uint8Array): Reply;
   query(host: Host, request: Uint8Array): Reply;

@@ -34,20 +34,14 @@
 // Upgrades: define `stateVersion`, starting at 1, and `migrate(saved, from)`, which is called instead of `load` with a
 // snapshot of state version `from`. If it throws a Rejection, the group keeps its previous plugin version. Export
 // `upgrade`, and list it in quorate.toml.
+//
+// Splits and merges: define `release(context, floor, size)` and `adopt(context, slice)`. Export `resharding`, and list it
+// in quorate.toml.
 
 import * as stream from "quorate:machine/snapshot-stream@0.1.0";
-import { answer, bytes, Context, defined, Host, join, lifecycle, timers, upgrade } from "./core.js";
+import { answer, bytes, Context, defined, Host, lifecycle, readAll, resharding, timers, upgrade, writeAll } from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
-
-/** The maximum number of bytes transferred per host call. */
-const CHUNK_BYTES_MAX = 1 << 20;
-
-function readAll() {
-  const chunks = [];
-  for (let chunk; (chunk = stream.read(CHUNK_BYTES_MAX)).length; ) chunks.push(chunk);
-  return join(...chunks);
-}
 
 /** Creates the exports of a memory machine. See the example at the top of this file. */
 export function memoryMachine(definition) {
@@ -60,15 +54,12 @@ export function memoryMachine(definition) {
       query: (request) => answer(() => bytes(definition.query(new Host(), request))),
     }, definition, ["apply", "query", "save", "load"]),
     snapshot: {
-      save: () =>
-        answer(() => {
-          const saved = bytes(definition.save());
-          for (let at = 0; at < saved.length; at += CHUNK_BYTES_MAX) stream.write(saved.slice(at, at + CHUNK_BYTES_MAX));
-        }, words),
-      load: () => answer(() => definition.load(readAll()), words),
+      save: () => answer(() => writeAll(stream, bytes(definition.save())), words),
+      load: () => answer(() => definition.load(readAll(stream)), words),
     },
     lifecycle: lifecycle(definition, () => []),
+    resharding: resharding(definition, () => [], stream),
     timers: timers(definition, () => []),
-    upgrade: upgrade(definition, (from) => definition.migrate(readAll(), from)),
+    upgrade: upgrade(definition, (from) => definition.migrate(readAll(stream), from)),
   };
 }

@@ -1,4 +1,16 @@
-import type { Callback, Context, Data, Exports, Host, Key, Lifecycle, Members, Reply, U64 } from "./core.js";
+import type {
+  Callback,
+  Context,
+  Data,
+  Exports,
+  Host,
+  Key,
+  Lifecycle,
+  Members,
+  Reply,
+  Resharding,
+  U64,
+} from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 export type { Callback, Context, Data, Host } from "./core.js";
@@ -33,7 +45,8 @@ export interface Store extends StoreView {
 }
 
 /** A machine that keeps all its state in the store. */
-export interface StoreMachine extends Lifecycle<[callback: Callback, store: StoreView]> {
+export interface StoreMachine
+  extends Lifecycle<[callback: Callback, store: StoreView]>, Resharding<[context: Context, store: Store]> {
   apply(context: Context, store: Store, command: Uint8Array): Reply;
   query(host: Host, store: StoreView, request: Uint8Array): Reply;
   /** Requires `exports = ["timers"]`. */
@@ -45,3 +58,6 @@ export interface StoreMachine extends Lifecycle<[callback: Callback, store: Stor
 
 /** Creates the exports of a store machine. The definition may have helper methods. */
 export function storeMachine<T>(definition: StoreMachine & Members<T>): Exports;
+
+/** @internal Creates only the export `resharding`. */
+export function storeResharding(definition: Resharding<[context: Context, store: Store]>): object;

@@ -25,9 +25,13 @@
 // Upgrades: define `stateVersion`, starting at 1, and `migrate(store, from)`, which converts the store from state
 // version `from`. If it throws a Rejection, the group keeps its previous plugin version. Export `upgrade`, and list it
 // in quorate.toml.
+//
+// Splits and merges: define `release(context, store, floor, size)` and `adopt(context, store, slice)`, usually with
+// ranges.ts. Export `resharding`, and list it in quorate.toml.
 
+import * as stream from "quorate:machine/snapshot-stream@0.1.0";
 import * as space from "quorate:machine/store@0.1.0";
-import { answer, bytes, Context, defined, Host, join, lifecycle, timers, upgrade } from "./core.js";
+import { answer, bytes, Context, defined, endOf, Host, join, lifecycle, resharding, timers, upgrade } from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 
@@ -40,16 +44,6 @@ const KEY_BYTES_MAX = 4096;
 function keyed(key) {
   if (key === undefined || key === null) throw new TypeError(`a key cannot be ${key}`);
   return bytes(key);
-}
-
-/** The first key after all keys with this prefix, or null if there is none. */
-function endOf(prefix) {
-  let length = prefix.length;
-  while (length && prefix[length - 1] === 0xff) length--;
-  if (!length) return null;
-  const end = prefix.slice(0, length);
-  end[length - 1]++;
-  return end;
 }
 
 /** Where a scan continues after `key`, or null if no key can follow. */
@@ -109,6 +103,10 @@ class Store extends StoreView {
   }
 }
 
+export function storeResharding(definition) {
+  return resharding(definition, () => [new Store()], stream);
+}
+
 /** Creates the exports of a store machine. See the example at the top of this file. */
 export function storeMachine(definition) {
   return {
@@ -118,6 +116,7 @@ export function storeMachine(definition) {
       query: (request) => answer(() => bytes(definition.query(new Host(), new StoreView(), request))),
     }, definition, ["apply", "query"]),
     lifecycle: lifecycle(definition, () => [new StoreView()]),
+    resharding: storeResharding(definition),
     timers: timers(definition, () => [new Store()]),
     upgrade: upgrade(definition, (from) => definition.migrate(new Store(), from)),
   };

@@ -23,17 +23,23 @@ function entry({ directory, source, typed }) {
   }
   const contents = `import { component } from "${TYPED_SDK}";
 import definition from "./${source}";
-export const { machine, timers, upgrade } = component(definition);`;
+export const { machine, resharding, timers, upgrade } = component(definition);`;
   return { stdin: { contents, resolveDir: directory, sourcefile: GENERATED_ENTRY } };
 }
 
 /** Leaves the host's interfaces to the engine, or to their substitutes in runtime/. */
 function hostInterfaces({ imports }) {
-  const resolve = ({ path: specifier }) => {
+  const resolve = ({ path: specifier, importer }) => {
     const [, name] = /^quorate:machine\/([^@]+)/.exec(specifier) ?? [];
     if (name === "host") return { path: "./host.js", external: true };
-    if (!name || imports.includes(name)) return { external: true };
+    // A store machine that reshards has `snapshot-stream` too, so the imports alone do not reveal the wrong SDK.
+    const wrongSdk = imports.includes("store") && importer.endsWith("/quorate/memory.js");
+    if (!name || (imports.includes(name) && !wrongSdk)) return { external: true };
     if (name === "caller") return { path: "./no-caller.js", external: true };
+    if (name === "snapshot-stream" && path.basename(importer) === "store.js") {
+      return { path: "./no-stream.js", external: true };
+    }
+    if (name === "range") return { errors: [{ text: 'to use ranges, add imports = ["range"] to quorate.toml' }] };
     const text =
       "the plugin imports the SDK for a different kind of machine than quorate.toml declares; change `kind` there";
     return { errors: [{ text }] };

@@ -14,6 +14,10 @@ def _interface(name: str) -> Any:
 
 # Imported while the component is made, not at the first call.
 _host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
+_range = _interface("range")
+
+#: The maximum number of bytes transferred per host call.
+CHUNK_BYTES_MAX = 1 << 20
 
 
 def _there(interface: Any) -> Any:
@@ -36,5 +40,16 @@ def caller() -> Any:
     return _there(_caller)
 
 
-def stream() -> Any:
-    return _there(_stream)
+def key_range() -> Any:
+    if _host is not None and _range is None:
+        raise RuntimeError('quorate.ranges requires imports = ["range"] under [plugin] in quorate.toml')
+    return _there(_range)
+
+
+def write_stream(data: bytes) -> None:
+    for start in range(0, len(data), CHUNK_BYTES_MAX):
+        _there(_stream).write(data[start : start + CHUNK_BYTES_MAX])
+
+
+def read_stream() -> bytes:
+    return b"".join(iter(lambda: _there(_stream).read(CHUNK_BYTES_MAX), b""))

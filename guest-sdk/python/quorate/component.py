@@ -7,6 +7,7 @@ import machine as _source
 from componentize_py_types import Err
 
 from . import Callback, Context, Host, Rejection, _check_result, as_bytes
+from ._host import read_stream, write_stream
 
 
 def _machine():
@@ -68,6 +69,22 @@ class Upgrade:
     def migrate(self, from_version):
         try:
             _machine._migrate(from_version)
+        except Rejection as rejection:
+            raise Err(rejection.answer.decode())
+
+
+class Resharding:
+    def release(self, time_ms, floor, size):
+        try:
+            border, data = _machine.release(Context(0, 0, time_ms), *_machine._applying(), floor, size)
+        except Rejection as rejection:
+            raise Err(rejection.answer.decode())
+        write_stream(as_bytes(data))
+        return as_bytes(border)
+
+    def adopt(self, time_ms):
+        try:
+            _check_result(_machine.adopt(Context(0, 0, time_ms), *_machine._applying(), read_stream()))
         except Rejection as rejection:
             raise Err(rejection.answer.decode())
 

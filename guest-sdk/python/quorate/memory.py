@@ -23,7 +23,8 @@ A rejection must leave the state unchanged, so validate a command before modifyi
 """
 
 from . import Callback, Caller, Context, Group, Host, Rejection, _check_result, as_bytes, from_ordered, ordered
-from ._host import stream as _stream
+from ._host import CHUNK_BYTES_MAX as CHUNK_BYTES_MAX
+from ._host import read_stream, write_stream
 
 __all__ = [
     "Callback",
@@ -37,9 +38,6 @@ __all__ = [
     "from_ordered",
     "ordered",
 ]
-
-#: The maximum number of bytes transferred per host call.
-CHUNK_BYTES_MAX = 1 << 20
 
 
 class MemoryMachine:
@@ -108,16 +106,10 @@ class MemoryMachine:
                 f"{type(self).__name__} does not define `save`, so this checkpoint discards its state; define `save` and "
                 '`load`, or a `save` that returns b"" if the machine has no state'
             )
-        saved = as_bytes(self.save())
-        for start in range(0, len(saved), CHUNK_BYTES_MAX):
-            _stream().write(saved[start : start + CHUNK_BYTES_MAX])
+        write_stream(as_bytes(self.save()))
 
     def _read(self):
-        _check_result(self.load(_saved()))
+        _check_result(self.load(read_stream()))
 
     def _migrate(self, from_version):
-        _check_result(self.migrate(_saved(), from_version))
-
-
-def _saved():
-    return b"".join(iter(lambda: _stream().read(CHUNK_BYTES_MAX), b""))
+        _check_result(self.migrate(read_stream(), from_version))

@@ -20,11 +20,12 @@ _PARTS = {
         "error",
         "shutdown",
     ),
+    "resharding": ("release", "adopt"),
     "timers": ("fired",),
     "upgrade": ("migrate", "state_version"),
 }
 # Names that a machine may have for purposes of its own.
-_COMMON = ("error", "shutdown")
+_COMMON = ("error", "shutdown", "release", "adopt")
 # CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Importing `inspect` for them would enlarge every component.
 _DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
@@ -59,9 +60,10 @@ def _check(machines):
     for name, methods in _PARTS.items():
         has = [method for method in methods if any(method in vars(value) for value in own)]
         if name in LISTED:
-            if not has:
+            missing = [method for method in methods if method not in has]
+            if not has or (name == "resharding" and missing):
                 _refuse(
-                    f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{methods[0]}`; define it, '
+                    f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{missing[0]}`; define it, '
                     f'or remove "{name}"'
                 )
             continue
@@ -77,6 +79,15 @@ def _check(machines):
 _check([value for value in vars(_source).values() if _is_machine(value)])
 
 from quorate.component import Lifecycle, Machine, Snapshot, Timers, Upgrade  # noqa: E402
+
+_interfaces = [Lifecycle, Machine, Snapshot, Timers, Upgrade]
+# A project's copy of the SDK may be older than this interface.
+if "resharding" in LISTED:
+    try:
+        from quorate.component import Resharding
+    except ImportError:
+        _refuse("the SDK in quorate/ does not support resharding; copy it from a project created by `quorate plugin new`")
+    _interfaces.append(Resharding)
 
 # The messages about coroutines that the current call dropped without running them.
 _never_awaited: list[str] = []
@@ -110,7 +121,7 @@ def _explained(method):
     return explained
 
 
-for _interface in (Lifecycle, Machine, Snapshot, Timers, Upgrade):
+for _interface in _interfaces:
     for _name, _method in list(vars(_interface).items()):
         if not _name.startswith("_"):
             setattr(_interface, _name, _explained(_method))

@@ -7,7 +7,7 @@ use crate::{
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::{cell::Cell, marker::PhantomData, ops::Deref};
+use std::{borrow::Cow, cell::Cell, marker::PhantomData, ops::Deref};
 
 /// The token that authenticated a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +26,7 @@ pub struct View<'a> {
     host: &'a raw::Host,
     store: Access<'a>,
     route: &'a str,
+    position: Cow<'a, [u8]>,
     tables: &'static [TableDefinition],
     /// Lets paging reject a call without making every query return a `Result`.
     pub(crate) has_invalid_cursor: Cell<bool>,
@@ -38,7 +39,8 @@ pub(crate) enum Access<'a> {
 
 impl<'a> View<'a> {
     pub(crate) fn new<P: Plugin>(host: &'a raw::Host, store: Access<'a>, route: &'a str) -> Self {
-        Self { host, store, route, tables: P::TABLES, has_invalid_cursor: Cell::new(false) }
+        let position = host.position_of(route.as_bytes());
+        Self { host, store, route, position, tables: P::TABLES, has_invalid_cursor: Cell::new(false) }
     }
 
     /// Returns the caller, which a client cannot forge. Unauthenticated requests and scheduled calls have none.
@@ -53,6 +55,21 @@ impl<'a> View<'a> {
         Some(self.route).filter(|route| !route.is_empty())
     }
 
+    /// Rejects a request that was routed by another key than its argument `field`, or sent to another range.
+    pub(crate) fn check_route<P: Plugin>(&self, field: Option<&str>) -> Result<(), Invalid> {
+        if P::METHODS.iter().all(|method| method.routing_key.is_none()) {
+            return Ok(());
+        }
+        let is_same_key = self.host.routing_key().is_none_or(|key| key == self.route.as_bytes());
+        if is_same_key && self.host.bounds().contains(&self.position) {
+            return Ok(());
+        }
+        Err(match field {
+            Some(field) => Invalid::new("send the request with this value as its routing key").at(field),
+            None => Invalid::new("send the request with the empty routing key"),
+        })
+    }
+
     pub(crate) fn store(&self) -> &raw::StoreView {
         match &self.store {
             Access::Read(store) => store,
@@ -65,7 +82,7 @@ impl<'a> View<'a> {
         // Upgrade checks only cover the tables in the description.
         let is_declared = self.tables.iter().any(|table| table.name == name);
         assert!(is_declared, "declare the table {name} as a constant in the `#[plugin]` block");
-        layout::table(self.route, name)
+        layout::table(&self.position, name)
     }
 
     pub(crate) fn finish(&self, answer: Answer) -> Answer {
@@ -149,7 +166,7 @@ impl<P> Context<'_, P> {
     }
 
     fn call_id(&self, id: &str) -> CallId {
-        CallId { route: self.view.route.to_owned(), id: id.to_owned() }
+        CallId { position: self.view.position.to_vec(), id: id.to_owned() }
     }
 
     pub(crate) fn store_mut(&mut self) -> &mut raw::Store {

@@ -1,6 +1,12 @@
 //! The store keys that `docs/reference/typed.md` specifies.
 
+use crate::raw::{KeySpace, StoreView};
+
 pub(crate) const ROUTES: &[u8] = b"\xfe\x01";
+/// All rows and scheduled calls, by the position of their routing key.
+pub(crate) const ROUTED: KeySpace = KeySpace::nested(ROUTES);
+/// A position within another key.
+const POSITION: KeySpace = KeySpace::nested(b"");
 pub(crate) const DUE_INDEX: &[u8] = b"\xfe\x02";
 pub(crate) const SLOTS: &[u8] = b"\xfe\x03";
 pub(crate) const DISPATCH_TIME: &[u8] = b"\xfe\x04";
@@ -31,21 +37,21 @@ pub(crate) fn take_text(key: &mut &[u8]) -> Option<String> {
     }
 }
 
-pub(crate) fn route(route: &str) -> Vec<u8> {
-    let mut key = ROUTES.to_vec();
-    push_text(&mut key, route);
-    key
+/// The routing key that has this position.
+pub(crate) fn route(store: &StoreView, position: &[u8]) -> Option<String> {
+    let hash_bytes = store.position_of(&[]).len();
+    String::from_utf8(position.get(hash_bytes..)?.to_vec()).ok()
 }
 
-fn in_route(route: &str, kind: u8, name: &str) -> Vec<u8> {
-    let mut key = self::route(route);
+fn at_position(position: &[u8], kind: u8, name: &str) -> Vec<u8> {
+    let mut key = ROUTED.key(position);
     key.push(kind);
     push_text(&mut key, name);
     key
 }
 
-pub(crate) fn table(route: &str, name: &str) -> Vec<u8> {
-    in_route(route, ROW, name)
+pub(crate) fn table(position: &[u8], name: &str) -> Vec<u8> {
+    at_position(position, ROW, name)
 }
 
 /// The exclusive end of the keys that extend `prefix` by whole parts, none of which starts with `FF`.
@@ -67,29 +73,29 @@ pub(crate) fn successor(mut key: Vec<u8>) -> Vec<u8> {
 
 /// Identifies a scheduled call.
 pub(crate) struct CallId {
-    pub(crate) route: String,
+    pub(crate) position: Vec<u8>,
     pub(crate) id: String,
 }
 
 impl CallId {
     pub(crate) fn key(&self) -> Vec<u8> {
-        in_route(&self.route, CALL, &self.id)
+        at_position(&self.position, CALL, &self.id)
     }
 
     pub(crate) fn from_key(key: &[u8]) -> Option<Self> {
-        let mut rest = key.strip_prefix(ROUTES)?;
-        Some(Self { route: take_text(&mut rest)?, id: take_text(&mut rest.strip_prefix(&[CALL])?)? })
+        let (position, rest) = ROUTED.split(key)?;
+        Some(Self { position: position.into(), id: take_text(&mut rest.strip_prefix(&[CALL])?)? })
     }
 
     pub(crate) fn index_key(&self, due_ms: u64) -> Vec<u8> {
-        let mut key = [DUE_INDEX, &due_ms.to_be_bytes()].concat();
-        push_text(&mut key, &self.route);
+        let mut key = [DUE_INDEX, &due_ms.to_be_bytes(), &POSITION.key(&self.position)].concat();
         push_text(&mut key, &self.id);
         key
     }
 
     pub(crate) fn from_index_key(key: &[u8]) -> Option<(u64, Self)> {
-        let (due_ms, mut rest) = key.strip_prefix(DUE_INDEX)?.split_first_chunk()?;
-        Some((u64::from_be_bytes(*due_ms), Self { route: take_text(&mut rest)?, id: take_text(&mut rest)? }))
+        let (due_ms, rest) = key.strip_prefix(DUE_INDEX)?.split_first_chunk()?;
+        let (position, mut rest) = POSITION.split(rest)?;
+        Some((u64::from_be_bytes(*due_ms), Self { position: position.into(), id: take_text(&mut rest)? }))
     }
 }

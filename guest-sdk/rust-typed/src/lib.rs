@@ -16,6 +16,7 @@ mod layout;
 mod machine;
 mod migration;
 mod page;
+mod resharding;
 mod scheduler;
 mod table;
 #[cfg(not(target_arch = "wasm32"))]
@@ -41,6 +42,7 @@ pub mod private {
     pub use crate::{
         definition::{Fallible, Handler, Method, Migrate, TableDefinition, checked_name},
         describe::{inline_schema, schema},
+        resharding::Routed,
         wire::{IntoRejection, arguments, reject, reply, stored_arguments},
     };
     pub use {schemars, serde};

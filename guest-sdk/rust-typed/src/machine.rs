@@ -6,7 +6,7 @@ use crate::{
     decode::Invalid,
     definition::{Answer, Handler, Method},
     describe::describe,
-    raw, scheduler,
+    layout, raw, scheduler,
     wire::{self, Request},
 };
 use std::marker::PhantomData;
@@ -31,6 +31,7 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
             return Err(request.unknown("command"));
         };
         let mut context = Context::new(context, store, request.route(routing_key)?, 1);
+        context.check_route::<P>(routing_key)?;
         let answer = run(&mut context, &request.args);
         context.finish(answer)
     }
@@ -47,6 +48,7 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
             return Err(request.unknown("query"));
         };
         let view = View::new::<P>(host, Access::Read(store), request.route(routing_key)?);
+        view.check_route::<P>(routing_key)?;
         view.finish(run(&view, &request.args))
     }
 }
@@ -60,7 +62,8 @@ impl<P: Plugin> raw::StoreTimers for Machine<P> {
     ) -> Result<(), raw::Rejection> {
         let Some((id, call)) = scheduler::fired(context, store, timer) else { return Ok(()) };
         let request = Request::parse(&call.request)?;
-        let mut context = Context::new(context, store, &id.route, call.attempts);
+        let route = layout::route(store, &id.position).expect("a routing key is text");
+        let mut context = Context::new(context, store, &route, call.attempts);
         let answer = match find::<P>(&request) {
             Some(Method { handler: Handler::Scheduled(run), .. }) => run(&mut context, &request.args),
             _ => Err(request.unknown("scheduled method")),

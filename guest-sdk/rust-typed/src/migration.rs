@@ -36,15 +36,21 @@ impl Migration<'_> {
     /// Inserts or replaces a row.
     #[track_caller]
     pub fn put<K: Key, V: Data>(&mut self, table: &Table<K, V>, route: &str, key: impl AsKey<K>, row: &V) {
-        let mut stored = layout::table(route, table.name);
+        let mut stored = layout::table(&self.store.position_of(route.as_bytes()), table.name);
         key.push(&mut stored);
         table::write(self.store, &stored, row);
     }
 
+    /// Returns whether this range owns a routing key. In a sharded group, write only under such keys.
+    #[must_use]
+    pub fn owns(&self, route: &str) -> bool {
+        self.store.bounds().contains(&self.store.position_of(route.as_bytes()))
+    }
+
     /// Deletes every row of a table.
     pub fn clear<K, V>(&mut self, table: &Table<K, V>) {
-        for route in self.routes() {
-            self.store.delete_prefix(layout::table(&route, table.name));
+        for position in self.positions() {
+            self.store.delete_prefix(layout::table(&position, table.name));
         }
     }
 
@@ -58,18 +64,21 @@ impl Migration<'_> {
         self.store.range(start, Some(&layout::end_of(prefix))).page(1).next()
     }
 
-    fn routes(&self) -> Vec<String> {
+    fn positions(&self) -> Vec<Vec<u8>> {
         let from = |start: &[u8]| {
-            layout::take_text(&mut self.first(start, layout::ROUTES)?.key.strip_prefix(layout::ROUTES)?)
+            Some(layout::ROUTED.split(&self.first(start, layout::ROUTES)?.key)?.0.into_owned())
         };
-        std::iter::successors(from(layout::ROUTES), |route| from(&layout::end_of(&layout::route(route))))
-            .collect()
+        std::iter::successors(from(layout::ROUTES), |position| {
+            from(&layout::end_of(&layout::ROUTED.key(position)))
+        })
+        .collect()
     }
 
     /// Reads one row at a time, so that a table need not fit in memory.
     fn visit(&mut self, table: &str, visit: &mut impl FnMut(&mut Self, &str, &[u8], &raw::Pair)) {
-        for route in self.routes() {
-            let prefix = layout::table(&route, table);
+        for position in self.positions() {
+            let route = layout::route(self.store, &position).expect("a routing key is text");
+            let prefix = layout::table(&position, table);
             let mut start = prefix.clone();
             while let Some(pair) = self.first(&start, &prefix) {
                 visit(self, &route, &pair.key[prefix.len()..], &pair);

@@ -2,7 +2,7 @@
 
 use crate::{
     layout::{CallId, DISPATCH_TIME, DUE_INDEX, SLOTS},
-    raw::{Context, Store},
+    raw::{Context, Pair, Store},
 };
 
 /// The dispatcher's timer. Each timer below it runs one call.
@@ -44,10 +44,22 @@ pub(crate) fn remove(store: &mut Store, id: &CallId) -> Option<Pending> {
 #[track_caller]
 pub(crate) fn schedule(context: &Context, store: &mut Store, id: &CallId, time_ms: u64, request: Vec<u8>) {
     assert!(request.len() <= REQUEST_BYTES_MAX, "a scheduled call exceeds 64 KiB; keep its data in a table");
-    let now_ms = context.time_ms();
-    let due_ms = time_ms.max(now_ms);
+    let due_ms = time_ms.max(context.time_ms());
     remove(store, id);
     insert(store, id, &Pending { due_ms, attempts: 0, request });
+    dispatch_by(context, store, due_ms);
+}
+
+/// Returns the due time and index key of a pair that is a scheduled call.
+pub(crate) fn index_entry(pair: &Pair) -> Option<(u64, Vec<u8>)> {
+    let id = CallId::from_key(&pair.key)?;
+    let due_ms = u64::from_be_bytes(*pair.value.first_chunk()?);
+    Some((due_ms, id.index_key(due_ms)))
+}
+
+/// Ensures that the dispatcher runs by `due_ms`, which must not be in the past.
+pub(crate) fn dispatch_by(context: &Context, store: &mut Store, due_ms: u64) {
+    let now_ms = context.time_ms();
     match store.get(DISPATCH_TIME).and_then(|time| time.try_into().ok()).map(u64::from_be_bytes) {
         Some(set_ms) if now_ms.saturating_sub(set_ms) > OVERDUE_MS_MAX => {
             set_dispatcher(context, store, now_ms);

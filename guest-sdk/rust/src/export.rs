@@ -14,7 +14,7 @@ pub use glue::{Memory, MemorySlot, Stored};
 ///
 /// List optional interfaces after the type: `export_store_machine!(Machine, lifecycle, timers, upgrade)` also
 /// exports [`Lifecycle`](crate::Lifecycle), [`StoreTimers`](crate::StoreTimers) and
-/// [`StoreUpgrade`](crate::StoreUpgrade).
+/// [`StoreUpgrade`](crate::StoreUpgrade). `resharding` exports [`StoreResharding`](crate::StoreResharding).
 #[macro_export]
 macro_rules! export_store_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
@@ -25,10 +25,11 @@ macro_rules! export_store_machine {
             $($crate::__export_part!(Exported, $part);)*
         };
         $crate::__implements!($machine, $crate::StoreMachine);
-        $($crate::__implements_part!($machine, StoreTimers, StoreUpgrade, $part);)*
+        $($crate::__implements_part!($machine, StoreTimers, StoreUpgrade, StoreResharding, $part);)*
         $crate::__listed!($machine, Lifecycle, lifecycle, [$($part)*]);
         $crate::__listed!($machine, StoreTimers, timers, [$($part)*]);
         $crate::__listed!($machine, StoreUpgrade, upgrade, [$($part)*]);
+        $crate::__listed!($machine, StoreResharding, resharding, [$($part)*]);
     };
 }
 
@@ -36,7 +37,7 @@ macro_rules! export_store_machine {
 ///
 /// List optional interfaces after the type: `export_memory_machine!(Machine, lifecycle, timers, upgrade)`
 /// also exports [`Lifecycle`](crate::Lifecycle), [`MemoryTimers`](crate::MemoryTimers) and
-/// [`MemoryUpgrade`](crate::MemoryUpgrade).
+/// [`MemoryUpgrade`](crate::MemoryUpgrade). `resharding` exports [`MemoryResharding`](crate::MemoryResharding).
 #[macro_export]
 macro_rules! export_memory_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
@@ -48,10 +49,11 @@ macro_rules! export_memory_machine {
             $($crate::__export_part!(Exported, $part);)*
         };
         $crate::__implements!($machine, $crate::MemoryMachine);
-        $($crate::__implements_part!($machine, MemoryTimers, MemoryUpgrade, $part);)*
+        $($crate::__implements_part!($machine, MemoryTimers, MemoryUpgrade, MemoryResharding, $part);)*
         $crate::__listed!($machine, Lifecycle, lifecycle, [$($part)*]);
         $crate::__listed!($machine, MemoryTimers, timers, [$($part)*]);
         $crate::__listed!($machine, MemoryUpgrade, upgrade, [$($part)*]);
+        $crate::__listed!($machine, MemoryResharding, resharding, [$($part)*]);
     };
 }
 
@@ -63,6 +65,9 @@ macro_rules! __export_part {
     };
     ($exported:ident, timers) => {
         $crate::bindings::timers::__export_timers!($exported with_types_in $crate::bindings::timers);
+    };
+    ($exported:ident, resharding) => {
+        $crate::bindings::resharding::__export_resharding!($exported with_types_in $crate::bindings::resharding);
     };
     ($exported:ident, upgrade) => {
         $crate::bindings::upgrade::__export_upgrade!($exported with_types_in $crate::bindings::upgrade);
@@ -106,14 +111,17 @@ macro_rules! __implements {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __implements_part {
-    ($machine:ty, $timers:ident, $upgrade:ident, lifecycle) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, lifecycle) => {
         $crate::__implements!($machine, $crate::Lifecycle);
     };
-    ($machine:ty, $timers:ident, $upgrade:ident, timers) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, timers) => {
         $crate::__implements!($machine, $crate::$timers);
     };
-    ($machine:ty, $timers:ident, $upgrade:ident, upgrade) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, upgrade) => {
         $crate::__implements!($machine, $crate::$upgrade);
+    };
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, resharding) => {
+        $crate::__implements!($machine, $crate::$resharding);
     };
 }
 

@@ -126,6 +126,10 @@
 //! assert_eq!(lamp.query("").reply_text(), "on");
 //! ```
 //!
+//! # Sharded groups
+//! Any machine can run in fixed ranges. To let ranges split and merge, implement [`StoreResharding`] or
+//! [`MemoryResharding`], and add `resharding` to the export macro.
+//!
 //! # Determinism
 //! A machine may depend only on its state, its parameters and its [`Context`], so that all replicas reach the
 //! same state and replies. The sandbox has no system clock, files or network. Do not depend on the iteration
@@ -150,10 +154,13 @@ pub mod bindings;
 mod context;
 #[doc(hidden)]
 pub mod export;
+mod key_space;
 mod lifecycle;
 mod machine;
 mod outcome;
 pub mod print;
+mod range;
+mod resharding;
 mod snapshot;
 mod store;
 #[cfg(not(target_arch = "wasm32"))]
@@ -162,9 +169,12 @@ mod timers;
 mod upgrade;
 
 pub use context::{Callback, Caller, Context, Group, Host, Level, Position};
+pub use key_space::KeySpace;
 pub use lifecycle::Lifecycle;
 pub use machine::{MemoryMachine, StoreMachine};
 pub use outcome::{Rejection, Reply};
+pub use range::Bounds;
+pub use resharding::{MemoryResharding, Release, StoreResharding};
 pub use snapshot::{SnapshotReader, SnapshotWriter};
 pub use store::{Pair, Range, Store, StoreView};
 pub use timers::{MemoryTimers, StoreTimers};

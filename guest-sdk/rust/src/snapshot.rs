@@ -4,7 +4,7 @@ use std::io::{self, BufRead, Read, Write};
 /// How many bytes go to the host, or come from it, in one call.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The writer to which a memory machine saves its state. It accepts writes of any size.
+/// The writer to which a memory machine saves its state, or a range writes a slice. It accepts writes of any size.
 #[derive(Debug, Default)]
 pub struct SnapshotWriter {
     buffer: Vec<u8>,
@@ -39,7 +39,7 @@ impl Write for SnapshotWriter {
     }
 }
 
-/// The reader from which a memory machine loads its state.
+/// The reader from which a memory machine loads its state, or a range reads a slice.
 #[derive(Debug, Default)]
 pub struct SnapshotReader {
     buffer: Vec<u8>,

@@ -32,6 +32,18 @@ impl StoreView {
         backend::store_get(key.as_ref())
     }
 
+    /// Like [`Host::position_of`](crate::Host::position_of), for code without a context, such as a migration.
+    #[must_use]
+    pub fn position_of<'key>(&self, key: &'key [u8]) -> std::borrow::Cow<'key, [u8]> {
+        backend::position(key)
+    }
+
+    /// Like [`Host::bounds`](crate::Host::bounds), for code without a context.
+    #[must_use]
+    pub fn bounds(&self) -> crate::Bounds {
+        backend::bounds()
+    }
+
     /// Returns whether the key exists.
     #[must_use]
     pub fn contains(&self, key: impl AsRef<[u8]>) -> bool {
@@ -179,7 +191,7 @@ fn successor(key: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// The first key behind all those that begin with `prefix`, if any can be.
-fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let kept = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=kept].to_vec();
     end[kept] += 1;

@@ -31,12 +31,14 @@ pub(crate) mod host;
 mod lifecycle;
 mod memory;
 mod outcome;
+mod resharding;
 mod store;
 
 pub use host::{Event, LogLine};
 pub use lifecycle::LifecycleEvent;
 pub use memory::MemoryHarness;
 pub use outcome::Outcome;
+pub use resharding::Slice;
 pub use store::StoreHarness;
 
 #[cfg(test)]

@@ -14,12 +14,14 @@ use wit_bindgen_core::{Files, WorldGenerator};
 use wit_bindgen_rust::Opts;
 
 /// Each part of the contract on its own, so that a plugin exports what it implements and nothing more.
-const WORLDS: [(&str, &str); 7] = [
+const WORLDS: [(&str, &str); 9] = [
     (
         "imports",
         "import quorate:machine/host@0.1.0; import quorate:machine/snapshot-stream@0.1.0; import quorate:machine/store@0.1.0;",
     ),
     ("caller", "import quorate:machine/caller@0.1.0;"),
+    ("range", "import quorate:machine/range@0.1.0;"),
+    ("resharding", "export quorate:machine/resharding@0.1.0;"),
     ("machine", "export quorate:machine/machine@0.1.0;"),
     ("snapshot", "export quorate:machine/snapshot@0.1.0;"),
     ("lifecycle", "export quorate:machine/lifecycle@0.1.0;"),

@@ -153,6 +153,16 @@ impl Description {
         self.methods.iter().find(|method| method.name == name)
     }
 
+    /// Returns each method that has a routing key, with the name of that argument. If there is any, all other methods
+    /// use the empty key.
+    #[must_use]
+    pub fn routing_keys(&self) -> Vec<(&str, &str)> {
+        self.methods
+            .iter()
+            .filter_map(|method| Some((&*method.name, method.routing_key.as_deref()?)))
+            .collect()
+    }
+
     /// Returns the definition of `ty` if it is a record.
     #[must_use]
     pub fn record(&self, ty: &Type) -> Option<&Record> {

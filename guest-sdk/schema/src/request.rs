@@ -40,6 +40,23 @@ pub fn find_method<'a>(description: &'a Description, name: &str) -> Result<&'a M
         .ok_or_else(|| format!("unknown method {}{}", label(name), suggestion(name, names)))
 }
 
+/// Returns the routing key of a request, or `None` if the plugin declares no routing keys.
+///
+/// An argument that is not a string gives the empty key, so that the plugin receives the request and explains the error.
+#[must_use]
+pub fn routing_key(description: &Description, method: &Method, request: &[u8]) -> Option<String> {
+    description.routing_keys().first()?;
+    let request: Value = serde_json::from_slice(request).unwrap_or_default();
+    Some(
+        method
+            .routing_key
+            .as_ref()
+            .and_then(|field| request["args"][field].as_str())
+            .unwrap_or_default()
+            .to_owned(),
+    )
+}
+
 /// Builds a request whose arguments are the JSON object `arguments`.
 ///
 /// # Errors

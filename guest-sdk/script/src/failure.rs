@@ -1,4 +1,5 @@
 use quorate_replica::ReplicaFault;
+use quorate_types::Partitioning;
 
 /// Why a script is none.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +47,15 @@ pub enum CaseFailure {
          checkpoints: `save` omits part of the state, or `load` does not restore it"
     )]
     AfterCheckpoints(Box<CaseFailure>),
+    /// The case passes in one range, but not while ranges split and merge.
+    #[error("case {case:?}, {when}, in {partitioning} ranges: {why}")]
+    Resharding {
+        case: String,
+        /// The step, or the check after the last one.
+        when: String,
+        partitioning: Partitioning,
+        why: String,
+    },
     /// The host failed, so nothing is known of the plugin.
     #[error("case {case:?}: the host failed: {fault}")]
     Host { case: String, fault: ReplicaFault },

@@ -10,6 +10,7 @@
 mod data;
 mod failure;
 mod replica;
+mod resharding;
 mod runner;
 mod script;
 mod step_log;
@@ -18,6 +19,7 @@ mod typed;
 pub use data::Data;
 pub use failure::{CaseFailure, ScriptError};
 pub use replica::{ScriptReplica, TIME_MS};
+pub use resharding::{MoveError, ScriptRanges, run_resharding};
 pub use runner::{Subject, Summary, run, run_and_log, run_case};
 pub use script::{Case, Expected, FormerState, Script, Step};
 pub use step_log::StepLog;

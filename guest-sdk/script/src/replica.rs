@@ -7,9 +7,9 @@ use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };
 use quorate_replica::{
-    CheckpointResult, Command, EntryBody, EntryResult, Replica, ReplicaFault, ReplicaStart,
+    CheckpointResult, Command, EntryBody, EntryResult, RangeOrder, Replica, ReplicaFault, ReplicaStart,
 };
-use quorate_types::{Caller, PluginDigest, Position};
+use quorate_types::{Caller, PluginDigest, Position, RangeState, Route};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -23,6 +23,7 @@ pub struct ScriptReplica {
     log: MemoryLog,
     time_ms: u64,
     caller: Option<Caller>,
+    route: Option<Route>,
     /// Whether a checkpoint follows each entry.
     takes_checkpoints: bool,
 }
@@ -48,10 +49,22 @@ impl ScriptReplica {
         digest: PluginDigest,
         limits: GroupLimits,
     ) -> Result<Self, ReplicaFault> {
+        Self::open(plugin, digest, limits, None)
+    }
+
+    /// Opens an unsharded group, or one range of a sharded group.
+    pub(crate) fn open(
+        plugin: Arc<dyn Plugin>,
+        digest: PluginDigest,
+        limits: GroupLimits,
+        range: Option<RangeState>,
+    ) -> Result<Self, ReplicaFault> {
         let (disk, log) = (MemoryDisk::default(), MemoryLog::default());
-        let start = ReplicaStart { log_sink: Arc::new(log.clone()), ..disk.start(plugin, digest, limits) };
+        let mut start =
+            ReplicaStart { log_sink: Arc::new(log.clone()), ..disk.start(plugin, digest, limits) };
+        start.initial.range = range.map(Arc::new);
         let memory = InMemoryReplica::open_on(start, disk)?;
-        Ok(Self { memory, log, time_ms: TIME_MS, caller: None, takes_checkpoints: false })
+        Ok(Self { memory, log, time_ms: TIME_MS, caller: None, route: None, takes_checkpoints: false })
     }
 
     /// Opens such a replica that takes a checkpoint after each entry, of which its plugin is not to notice.
@@ -91,6 +104,30 @@ impl ScriptReplica {
         self.caller = caller;
     }
 
+    /// Sets the routing key of later commands and queries.
+    pub fn set_routing_key(&mut self, key: Option<Bytes>) {
+        self.route = key.map(Route::to);
+    }
+
+    /// The state of the range. An unsharded group owns all positions.
+    pub(crate) fn range(&self) -> Arc<RangeState> {
+        self.replica().applied().range.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn order(&mut self, order: RangeOrder) -> Result<Arc<RangeState>, ReplicaFault> {
+        self.append(EntryBody::Order { time_ms: self.time_ms, order: order.into() })?;
+        Ok(self.range())
+    }
+
+    /// Appends entries without effect, until the log has reached `index` and `time_ms`.
+    pub(crate) fn skip_to(&mut self, index: u64, time_ms: u64) -> Result<(), ReplicaFault> {
+        self.time_ms = self.time_ms.max(time_ms);
+        while self.memory.index() < index || self.replica().applied().time_ms < time_ms {
+            self.order(RangeOrder::Shard)?;
+        }
+        Ok(())
+    }
+
     /// Returns the contents of a store machine's store.
     #[must_use]
     pub fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
@@ -103,7 +140,9 @@ impl ScriptReplica {
     /// When the host fails.
     pub fn entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(1);
-        let commands = commands.into_iter().map(|bytes| Command::new(bytes).with_caller(self.caller.clone()));
+        let commands = commands
+            .into_iter()
+            .map(|bytes| Command::new(bytes).with_caller(self.caller.clone()).with_route(self.route.clone()));
         let body = EntryBody::commands(self.time_ms, commands);
         Ok(self.append(body)?.commands)
     }
@@ -122,7 +161,7 @@ impl ScriptReplica {
     /// # Errors
     /// When the host fails.
     pub fn query(&mut self, request: &Bytes) -> Result<Call, ReplicaFault> {
-        self.memory.query_as(request, self.caller.as_ref())
+        self.memory.query_routed(request, self.caller.as_ref(), self.route.as_ref())
     }
 
     /// Tells the plugin of its replica's life.

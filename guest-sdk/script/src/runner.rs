@@ -102,6 +102,7 @@ fn follow_on(
     let host = |fault| CaseFailure::Host { case: case.name.clone(), fault };
     let mut seen = Seen::default();
     for (place, (step, expected)) in case.steps.iter().enumerate() {
+        replica.set_routing_key(case.keys.get(&place).cloned());
         let done = perform(subject, &mut replica, step, expected, &mut seen);
         // An instance that trapped before is made again first, from what was saved.
         let mut lines = replica.take_logs();
@@ -340,20 +341,21 @@ fn compare_answer(answer: &Answer, call: &Call) -> Done {
     Err(format!("expected {wanted}, found {}{}", shown(&call.outcome), logged(&call.logs)))
 }
 
-fn shown(outcome: &Outcome) -> String {
+pub(crate) fn shown(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Reply(bytes) => format!("the reply {}", Shown(bytes)),
         Outcome::Rejection(bytes) => format!("the rejection {}", Shown(bytes)),
         Outcome::Trapped(trap) => format!("a trap ({trap})"),
         Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
         Outcome::Retention(answer) => format!("no reply ({answer:?})"),
+        Outcome::Range(refusal) => format!("no reply ({refusal})"),
         Outcome::Full => "no reply (the group is full)".to_owned(),
         Outcome::Session(_) => "no reply (a session outcome)".to_owned(),
     }
 }
 
 /// What was logged, for those who wonder why: a panic's words, as a rule.
-fn logged(logs: &[LogLine]) -> String {
+pub(crate) fn logged(logs: &[LogLine]) -> String {
     logs.iter().fold(String::new(), |mut text, line| {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n    {line}");
@@ -380,7 +382,7 @@ fn compare_list(verb: &str, wanted: Option<&[Bytes]>, found: &[Bytes]) -> Done {
     Err(format!("expected that the plugin {verb} {}, found {}", list(wanted), list(found)))
 }
 
-fn action(step: &Step) -> String {
+pub(crate) fn action(step: &Step) -> String {
     match step {
         Step::Apply(commands) => match commands.as_slice() {
             [command] => format!("apply {}", Shown(command)),

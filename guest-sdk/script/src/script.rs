@@ -1,7 +1,7 @@
 use crate::{Data, ScriptError, typed::Json};
 use bytes::Bytes;
 use quorate_replica::ports::LifecycleEvent;
-use quorate_types::{Caller, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{Caller, Member, MemberRole, NodeId, ROUTING_KEY_BYTES_MAX, ReplicaId};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -17,6 +17,10 @@ pub struct Script {
 pub struct Case {
     pub name: String,
     pub steps: Vec<(Step, Expected)>,
+    /// The routing keys that the script gives, by the index of their step.
+    pub keys: BTreeMap<usize, Bytes>,
+    /// Whether [`run_resharding`](crate::run_resharding) includes the case.
+    pub resharding: bool,
 }
 
 /// One thing that happens to a replica.
@@ -101,12 +105,15 @@ impl Script {
         if file.cases.is_empty() {
             return Err(ScriptError::Empty);
         }
-        let cases = file.cases.into_iter().map(|CaseTable { name, steps }| {
+        let cases = file.cases.into_iter().map(|CaseTable { name, steps, resharding }| {
+            let mut keys = BTreeMap::new();
             let steps = steps.into_iter().enumerate().map(|(place, step)| {
-                step.read().map_err(|why| ScriptError::Step { case: name.clone(), step: place + 1, why })
+                let invalid = |why| ScriptError::Step { case: name.clone(), step: place + 1, why };
+                keys.extend(step.routing_key().map_err(invalid)?.map(|key| (place, key)));
+                step.read().map_err(invalid)
             });
             let steps = steps.collect::<Result<_, _>>()?;
-            Ok(Case { name, steps })
+            Ok(Case { name, steps, keys, resharding: resharding.unwrap_or(true) })
         });
         Ok(Self { cases: cases.collect::<Result<_, ScriptError>>()? })
     }
@@ -124,6 +131,7 @@ struct ScriptFile {
 struct CaseTable {
     name: String,
     steps: Vec<StepTable>,
+    resharding: Option<bool>,
 }
 
 #[derive(Default, Deserialize)]
@@ -132,6 +140,7 @@ struct StepTable {
     apply: Option<Data>,
     entry: Option<Vec<Data>>,
     query: Option<Data>,
+    key: Option<Data>,
     pass_ms: Option<u64>,
     caller: Option<CallerTable>,
     tell: Option<String>,
@@ -190,6 +199,18 @@ impl AnswerTable {
 }
 
 impl StepTable {
+    fn routing_key(&self) -> Result<Option<Bytes>, String> {
+        let Some(key) = self.key.as_ref().map(Data::bytes).transpose()? else { return Ok(None) };
+        let is_query = self.query.is_some() && self.load.is_none() && self.from.is_none();
+        if self.apply.is_none() && self.entry.is_none() && !is_query {
+            return Err("`key` is only for `apply`, `entry` and `query`".into());
+        }
+        if key.len() > ROUTING_KEY_BYTES_MAX {
+            return Err(format!("a routing key has at most {ROUTING_KEY_BYTES_MAX} bytes"));
+        }
+        Ok(Some(key))
+    }
+
     fn read(self) -> Result<(Step, Expected), String> {
         let all = |values: Vec<Data>| values.iter().map(Data::bytes).collect::<Result<Vec<_>, _>>();
         let mut steps = Vec::new();

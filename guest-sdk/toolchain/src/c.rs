@@ -31,7 +31,7 @@ const FLAGS: [&str; 9] = [
     "-Wl,-z,stack-size=131072",
 ];
 /// Functions that a plugin's guide names so, which do nothing unless they are exported.
-pub(crate) const PARTS: [Part; 2] = [
+pub(crate) const PARTS: [Part; 3] = [
     Part {
         interface: "timers",
         function: "fired",
@@ -45,6 +45,13 @@ pub(crate) const PARTS: [Part; 2] = [
         parameters: &["uint32_t"],
         result: "quorate_answer",
         remedy: "add `QUORATE_UPGRADE(VERSION, migrate)` to that file",
+    },
+    Part {
+        interface: "resharding",
+        function: "release",
+        parameters: &["quorate_release"],
+        result: "quorate_answer",
+        remedy: "add `QUORATE_RESHARDING(release, adopt)` to that file",
     },
 ];
 const REMEDY: &str = "add `QUORATE_STORE_MACHINE(apply, query);` or \

@@ -34,6 +34,7 @@ pub(crate) enum Kind {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Import {
     Caller,
+    Range,
 }
 
 impl Import {
@@ -41,6 +42,7 @@ impl Import {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Caller => "caller",
+            Self::Range => "range",
         }
     }
 }
@@ -50,6 +52,7 @@ impl Import {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Export {
     Lifecycle,
+    Resharding,
     Timers,
     Upgrade,
 }
@@ -59,6 +62,7 @@ impl Export {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Lifecycle => "lifecycle",
+            Self::Resharding => "resharding",
             Self::Timers => "timers",
             Self::Upgrade => "upgrade",
         }
@@ -143,7 +147,10 @@ fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
             );
         }
         imports.insert(Import::Caller);
-        exports.extend([Export::Timers, Export::Upgrade]);
+        exports.extend([Export::Resharding, Export::Timers, Export::Upgrade]);
+    }
+    if exports.contains(&Export::Resharding) {
+        imports.insert(Import::Range);
     }
     Ok(Description { name, language, kind, imports, exports, retry_timers, folder })
 }
@@ -172,7 +179,7 @@ mod tests {
             let world = World::of(&parsed(&format!("name = 'b'\n{text}")).unwrap());
             [world.imports, world.exports].map(|names| Vec::from_iter(names).join(" "))
         };
-        let typed = ["caller host store", "machine timers upgrade"];
+        let typed = ["caller host range snapshot-stream store", "machine resharding timers upgrade"];
         assert_eq!(world("language = 'typescript'"), typed);
         assert_eq!(world("language = 'python'\nkind = 'typed'"), typed);
         assert_eq!(world("language = 'typescript'\nkind = 'store'"), ["host store", "machine"]);

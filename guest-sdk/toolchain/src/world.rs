@@ -1,6 +1,6 @@
 //! The world of one plugin: of the contract, what it imports and exports, and nothing more.
 
-use crate::description::{Description, Kind};
+use crate::description::{Description, Export, Kind};
 use crate::error::ComponentError;
 use std::collections::BTreeSet;
 use wit_component::StringEncoding;
@@ -32,7 +32,8 @@ impl World {
             Some(Kind::Memory) => (Some("snapshot-stream"), Some("snapshot")),
             None => (None, None),
         };
-        let optional = plugin.imports.iter().map(|import| import.name());
+        let slices = plugin.exports.contains(&Export::Resharding).then_some("snapshot-stream");
+        let optional = plugin.imports.iter().map(|import| import.name()).chain(slices);
         let more = plugin.exports.iter().map(|export| export.name());
         Self {
             imports: ["host"].into_iter().chain(state).chain(optional).map(str::to_owned).collect(),

@@ -5,13 +5,16 @@ use super::{
     asker::Asker,
     asks::{Act, Asks},
     deadline,
+    forks::Forks,
     gate::Gate,
+    http::Leaders,
     trace,
 };
 use futures::future::BoxFuture;
 use quorate_catalog::{Anything, Needs};
 use quorate_runtime::{Deadline, ManagementPermit, NodeHandle, in_trace, on_behalf_of};
-use std::{future::Future, time::Instant};
+use std::{future::Future, sync::Arc, time::Instant};
+use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
 /// Every service of `quorate.v1`: each has a file with the calls that it takes.
@@ -20,11 +23,22 @@ pub(super) struct Api {
     pub(super) node: NodeHandle,
     pub(super) gate: Gate,
     pub(super) started: Instant,
+    pub(super) leaders: Arc<Leaders>,
+    pub(super) forks: Arc<Forks>,
+    /// Held while metrics are collected, so that all scrapers together use at most one core.
+    pub(super) scraping: Arc<Mutex<()>>,
 }
 
 impl Api {
     pub(super) fn new(node: NodeHandle) -> Self {
-        Self { node, gate: Gate::default(), started: Instant::now() }
+        Self {
+            node,
+            gate: Gate::default(),
+            started: Instant::now(),
+            leaders: Arc::default(),
+            forks: Arc::default(),
+            scraping: Arc::default(),
+        }
     }
 
     /// Answers a call: lets it in, finds out who calls and whether that one may, gives it its deadline, and
@@ -105,7 +119,7 @@ impl Api {
     }
 
     /// Waits until the node admits a tenant's management call. Other calls pass at once.
-    async fn pace(
+    pub(super) async fn pace(
         &self,
         act: Act,
         subject: &str,

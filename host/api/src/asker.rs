@@ -2,7 +2,7 @@
 
 use super::{ApiError, proxies, tenancy, validate};
 use quorate_catalog::{Act, Allowed, Anything, Caller, CatalogState, Named, Who};
-use quorate_runtime::{ActNote, Deadline, NodeHandle, RequestError};
+use quorate_runtime::{ActNote, Deadline, Destination, NodeHandle, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ pub(super) struct Asker {
 }
 
 /// The text of the token that came along.
-fn shown(metadata: &MetadataMap) -> Option<&str> {
+pub(super) fn shown(metadata: &MetadataMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
     let (scheme, token) = value.split_at_checked(SCHEME.len())?;
     (scheme.eq_ignore_ascii_case(SCHEME) && TokenText::is_meant(token.trim())).then(|| token.trim())
@@ -173,9 +173,19 @@ impl Asker {
         Some(self.note_act(&tenancy::tenant_name(name).ok()?))
     }
 
-    /// The number of the group that a request names.
+    /// The group, range or sharded group that a request names.
+    pub(super) async fn destination(&self, text: &str, deadline: Deadline) -> Result<Destination, ApiError> {
+        Ok(self.node.routing.resolve(&self.may_group("group", text)?, deadline).await?)
+    }
+
+    /// The ID of the group or range that a request names. Refuses the name of a sharded group.
     pub(super) async fn resolve(&self, text: &str, deadline: Deadline) -> Result<GroupId, ApiError> {
-        Ok(self.node.groups.resolve(&self.may_group("group", text)?, deadline).await?)
+        match self.destination(text, deadline).await? {
+            Destination::Group(group) => Ok(group),
+            Destination::Sharded(sharded) => {
+                Err(RequestError::RangeRequired { name: sharded.record.name.clone() }.into())
+            }
+        }
     }
 
     /// Has a list be one of its own tenant, where it sees no other.

@@ -7,7 +7,7 @@ use quorate_tls::ConnectionInfo;
 use tonic::{Request, Response, Status, Streaming};
 
 asks! {
-    // These find their group by a name that was allowed: see `Asker::resolve`.
+    // These find their group by a name that was allowed: see `Asker::may_group`.
     v1::SubmitRequest => Submit;
     Streaming<v1::SubmitStreamRequest> => SubmitStream;
     Streaming<v1::BatchRequest> => Batch;
@@ -26,10 +26,10 @@ impl v1::commands_server::Commands for Api {
     ) -> Result<Response<v1::SubmitResponse>, Status> {
         let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
         self.answer_to(request, |request, deadline, asker| async move {
-            let command = validate::command(request.command, request.ticket, &key?)?;
-            let group = asker.resolve(&request.group, deadline).await?;
+            let command = validate::command(request.command, request.ticket, &key?, request.route)?;
+            let group = asker.may_group("group", &request.group)?;
             let command = command.with_caller(asker.identity()?);
-            Ok(convert::submitted(self.node.requests.submit(group, command, deadline).await?))
+            Ok(convert::submitted(self.node.routing.submit(&group, command, deadline).await?))
         })
         .await
     }
@@ -40,7 +40,7 @@ impl v1::commands_server::Commands for Api {
     ) -> Result<Response<v1::OpenSessionResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let v1::OpenSessionRequest { group, timeout_ms } = request;
-            let group = asker.resolve(&group, deadline).await?;
+            let group = asker.destination(&group, deadline).await?.for_new_session()?;
             let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
             convert::opened_session(opened.outcome)
         })
@@ -54,10 +54,10 @@ impl v1::commands_server::Commands for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let v1::KeepSessionRequest { group, session, answered_below } = request;
             let session = validate::session(session)?;
-            let group = asker.resolve(&group, deadline).await?;
+            let group = asker.may_group("group", &group)?;
             self.node
-                .requests
-                .submit(group, Command::KeepSession { session, answered_below }, deadline)
+                .routing
+                .submit(&group, Command::KeepSession { session, answered_below }, deadline)
                 .await?;
             Ok(v1::KeepSessionResponse {})
         })
@@ -71,8 +71,8 @@ impl v1::commands_server::Commands for Api {
         self.answer_to(request, |request, deadline, asker| async move {
             let v1::CloseSessionRequest { group, session } = request;
             let session = validate::session(session)?;
-            let group = asker.resolve(&group, deadline).await?;
-            self.node.requests.submit(group, Command::CloseSession { session }, deadline).await?;
+            let group = asker.may_group("group", &group)?;
+            self.node.routing.submit(&group, Command::CloseSession { session }, deadline).await?;
             Ok(v1::CloseSessionResponse {})
         })
         .await
@@ -105,14 +105,19 @@ impl v1::commands_server::Commands for Api {
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
             let consistency = validate::consistency(request.consistency, request.max_staleness_ms)?;
-            let group = asker.resolve(&request.group, deadline).await?;
+            let group = asker.may_group("group", &request.group)?;
             let caller = asker.identity()?;
-            Ok(convert::queried(
-                self.node
-                    .requests
-                    .query(group, request.request, caller.as_ref(), consistency, deadline)
-                    .await?,
-            ))
+            let route = validate::route(request.route)?;
+            let querying = self.node.routing.query(
+                &group,
+                request.request,
+                route,
+                caller.as_ref(),
+                consistency,
+                deadline,
+            );
+            let (queried, range) = querying.await?;
+            Ok(convert::queried(queried, range))
         })
         .await
     }
@@ -126,10 +131,9 @@ impl v1::commands_server::Commands for Api {
             let name = asker.may_group("group", &request.group)?;
             let spec = watch::spec(request, seen)?;
             let (held, tasks, pause) = self.node.quotas.watch(name.get().tenant(), connection.as_ref())?;
-            let group = self.node.groups.resolve(&name, deadline).await?;
             let gate = self.gate.until(asker.lapse());
             let opened = tokio::select! {
-                opened = self.node.watches.open(group, &spec, pause, deadline) => opened?,
+                opened = self.node.routing.watch(&name, &spec, pause, deadline) => opened?,
                 error = gate.closed() => return Err(error),
             };
             watch::start(&tasks, opened, gate, held)

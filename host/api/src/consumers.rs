@@ -6,13 +6,13 @@ use quorate_proto::{
     v1,
 };
 use quorate_replica::ports::ConsumerStatus;
-use quorate_runtime::Deadline;
+use quorate_runtime::{Deadline, Destination, ShardedConsumer, ShardedConsumers, ShardedCursor, WatchCursor};
 use tonic::{Request, Response, Status};
 
 asks! {
     v1::CreateConsumerRequest => CreateConsumer untold of group, group by may_group;
     v1::DeleteConsumerRequest => DeleteConsumer untold of group, group by may_group;
-    // These are too frequent for the audit log. `Asker::resolve` authorizes their group.
+    // These are too frequent for the audit log. `Asker::may_group` authorizes their group.
     v1::ListConsumersRequest => ListConsumers;
     v1::AcknowledgeRequest => Acknowledge;
 }
@@ -28,8 +28,43 @@ impl Api {
         deadline: Deadline,
     ) -> Result<bool, ApiError> {
         let command = ConsumerCommand { name: validate::parse("name", name)?, change };
-        let group = asker.resolve(group, deadline).await?;
-        Ok(self.node.requests.change_consumer(group, command, deadline).await?)
+        Ok(match asker.destination(group, deadline).await? {
+            Destination::Group(group) => self.node.requests.change_consumer(group, command, deadline).await?,
+            sharded => {
+                self.node
+                    .watches
+                    .change_sharded_consumer(sharded.id(), &command.name, change, deadline)
+                    .await?
+            }
+        })
+    }
+
+    async fn acknowledge_cursor(
+        &self,
+        asker: &Asker,
+        request: v1::AcknowledgeRequest,
+        deadline: Deadline,
+    ) -> Result<(), ApiError> {
+        let name = validate::parse("name", &request.name)?;
+        let single = validate::parse("cursor", &request.cursor);
+        match asker.destination(&request.group, deadline).await? {
+            Destination::Group(group) => {
+                let command = ConsumerCommand { name, change: ConsumerChange::Acknowledge(single?) };
+                self.node.requests.change_consumer(group, command, deadline).await?;
+            }
+            Destination::Sharded(sharded) => {
+                let group = &sharded.record;
+                let cursor = match request.cursor.parse() {
+                    Ok(cursor) => cursor,
+                    Err(_) => ShardedCursor::from_unsharded(group.id, WatchCursor::Retained(single?)),
+                };
+                self.node
+                    .watches
+                    .acknowledge_sharded(group.id, &group.name, &name, &cursor, deadline)
+                    .await?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -53,7 +88,12 @@ impl v1::consumers_server::Consumers for Api {
         request: Request<v1::ListConsumersRequest>,
     ) -> Result<Response<v1::ListConsumersResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
-            let group = asker.resolve(&request.group, deadline).await?;
+            let group = match asker.destination(&request.group, deadline).await? {
+                Destination::Group(group) => group,
+                sharded => {
+                    return Ok(totals(self.node.watches.sharded_consumers(sharded.id(), deadline).await?));
+                }
+            };
             let stream = self.node.requests.retained_events(group, deadline).await?;
             Ok(stream.map_or_else(Default::default, |stream| v1::ListConsumersResponse {
                 consumers: stream.consumers().map(consumer).collect(),
@@ -68,8 +108,7 @@ impl v1::consumers_server::Consumers for Api {
         request: Request<v1::AcknowledgeRequest>,
     ) -> Result<Response<v1::AcknowledgeResponse>, Status> {
         self.answer_to(request, |request, deadline, asker| async move {
-            let change = ConsumerChange::Acknowledge(validate::parse("cursor", &request.cursor)?);
-            self.change_consumer(&asker, &request.group, &request.name, change, deadline).await?;
+            self.acknowledge_cursor(&asker, request, deadline).await?;
             Ok(v1::AcknowledgeResponse {})
         })
         .await
@@ -93,4 +132,13 @@ fn consumer(status: ConsumerStatus) -> v1::Consumer {
     let ConsumerStatus { name, cursor, pending_events, pending_bytes, oldest_pending_ms } = status;
     let (name, cursor) = (name.to_string(), cursor.to_string());
     v1::Consumer { name, cursor, pending_events, pending_bytes, oldest_pending_ms }
+}
+
+fn totals(ShardedConsumers { consumers, newest }: ShardedConsumers) -> v1::ListConsumersResponse {
+    let consumers = consumers.into_iter().map(|(name, total)| {
+        let ShardedConsumer { cursor, pending_events, pending_bytes, oldest_pending_ms } = total;
+        v1::Consumer { name, cursor: cursor.to_string(), pending_events, pending_bytes, oldest_pending_ms }
+    });
+    let newest_cursor = newest.map(|cursor| cursor.to_string()).unwrap_or_default();
+    v1::ListConsumersResponse { consumers: consumers.collect(), newest_cursor }
 }

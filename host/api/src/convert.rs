@@ -14,8 +14,8 @@ use quorate_runtime::{
     ReplicaView, RequestError, RetainedEventsView, Submitted, Upgrade, WatchMessage,
 };
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, GroupPlacement, MachineKind, Member, MemberRole, NodeId, Position,
-    SessionId, SettingsEdit,
+    CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, MachineKind, Member, MemberRole, NodeId,
+    Position, SessionId, SettingsEdit,
 };
 
 /// What is shown of a command, and of what came of it, where versions differ.
@@ -87,7 +87,7 @@ fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     use v1::outcome::Result;
     let result = match outcome {
         // Of a command that is answered now it is told as an error before it comes here.
-        Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) => {
+        Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) | Outcome::Range(_) => {
             return v1::Outcome { result: None, fuel };
         }
         Outcome::Reply(bytes) => Result::Reply(bytes),
@@ -124,16 +124,21 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
     }
 }
 
-pub(super) fn queried(queried: Queried) -> v1::QueryResponse {
-    v1::QueryResponse { applied: queried.applied, outcome: Some(outcome(queried.outcome, queried.fuel)) }
+pub(super) fn queried(queried: Queried, range: Option<GroupId>) -> v1::QueryResponse {
+    v1::QueryResponse {
+        applied: queried.applied,
+        outcome: Some(outcome(queried.outcome, queried.fuel)),
+        range: range.map(|range| range.0),
+    }
 }
 
 pub(super) fn watch_message(message: WatchMessage) -> v1::WatchResponse {
     use v1::watch_response::Message;
     let message = match message {
         WatchMessage::Started { cursor, retained } => Message::Started(v1::WatchStarted { cursor, retained }),
-        WatchMessage::Event { event: GroupEvent { position: at, topic, payload }, cursor } => {
-            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor })
+        WatchMessage::Event { event: GroupEvent { position: at, topic, payload }, cursor, range } => {
+            let range = range.map(|range| range.0);
+            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor, range })
         }
         WatchMessage::Missed { count } => Message::Missed(v1::EventsMissed { count }),
         WatchMessage::Progress { cursor } => Message::Progress(v1::WatchProgress { cursor }),
@@ -208,7 +213,9 @@ pub(super) fn cluster_version(version: &ClusterVersion) -> v1::ClusterVersionRes
 
 pub(super) fn group(group: &GroupView) -> v1::Group {
     v1::Group {
+        range: None,
         execution: group.execution.number(),
+        sharding: group.sharded.as_deref().map(crate::ranges::messages::sharding),
         engine: group.required_engine.clone().unwrap_or_default(),
         name: group.name.to_string(),
         id: group.id.0,

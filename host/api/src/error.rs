@@ -1,15 +1,19 @@
 //! The one place where errors become what clients see: a status with an ErrorInfo, or a failure within a
 //! stream.
 
+use quorate_backup::BackupError;
 use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
 };
 use quorate_runtime::{LeaderHint, ReloadError, RequestError};
-use quorate_types::{NameError, mask_tokens};
+use quorate_types::{NameError, RangeRefusal, mask_tokens};
 use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
+
+/// A status omits bounds whose text is longer, because gRPC clients commonly limit headers to 8 KiB.
+const STATUS_BOUNDS_BYTES_MAX: usize = 3 * 1024;
 
 /// Why a request was not answered: found by the API itself, or by the node.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -20,6 +24,9 @@ pub enum ApiError {
     /// A reload that changed nothing.
     #[error(transparent)]
     Reload(#[from] ReloadError),
+    /// A fork that a node ran for the client.
+    #[error(transparent)]
+    Fork(#[from] BackupError),
     /// A name that is none.
     #[error("{field} is not valid: {error}")]
     Name {
@@ -76,6 +83,11 @@ impl ApiError {
             Self::Request(error) => error.kind(),
             Self::Reload(ReloadError::Invalid(_)) => errors::CONFIG_INVALID,
             Self::Reload(ReloadError::RestartRequired(_)) => errors::RESTART_REQUIRED,
+            Self::Fork(error) => {
+                // Reasons without a status code belong to the command line.
+                let kind = errors::ALL.iter().find(|kind| error.is(kind) && kind.code.is_some());
+                kind.map_or(errors::FORK_FAILED, |kind| kind)
+            }
             Self::Name { .. } => errors::INVALID_NAME,
             Self::MessageTooLarge { query: true, .. } => errors::REQUEST_TOO_LARGE,
             Self::MessageTooLarge { query: false, .. } => errors::COMMAND_TOO_LARGE,
@@ -155,6 +167,19 @@ impl ApiError {
             metadata.insert(reason::metadata::QUOTA_MAX.to_owned(), exceeded.max.to_string());
             metadata.insert(reason::metadata::RETRY_AFTER_MS.to_owned(), retry_after_ms);
         }
+        if let Self::Request(RequestError::RangeRefused { name, refusal }) = self {
+            use reason::metadata::{NEIGHBOR, RANGE, RANGE_END, RANGE_GENERATION, RANGE_START};
+            metadata.insert(RANGE.to_owned(), name.to_string());
+            if let RangeRefusal::WrongRange(redirect) = refusal {
+                metadata.insert(RANGE_START.to_owned(), format!("{:x}", redirect.bounds.start));
+                metadata.extend(
+                    redirect.bounds.end.as_ref().map(|end| (RANGE_END.to_owned(), format!("{end:x}"))),
+                );
+                metadata.insert(RANGE_GENERATION.to_owned(), redirect.generation.to_string());
+                metadata
+                    .extend(redirect.neighbor.map(|id| (NEIGHBOR.to_owned(), name.range(id).to_string())));
+            }
+        }
         metadata
     }
 
@@ -179,7 +204,15 @@ impl From<ApiError> for Status {
         } else {
             tracing::debug!(reason = error.reason(), "{message}");
         }
-        let details = ErrorDetails::with_error_info(error.reason(), reason::DOMAIN, error.metadata());
+        let mut metadata = error.metadata();
+        let bounds =
+            [reason::metadata::RANGE_START, reason::metadata::RANGE_END, reason::metadata::RANGE_GENERATION];
+        if bounds.iter().filter_map(|key| metadata.get(*key)).map(String::len).sum::<usize>()
+            > STATUS_BOUNDS_BYTES_MAX
+        {
+            metadata.retain(|key, _| !bounds.contains(&key.as_str()));
+        }
+        let details = ErrorDetails::with_error_info(error.reason(), reason::DOMAIN, metadata);
         Self::with_error_details(error.code(), message, details)
     }
 }

@@ -63,6 +63,9 @@ impl v1::groups_server::Groups for Api {
             let tenant = validate::tenant(&request.tenant)?;
             let mut groups = self.node.groups.list_all(tenant, deadline).await?;
             groups.retain(|group| request.include_detached || group.phase == Phase::Active);
+            groups.retain(|group| {
+                if request.expand_ranges { group.sharded.is_none() } else { group.name.range_id().is_none() }
+            });
             let (groups, next_page_token) = validate::page(
                 groups,
                 |group| group.name.to_string(),
@@ -191,6 +194,48 @@ impl v1::groups_server::Groups for Api {
         request: Request<v1::SetGroupPlacementRequest>,
     ) -> Result<Response<v1::SetGroupPlacementResponse>, Status> {
         self.answer(request, |request, deadline| self.edit_group_placement(request, deadline)).await
+    }
+
+    async fn ranges(
+        &self,
+        request: Request<v1::ListRangesRequest>,
+    ) -> Result<Response<v1::ListRangesResponse>, Status> {
+        self.answer_to(request, |request, deadline, asker| self.list_ranges(request, deadline, asker)).await
+    }
+
+    async fn shard(
+        &self,
+        request: Request<v1::ShardGroupRequest>,
+    ) -> Result<Response<v1::ShardGroupResponse>, Status> {
+        self.answer(request, |request, deadline| self.shard_group(request, deadline)).await
+    }
+
+    async fn split(
+        &self,
+        request: Request<v1::SplitRangeRequest>,
+    ) -> Result<Response<v1::SplitRangeResponse>, Status> {
+        self.answer(request, |request, deadline| self.split_range(request, deadline)).await
+    }
+
+    async fn merge(
+        &self,
+        request: Request<v1::MergeRangesRequest>,
+    ) -> Result<Response<v1::MergeRangesResponse>, Status> {
+        self.answer(request, |request, deadline| self.merge_ranges(request, deadline)).await
+    }
+
+    async fn stop_resharding(
+        &self,
+        request: Request<v1::StopReshardingRequest>,
+    ) -> Result<Response<v1::StopReshardingResponse>, Status> {
+        self.answer(request, |request, deadline| self.stop_reshardings(request, deadline)).await
+    }
+
+    async fn replace_range(
+        &self,
+        request: Request<v1::ReplaceRangeRequest>,
+    ) -> Result<Response<v1::ReplaceRangeResponse>, Status> {
+        self.answer(request, |request, deadline| self.replace_lost_range(request, deadline)).await
     }
 
     async fn recover(

@@ -7,7 +7,7 @@ use std::sync::{
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 /// What is asked for by name; the empty name stands for the whole server.
-const SERVICES: [&str; 10] = [
+const SERVICES: [&str; 12] = [
     "",
     "quorate.v1.Plugins",
     "quorate.v1.Groups",
@@ -17,6 +17,8 @@ const SERVICES: [&str; 10] = [
     "quorate.v1.Access",
     "quorate.v1.Backups",
     "quorate.v1.Imports",
+    "quorate.v1.Forks",
+    "quorate.v1.Monitor",
     "quorate.v1.Placement",
 ];
 

@@ -5,14 +5,16 @@ use super::{
     api::Api,
     asker::Asker,
     asks::{Asks, asks},
-    convert, deadline, tenancy, validate,
+    convert, deadline,
+    ranges::requests,
+    tenancy, validate,
 };
 use bytes::Bytes;
-use quorate_catalog::{AccessChange, Act, NewToken, Source, Token};
+use quorate_catalog::{AccessChange, Act, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
-use quorate_runtime::{ActNote, ImportGroup, RequestError, on_behalf_of};
-use quorate_types::{ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
+use quorate_runtime::{ActNote, ImportGroup, ImportRange, RequestError, on_behalf_of};
+use quorate_types::{Bounds, ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
 use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -42,6 +44,25 @@ impl Asks for v1::BeginImportRequest {
     }
 }
 
+impl Asks for v1::BeginShardedImportRequest {
+    const ACT: Act = Act::BeginShardedImport;
+
+    fn check(&mut self, asker: &Asker) -> Result<(), ApiError> {
+        if !(1..=RANGES_MAX).contains(&self.ranges.len()) {
+            return Err(validate::invalid("ranges", format!("there must be 1 to {RANGES_MAX}")));
+        }
+        self.ranges.iter_mut().try_for_each(|range| range.group.get_or_insert_default().check(asker))
+    }
+
+    fn subject(&self) -> &str {
+        self.ranges.first().and_then(|range| range.group.as_ref()).map_or("", Asks::subject)
+    }
+
+    fn note(&self, asker: &Asker) -> Option<ActNote> {
+        self.ranges.first()?.group.as_ref()?.note(asker)
+    }
+}
+
 #[tonic::async_trait]
 impl v1::imports_server::Imports for Api {
     async fn begin(
@@ -52,6 +73,26 @@ impl v1::imports_server::Imports for Api {
             let group = self.node.imports.begin(import_group(request)?, deadline).await?;
             let node = group.members.first().map_or(0, |member| member.node.0);
             Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node })
+        })
+        .await
+    }
+
+    async fn begin_sharded(
+        &self,
+        request: Request<v1::BeginShardedImportRequest>,
+    ) -> Result<Response<v1::BeginShardedImportResponse>, Status> {
+        self.answer(request, |request, deadline| async move {
+            let v1::BeginShardedImportRequest { partitioning, policy, ranges, replace, paused } = request;
+            let partitioning = requests::partitioning(partitioning)?;
+            let policy = requests::policy(policy)?.applied_to(RangePolicy::default());
+            let ranges = ranges
+                .into_iter()
+                .map(|range| import_range(range, replace, paused))
+                .collect::<Result<_, _>>()?;
+            let (group, ranges) =
+                self.node.imports.begin_sharded(partitioning, policy, ranges, deadline).await?;
+            let ranges = ranges.iter().map(convert::group).collect();
+            Ok(v1::BeginShardedImportResponse { group: Some(convert::group(&group)), ranges })
         })
         .await
     }
@@ -175,7 +216,22 @@ async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part
         .ok_or_else(|| validate::invalid("part", "the upload ended early"))
 }
 
+fn import_range(range: v1::ImportedRange, replace: bool, paused: bool) -> Result<ImportRange, ApiError> {
+    let v1::ImportedRange { group, execution, source, bounds, manual } = range;
+    Ok(ImportRange {
+        import: import_group(v1::BeginImportRequest { group, execution, source, replace, paused })?,
+        bounds: bounds.map(|v1::Bounds { start, end }| Bounds { start, end }),
+        is_manual: manual,
+    })
+}
+
 fn import_group(request: v1::BeginImportRequest) -> Result<ImportGroup, ApiError> {
+    if request.group.as_ref().is_some_and(|group| group.sharding.is_some()) {
+        return Err(validate::invalid(
+            "group.sharding",
+            "describe the ranges of an import with `BeginSharded`",
+        ));
+    }
     let source = request.source.ok_or_else(|| validate::invalid("source", "it is required"))?;
     let digest = source.digest[..]
         .try_into()

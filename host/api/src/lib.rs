@@ -14,6 +14,7 @@ mod convert;
 mod deadline;
 mod error;
 mod error_details;
+mod forks;
 mod gate;
 mod groups;
 mod guarded;
@@ -22,10 +23,12 @@ mod http;
 mod idempotency;
 mod imports;
 mod local_socket;
+mod monitor;
 mod nodes;
 mod placement;
 mod plugins;
 mod proxies;
+mod ranges;
 mod redact;
 mod reload;
 mod serve;
@@ -56,3 +59,7 @@ pub const PAGE_SIZE_DEFAULT: usize = 100;
 pub const PAGE_SIZE_MAX: usize = 1000;
 /// Topics a watcher may name.
 pub const WATCH_TOPICS_MAX: usize = 64;
+/// The maximum number of metric names in a request.
+const METRIC_NAMES_MAX: usize = 100;
+/// The largest time or age in a backup record, in milliseconds. JSON numbers are exact up to here.
+const BACKUP_TIME_MS_MAX: u64 = (1 << 53) - 1;

@@ -9,7 +9,7 @@ use super::{
     validate,
 };
 use quorate_proto::v1;
-use quorate_runtime::{FOLDER_FORMAT, NodeHandle, WASMTIME_VERSION};
+use quorate_runtime::{FOLDER_FORMAT, NodeHandle, NodeStatus, WASMTIME_VERSION};
 use quorate_types::{Level, NodeId};
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Request, Response, Status};
@@ -32,6 +32,30 @@ const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 fn certificate_ends_ms(node: &NodeHandle) -> u64 {
     let end = node.certificates.as_ref().and_then(|own| own.expiry().duration_since(UNIX_EPOCH).ok());
     end.map_or(0, |end| u64::try_from(end.as_millis()).unwrap_or(u64::MAX))
+}
+
+impl Api {
+    /// Converts this node's status, without its replicas.
+    pub(super) fn node_status(&self, status: NodeStatus) -> v1::NodeStatusResponse {
+        v1::NodeStatusResponse {
+            cluster: status.cluster,
+            id: status.node.0,
+            address: status.address,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            release: self.node.config.current().release.to_owned(),
+            wasmtime: WASMTIME_VERSION.to_owned(),
+            level: Level::READ.0,
+            data_format: status.data_format,
+            registered: status.registered,
+            uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            replicas: Vec::new(),
+            catalog_leader_node: convert::node_or_zero(status.catalog_leader),
+            failure: convert::failure(status.failure),
+            next_page_token: String::new(),
+            alarms: status.alarms,
+            certificate_ends_ms: certificate_ends_ms(&self.node),
+        }
+    }
 }
 
 #[tonic::async_trait]
@@ -154,7 +178,8 @@ impl v1::nodes_server::Nodes for Api {
                 status.alarms.clear();
             }
             status.replicas.sort_by_key(|replica| replica.group);
-            let (replicas, next_page_token) = validate::page_of_replicas(status.replicas, &request)?;
+            let (replicas, next_page_token) =
+                validate::page_of_replicas(std::mem::take(&mut status.replicas), &request)?;
             let name =
                 |group| self.node.groups.name_of(group).map_or_else(String::new, |name| name.to_string());
             let replicas = replicas.into_iter().map(|replica| {
@@ -162,22 +187,9 @@ impl v1::nodes_server::Nodes for Api {
                 asker.redact_replica(convert::replica(replica, name))
             });
             Ok(v1::NodeStatusResponse {
-                cluster: status.cluster,
-                id: status.node.0,
-                address: status.address,
-                version: env!("CARGO_PKG_VERSION").to_owned(),
-                release: self.node.config.current().release.to_owned(),
-                wasmtime: WASMTIME_VERSION.to_owned(),
-                level: Level::READ.0,
-                data_format: status.data_format,
-                registered: status.registered,
-                uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
                 replicas: replicas.collect(),
-                catalog_leader_node: convert::node_or_zero(status.catalog_leader),
-                failure: convert::failure(status.failure),
                 next_page_token,
-                alarms: status.alarms,
-                certificate_ends_ms: certificate_ends_ms(&self.node),
+                ..self.node_status(status)
             })
         })
         .await

@@ -45,6 +45,13 @@ impl Asker {
         replica
     }
 
+    pub(super) fn redact_resharding(&self, mut ended: v1::FinishedResharding) -> v1::FinishedResharding {
+        if self.is_operator() {
+            hide(&mut ended.failure);
+        }
+        ended
+    }
+
     pub(super) fn redact_upgrade(&self, mut upgrade: v1::Upgrade) -> v1::Upgrade {
         if self.is_operator()
             && let Some(outcome) = &mut upgrade.outcome

@@ -101,6 +101,8 @@ impl ApiServer {
             .add_service(sized!(v1::access_server::AccessServer::new(api.clone())))
             .add_service(sized!(v1::backups_server::BackupsServer::new(api.clone())))
             .add_service(sized!(v1::imports_server::ImportsServer::new(api.clone())))
+            .add_service(sized!(v1::monitor_server::MonitorServer::new(api.clone())))
+            .add_service(sized!(v1::forks_server::ForksServer::new(api.clone())))
             .add_service(sized!(v1::placement_server::PlacementServer::new(api.clone())))
             .add_service(sized!(v1::nodes_server::NodesServer::new(api.clone())));
         let reflection = || {

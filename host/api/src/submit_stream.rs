@@ -15,7 +15,8 @@ use futures::{
 use quorate_consensus::Command;
 use quorate_proto::v1::{self, submit_stream_response};
 use quorate_runtime::{
-    BatchedCommand, BatchedOutcome, Batches, Deadline, NodeHandle, Submitted, current_trace,
+    BatchedCommand, BatchedOutcome, Batches, Deadline, Destination, NodeHandle, RequestError, Submitted,
+    current_trace,
 };
 use quorate_types::{GroupId, GroupName};
 use std::{collections::VecDeque, mem, pin::pin};
@@ -63,7 +64,7 @@ pub(super) fn at_node(node: NodeHandle, asker: Asker) -> Find {
     Box::new(|name| {
         async move {
             let timeout = node.config.current().request_timeout_default;
-            let group = node.groups.resolve(&asker.may(name.clone())?, Deadline::after(timeout)).await?;
+            let group = node.routing.resolve(&asker.may(name.clone())?, Deadline::after(timeout)).await?.id();
             Ok(Box::new(AtNode { node, asker, name, group, batches }) as Box<dyn Submit>)
         }
         .boxed()
@@ -80,11 +81,10 @@ struct AtNode {
 
 impl AtNode {
     /// Checks the caller's permission, and that the group still has its name. A deleted group may still be running.
-    fn check_group(&self) -> Result<(), ApiError> {
-        if self.node.groups.known(&self.asker.may(self.name.clone())?) != Some(self.group) {
-            return Err(quorate_runtime::RequestError::GroupNotFound { name: self.name.to_string() }.into());
-        }
-        Ok(())
+    fn check_group(&self) -> Result<Destination, ApiError> {
+        let known = self.node.routing.known(&self.asker.may(self.name.clone())?);
+        let not_found = || RequestError::GroupNotFound { name: self.name.to_string() }.into();
+        known.filter(|known| known.id() == self.group).ok_or_else(not_found)
     }
 
     fn counted(&self, outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
@@ -97,20 +97,29 @@ impl AtNode {
 impl Submit for AtNode {
     fn hand_on(&mut self, commands: Vec<Placed>) -> Vec<Outcome> {
         // Commands are let through by what whoever opened the stream may do now.
-        let caller = match self.check_group().and_then(|()| self.asker.identity()) {
-            Ok(caller) => caller,
-            Err(error) => {
-                return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
-            }
-        };
+        let (destination, caller) =
+            match self.check_group().and_then(|known| Ok((known, self.asker.identity()?))) {
+                Ok(allowed) => allowed,
+                Err(error) => {
+                    return commands.iter().map(|command| (command.place, Err(error.clone()))).collect();
+                }
+            };
         let now = Instant::now();
         let batched = commands.into_iter().map(|Placed { place, command, timeout_ms }| {
             let deadline = now + deadline::allowed_ms(timeout_ms, &self.node.config.current());
             let command = command.with_caller(caller.clone());
             BatchedCommand { sequence: place, command, deadline, span: None }
         });
-        let refused = self.batches.submit(self.group, batched.collect());
-        self.counted(refused)
+        let mut refused = Vec::new();
+        for (group, run) in self.node.routing.runs(&destination, batched.collect()) {
+            if refused.iter().any(|(_, outcome)| breaks(outcome)) {
+                refused.extend(run.iter().map(|command| (command.sequence, Err(ApiError::BehindFailure))));
+            } else {
+                let outcomes = self.batches.submit_run(group, run);
+                refused.extend(self.counted(outcomes));
+            }
+        }
+        refused
     }
 
     fn outcomes(&mut self) -> BoxFuture<'_, Vec<Outcome>> {
@@ -240,10 +249,10 @@ impl Pipeline {
     }
 
     fn take(&mut self, request: v1::SubmitStreamRequest) {
-        let v1::SubmitStreamRequest { group, sequence, command, ticket, timeout_ms, idempotency_key } =
+        let v1::SubmitStreamRequest { group, sequence, command, ticket, timeout_ms, idempotency_key, route } =
             request;
         let command = if group.is_empty() || group == self.group {
-            validate::command(command, ticket, &idempotency_key)
+            validate::command(command, ticket, &idempotency_key, route)
         } else {
             let why = format!(
                 "this stream is bound to group {}; open a separate stream for each group",

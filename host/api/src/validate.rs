@@ -8,8 +8,8 @@ use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{Consistency, CreateGroup, ReplicaView, RequestError};
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, GroupId, GroupName, MemberRole, NameError, NodeId, SessionId,
-    SettingsEdit,
+    CheckpointMode, ExecutionVersion, GroupId, GroupName, MemberRole, NameError, NodeId,
+    ROUTING_KEY_BYTES_MAX, Route, SessionId, SettingsEdit,
 };
 use std::{collections::BTreeSet, fmt::Display, str::FromStr, time::Duration};
 
@@ -45,6 +45,15 @@ pub(super) fn tenant(text: &str) -> Result<Option<&str>, ApiError> {
     Ok(Some(text))
 }
 
+/// The number of items on a page; 0 selects the default.
+pub(super) fn page_size(size: u32) -> Result<usize, ApiError> {
+    match usize::try_from(size) {
+        Ok(0) => Ok(PAGE_SIZE_DEFAULT),
+        Ok(size) if size <= PAGE_SIZE_MAX => Ok(size),
+        _ => Err(invalid("page_size", format!("must be at most {PAGE_SIZE_MAX}, got {size}"))),
+    }
+}
+
 /// What of all that there is stands on the page that is asked for, and the token of the next page.
 pub(super) fn page<T>(
     all: Vec<T>,
@@ -52,13 +61,9 @@ pub(super) fn page<T>(
     size: u32,
     token: &str,
 ) -> Result<(Vec<T>, String), ApiError> {
-    let size = match usize::try_from(size) {
-        Ok(0) => PAGE_SIZE_DEFAULT,
-        Ok(size) if size <= PAGE_SIZE_MAX => size,
-        _ => return Err(invalid("page_size", format!("must be at most {PAGE_SIZE_MAX}, got {size}"))),
-    };
+    let size = page_size(size)?;
     let mut rest: Vec<T> = all.into_iter().filter(|item| name(item).as_str() > token).collect();
-    rest.sort_by_key(|item| name(item));
+    rest.sort_by_cached_key(&name);
     let more = rest.len() > size;
     rest.truncate(size);
     let next = rest.last().filter(|_| more).map(name).unwrap_or_default();
@@ -155,6 +160,9 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     if request.name.contains('~') {
         return Err(invalid("name", "'~' is reserved for the names of deleted groups and imports"));
     }
+    if request.name.contains(':') {
+        return Err(invalid("name", "':' is reserved for the names of ranges"));
+    }
     let group = name("name", &request.name)?;
     let plugin = name("plugin", &request.plugin)?;
     let nodes = named_nodes("nodes", &request.nodes)?;
@@ -209,6 +217,7 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
         checkpoints,
         freeze_after_traps,
         placement: placement::requests::preferences(request)?,
+        sharding: request.sharding.as_ref().map(crate::ranges::requests::sharding).transpose()?,
     })
 }
 
@@ -277,15 +286,21 @@ pub(super) fn session(id: Option<v1::SessionId>) -> Result<SessionId, ApiError> 
 }
 
 /// A command for a group's machine, with a ticket, an idempotency key or neither. An empty key is none.
-pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>, key: &str) -> Result<Command, ApiError> {
+pub(super) fn command(
+    bytes: Bytes,
+    ticket: Option<v1::Ticket>,
+    key: &str,
+    route: Option<v1::Route>,
+) -> Result<Command, ApiError> {
+    let route = self::route(route)?;
     if !key.is_empty() {
         if ticket.is_some() {
             return Err(invalid("idempotency_key", "cannot be combined with a ticket"));
         }
-        return Ok(Command::keyed(bytes, parse("idempotency_key", key)?));
+        return Ok(Command::keyed(bytes, parse("idempotency_key", key)?).with_route(route));
     }
     let Some(v1::Ticket { session: id, sequence, answered_below }) = ticket else {
-        return Ok(Command::new(bytes));
+        return Ok(Command::new(bytes).with_route(route));
     };
     if sequence == 0 {
         return Err(invalid("ticket.sequence", "sequence numbers start at 1, got 0"));
@@ -294,7 +309,25 @@ pub(super) fn command(bytes: Bytes, ticket: Option<v1::Ticket>, key: &str) -> Re
         return Err(invalid("ticket.answered_below", "must not exceed the command's own sequence number"));
     }
     let ticket = Ticket { session: session(id)?, sequence, answered_below };
-    Ok(Command::Apply { bytes, ticket: Some(ticket), caller: None })
+    Ok(Command::ticketed(bytes, Some(ticket)).with_route(route))
+}
+
+/// Checks the length of a routing key.
+pub(super) fn routing_key(field: &'static str, key: &[u8]) -> Result<(), ApiError> {
+    if key.len() > ROUTING_KEY_BYTES_MAX {
+        return Err(invalid(
+            field,
+            format!("must be at most {ROUTING_KEY_BYTES_MAX} bytes, got {}", key.len()),
+        ));
+    }
+    Ok(())
+}
+
+/// The route of a command or query.
+pub(super) fn route(route: Option<v1::Route>) -> Result<Option<Route>, ApiError> {
+    let Some(v1::Route { key, before }) = route else { return Ok(None) };
+    routing_key("the routing key", &key)?;
+    Ok(Some(Route { key, before }))
 }
 
 /// The settings that a request changes.

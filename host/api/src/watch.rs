@@ -29,30 +29,40 @@ pub(super) fn topics(topics: Vec<String>) -> Result<Topics, ApiError> {
     Ok(topics.into_iter().collect())
 }
 
-/// The event after which the metadata asks to resume.
-pub(super) fn last_event(metadata: &MetadataMap) -> Result<Option<WatchCursor>, ApiError> {
+/// The starting point with which the metadata asks to resume.
+pub(super) fn last_event(metadata: &MetadataMap) -> Result<Option<WatchStart>, ApiError> {
     fn parse<T: FromStr<Err: Display>>(
         metadata: &MetadataMap,
         key: &'static str,
     ) -> Result<Option<T>, ApiError> {
         metadata.get(key).map(|value| validate::parse(key, value.to_str().unwrap_or_default())).transpose()
     }
-    match (parse(metadata, LAST_EVENT_ID)?, parse(metadata, LAST_EVENT_TIME)?) {
-        (last, None) => Ok(last),
+    if let Ok(Some(cursor)) = parse(metadata, LAST_EVENT_ID)
+        && !metadata.contains_key(LAST_EVENT_TIME)
+    {
+        return Ok(Some(WatchStart::AfterRanges(cursor)));
+    }
+    match (parse::<WatchCursor>(metadata, LAST_EVENT_ID)?, parse(metadata, LAST_EVENT_TIME)?) {
+        (last, None) => Ok(last.map(WatchStart::After)),
         (Some(WatchCursor::Live(id)), time_ms) if id.time_ms.is_none() => {
-            Ok(Some(WatchCursor::Live(EventId { time_ms, ..id })))
+            Ok(Some(WatchStart::After(WatchCursor::Live(EventId { time_ms, ..id }))))
         }
         _ => Err(validate::invalid(LAST_EVENT_TIME, "requires a last-event-id without a time")),
     }
 }
 
+/// Validates the cursor after which a watch starts.
+pub(super) fn after(cursor: &str) -> Result<WatchStart, ApiError> {
+    WatchStart::after(cursor).map_err(|error| validate::invalid("after", error.to_string()))
+}
+
 /// Validates a request, together with its [`last_event`].
-pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchCursor>) -> Result<WatchSpec, ApiError> {
+pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Result<WatchSpec, ApiError> {
     // Clients of earlier releases set neither field.
     let is_strict = request.progress || request.start.is_some();
     let start = match request.start {
-        None => last.map_or(WatchStart::Now, WatchStart::After),
-        Some(Start::After(cursor)) => WatchStart::After(validate::parse("after", &cursor)?),
+        None => last.clone().unwrap_or_default(),
+        Some(Start::After(cursor)) => after(&cursor)?,
         Some(Start::AfterIndex(index)) => WatchStart::AfterIndex(index),
         Some(Start::FromOldest(true)) => WatchStart::Oldest,
         Some(Start::FromOldest(false)) => {
@@ -60,7 +70,7 @@ pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchCursor>) -> Resu
         }
         Some(Start::Consumer(name)) => WatchStart::Consumer(validate::parse("consumer", &name)?),
     };
-    if last.is_some_and(|last| start != WatchStart::After(last)) {
+    if last.is_some_and(|last| start != last) {
         return Err(validate::invalid(LAST_EVENT_ID, "the request has a different starting point"));
     }
     Ok(WatchSpec { start, topics: topics(request.topics)?, progress: request.progress, is_strict })

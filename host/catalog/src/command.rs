@@ -1,6 +1,6 @@
 use crate::{
     AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, OwnMembers, PlacementChange,
-    PublishedPlugin, Requester, Tenant, Token, Tombstone, wire,
+    PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -146,6 +146,8 @@ pub enum Change {
     Lifecycle(LifecycleChange),
     /// A change of the placement driver's inputs, or its decisions.
     Placement(PlacementChange),
+    /// A change of a sharded group.
+    Ranges(RangeChange),
 }
 
 impl Change {
@@ -158,8 +160,10 @@ impl Change {
             Self::RemoveNode { .. } => Level::NAMED,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
             Self::Lifecycle(LifecycleChange::BeginImport(import)) => import.group.level().max(Level::BACKUPS),
+            Self::Lifecycle(LifecycleChange::RecordBackup(_)) => Level::RANGES,
             Self::Lifecycle(_) => Level::BACKUPS,
             Self::Placement(_) => Level::PLACEMENT,
+            Self::Ranges(_) => Level::RANGES,
             Self::CreateGroup(new) => new.level(),
             Self::NoteActivation { settings: Some(_), .. }
             | Self::NoteActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
@@ -281,6 +285,8 @@ pub enum CatalogReply {
     Acknowledged,
     /// Whether each placement decision was accepted, in order.
     Decided { accepted: Vec<bool> },
+    /// The splits and merges that were started or stopped.
+    Reshardings(Vec<Resharding>),
 }
 
 impl CatalogCommand {
@@ -309,7 +315,7 @@ impl CatalogReply {
             Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::damaged)?.try_into(),
             Outcome::Rejection(bytes) => Err(CatalogError::decode(bytes)),
             Outcome::Trapped(trap) => Err(CatalogError::Malformed { cause: trap.to_string() }),
-            Outcome::Frozen | Outcome::Full | Outcome::Retention(_) => {
+            Outcome::Frozen | Outcome::Full | Outcome::Retention(_) | Outcome::Range(_) => {
                 Err(CatalogError::Malformed { cause: "the catalog is not accepting changes".into() })
             }
             Outcome::Session(_) => {

@@ -141,6 +141,12 @@ pub enum CatalogError {
     /// Placement settings, preferences or labels are invalid.
     #[error("invalid placement request: {cause}")]
     InvalidPlacement { cause: String },
+    /// A range cannot be split, merged or replaced.
+    #[error("cannot reshard {name}: {cause}")]
+    ReshardingRefused { name: GroupName, cause: String },
+    /// The change applies to one range, and names a sharded group.
+    #[error("group {name} is sharded: name one of the ranges that `quorate group ranges {name}` lists")]
+    RangeRequired { name: GroupName },
     /// The catalog holds as many of something as it may.
     #[error("the catalog holds {max} {what}, which is as many as it may: remove some first")]
     Full {

@@ -10,6 +10,7 @@ mod lifecycle;
 pub mod limits;
 mod placement;
 mod plugin;
+mod ranges;
 mod reconcile;
 mod record;
 mod renewal;
@@ -27,10 +28,14 @@ pub use error::CatalogError;
 pub use lifecycle::{Import, LifecycleChange, NewImport, Origin, Phase, Source};
 pub use placement::{Drain, DrivenMove, PlacementChange, PlacementRecord};
 pub use plugin::{CatalogHandle, CatalogPlugin, catalog_digest, catalog_group};
+pub use ranges::{
+    FailureRecord, Finished, Goal, NewRange, NewSharded, NewShardedImport, Range, RangeChange, RangeNodes,
+    RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, Retired, ShardedGroup,
+};
 pub use reconcile::{Hosted, Instruction, holders, reconcile, unneeded};
 pub use record::{
     Alarm, AuditRecord, Group, MembersChange, Node, NodeStatus, OwnMembers, PublishedPlugin, Tombstone,
     Upgrade, UpgradeOutcome,
 };
 pub use renewal::Renewal;
-pub use state::CatalogState;
+pub use state::{BackupRecord, BackupScope, CatalogState};

@@ -120,6 +120,8 @@ pub enum LifecycleChange {
     Expire,
     /// Removes a deleted group early, because its tenant exceeds its storage quota.
     Evict(GroupName),
+    /// Sets or removes the record of a scope's latest backup.
+    RecordBackup(crate::BackupRecord),
     /// Creates a detached group with one replica, which waits for its state. Aborts other imports to the same name.
     BeginImport(Box<NewImport>),
     /// Postpones the expiry of an import.

@@ -65,3 +65,17 @@ pub const PLACEMENT_HISTORY_MAX: usize = 4_096;
 pub const DECISIONS_PER_CHANGE_MAX: usize = 2_048;
 /// The reason for a placement decision, in bytes. A longer one is truncated.
 pub const DECISION_REASON_BYTES_MAX: usize = 512;
+/// Ranges of one sharded group, including retired ones.
+pub const RANGES_MAX: usize = 1_024;
+/// Splits and merges in flight in one sharded group.
+pub const GROUP_RESHARDINGS_MAX: usize = 16;
+/// Splits and merges that the placement driver has in flight in the cluster.
+pub const DRIVEN_RESHARDINGS_MAX: usize = 4;
+/// Ended splits and merges that are remembered per sharded group.
+pub const FINISHED_RESHARDINGS_MAX: usize = 64;
+/// Ranges that are upgraded at once, after the first has succeeded.
+pub const ROLLOUT_RANGES_MAX: usize = 4;
+/// The lowest size threshold for splits, in bytes.
+pub const SPLIT_BYTES_MIN: u64 = 16 << 10;
+/// The longest delay of an automatic split or merge, in milliseconds: one year.
+pub const RESHARDING_DELAY_MS_MAX: u64 = 365 * 24 * 3_600 * 1_000;

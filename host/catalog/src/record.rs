@@ -1,9 +1,9 @@
-use crate::{Drain, DrivenMove, Origin, Phase, Requester};
+use crate::{Drain, DrivenMove, Origin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, FolderId, GroupId, GroupName, GroupPlacement, GroupSettings,
-    Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, ReplicaId,
-    SettingsEdit,
+    Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, RangeState,
+    ReplicaId, SettingsEdit,
 };
 use std::sync::Arc;
 
@@ -117,9 +117,24 @@ pub struct Group {
     pub placement: GroupPlacement,
     /// When a move by the placement driver last started or finished, in milliseconds since the Unix epoch; 0 if never.
     pub moved_ms: u64,
+    /// Set if it is a range of a sharded group.
+    pub range: Option<Arc<RangeOrigin>>,
 }
 
 impl Group {
+    /// Whether this is the [record](crate::ShardedGroup::record) of a sharded group, and not a Raft group.
+    #[must_use]
+    pub fn is_sharded(&self) -> bool {
+        self.members.is_empty()
+    }
+
+    /// The range state with which its log begins.
+    #[must_use]
+    pub fn initial_range(&self) -> Option<Arc<RangeState>> {
+        let origin = self.range.as_ref()?;
+        Some(Arc::new(RangeState::new(origin.partitioning, origin.initial.clone()?)))
+    }
+
     /// The members it should have.
     #[must_use]
     pub fn wanted(&self) -> &[Member] {
@@ -194,7 +209,7 @@ impl Group {
         for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done() && upgrade.edit.is_none()) {
             if upgrade.is_rollback {
                 before.pop();
-            } else {
+            } else if !self.is_sharded() || upgrade.from != upgrade.to {
                 before.push(&upgrade.from);
             }
         }
@@ -237,7 +252,7 @@ impl Group {
     /// What its plugin is told of it.
     #[must_use]
     pub fn info(&self) -> GroupInfo {
-        GroupInfo { id: self.id, name: self.name.base() }
+        GroupInfo { id: self.id, name: self.name.logical() }
     }
 }
 

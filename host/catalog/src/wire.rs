@@ -5,6 +5,7 @@ mod errors;
 mod lifecycle;
 mod members;
 pub(crate) mod placement;
+mod ranges;
 mod records;
 mod upgrades;
 
@@ -34,7 +35,7 @@ pub(crate) fn check_format(format: u32) -> Result<(), CatalogError> {
     Err(malformed(format_args!("it has format {format}, and this version of Quorate reads format {FORMAT}")))
 }
 
-fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogError> {
+pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogError> {
     text.parse().map_err(malformed)
 }
 
@@ -227,6 +228,7 @@ impl From<&Change> for v1::command::Change {
             }
             Change::Access(change) => Self::ChangeAccess(change.into()),
             Change::Placement(change) => Self::ChangePlacement(change.into()),
+            Change::Ranges(change) => Self::ChangeRanges(change.into()),
         }
     }
 }
@@ -308,6 +310,7 @@ impl TryFrom<v1::command::Change> for Change {
             },
             Wire::ChangeAccess(change) => Self::Access(change.try_into()?),
             Wire::ChangePlacement(change) => Self::Placement(change.try_into()?),
+            Wire::ChangeRanges(change) => Self::Ranges(change.try_into()?),
         })
     }
 }
@@ -324,6 +327,9 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::Recovered { epoch } => Done::Recovered(*epoch),
             CatalogReply::Acknowledged => Done::Acknowledged(true),
             CatalogReply::Decided { accepted } => Done::Decided(v1::Decided { accepted: accepted.clone() }),
+            CatalogReply::Reshardings(all) => {
+                Done::Reshardings(v1::ReshardingList { reshardings: all.iter().map(Into::into).collect() })
+            }
             CatalogReply::Level(level) => Done::Level(level.0),
             CatalogReply::NodeRemoved(node) => Done::NodeRemoved(node.0),
             CatalogReply::GroupDeleted(tombstone) => Done::GroupDeleted(tombstone.into()),
@@ -353,6 +359,9 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::Recovered(epoch) => Self::Recovered { epoch },
             Done::Acknowledged(_) => Self::Acknowledged,
             Done::Decided(decided) => Self::Decided { accepted: decided.accepted },
+            Done::Reshardings(list) => {
+                Self::Reshardings(list.reshardings.into_iter().map(Into::into).collect())
+            }
             Done::Level(level) => Self::Level(Level(level)),
             Done::NodeRemoved(node) => Self::NodeRemoved(NodeId(node)),
             Done::Tenant(tenant) => Self::Tenant(tenant.try_into()?),

@@ -21,6 +21,9 @@ pub(crate) const STORE_PAIR: u64 = 200;
 /// A log line, an event or a proposal, which others handle.
 pub(crate) const EFFECT: u64 = 1_000;
 
+/// Each 64-byte block that SHA-256 processes for a position in a hashed group.
+pub(crate) const HASH_BLOCK: u64 = 500;
+
 /// What instantiating a plugin may burn, whatever the group's limits: it happens outside of any command.
 pub(crate) const START: u64 = 100_000_000;
 

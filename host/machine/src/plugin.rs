@@ -1,6 +1,6 @@
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
-    check::{LIFECYCLE, MACHINE, SNAPSHOT, TIMERS, UPGRADE},
+    check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE},
     instance::{TrappedOnStart, WasmInstance},
     instance_pool::InstancePool,
     memory::MemoryByTenant,
@@ -52,6 +52,8 @@ pub(crate) struct Exports {
     pub(crate) snapshot: Option<SnapshotExports>,
     pub(crate) lifecycle: Option<LifecycleExports>,
     pub(crate) fired: Option<ComponentExportIndex>,
+    pub(crate) release: Option<ComponentExportIndex>,
+    pub(crate) adopt: Option<ComponentExportIndex>,
     pub(crate) upgrade: Option<UpgradeExports>,
 }
 
@@ -90,6 +92,8 @@ impl Exports {
             apply: find(&machine, "apply")?,
             query: find(&machine, "query")?,
             fired: find(&TIMERS.full_name(), "fired"),
+            release: find(&RESHARDING.full_name(), "release"),
+            adopt: find(&RESHARDING.full_name(), "adopt"),
             upgrade: match find(&upgrade, "migrate") {
                 Some(migrate) => {
                     Some(UpgradeExports { state_version: find(&upgrade, "state-version")?, migrate })
@@ -211,6 +215,10 @@ impl Plugin for CompiledPlugin {
 
     fn migrates(&self) -> bool {
         self.inner.checked.has_upgrade
+    }
+
+    fn reshards(&self) -> bool {
+        self.inner.checked.has_resharding
     }
 
     fn has_room(&self) -> bool {

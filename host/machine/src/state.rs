@@ -6,7 +6,7 @@ use quorate_replica::{
     Overlay,
     ports::{Event, GroupInfo, GroupLimits, HostFault, LogLevel, LogLine, TimerChanges, Trap, TrapKind},
 };
-use quorate_types::{Caller, Position};
+use quorate_types::{Caller, Position, RangeState};
 use std::{
     io::{Read, Write},
     sync::{Arc, atomic::AtomicU64},
@@ -27,6 +27,10 @@ pub(crate) enum Phase {
     StateVersion,
     /// The plugin takes over a state of another version.
     Migrate(MigratedState),
+    /// The plugin writes a slice for another range.
+    Release,
+    /// The plugin reads a slice from another range.
+    Adopt,
     /// A lifecycle callback; whether it may propose.
     Lifecycle {
         leads: bool,
@@ -52,6 +56,8 @@ impl Phase {
             Self::Load => "load",
             Self::StateVersion => "state-version",
             Self::Migrate(_) => "migrate",
+            Self::Release => "release",
+            Self::Adopt => "adopt",
             Self::Lifecycle { .. } => "a lifecycle callback",
         }
     }
@@ -68,6 +74,12 @@ pub(crate) struct State {
     pub(crate) caller: Option<Caller>,
     /// Taken when a call begins, so that no call inherits the caller of an earlier one.
     pub(crate) next_caller: Option<Caller>,
+    /// The routing key of the call in progress.
+    pub(crate) routing_key: Option<Bytes>,
+    /// Taken when a call begins, like `next_caller`.
+    pub(crate) next_routing_key: Option<Bytes>,
+    /// None in an unsharded group.
+    pub(crate) range: Option<Arc<RangeState>>,
     pub(crate) random: Option<RandomStream>,
     pub(crate) logs: Vec<LogLine>,
     printed: Printed,
@@ -106,6 +118,9 @@ impl State {
             position: Position::default(),
             caller: None,
             next_caller: None,
+            routing_key: None,
+            next_routing_key: None,
+            range: None,
             random: None,
             logs: Vec::new(),
             printed: Printed::default(),
@@ -127,6 +142,7 @@ impl State {
         self.phase = phase;
         self.position = position;
         self.caller = self.next_caller.take();
+        self.routing_key = self.next_routing_key.take();
         self.random = None;
         self.logs.clear();
         self.printed.clear();

@@ -90,6 +90,7 @@ pub fn first_snapshot(
         term: origin.term,
         time_ms: group.created_ms.max(origin.source.time_ms),
         digest: origin.source.digest,
+        range: group.initial_range(),
         timers,
         poison: Poison::freezing_after(group.freeze_after_traps),
         ..AppliedPoint::initial(Configuration::new(group.founders.clone()))

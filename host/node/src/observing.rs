@@ -6,7 +6,7 @@ use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
     ports::{Call, Callback, LifecycleEvent},
 };
-use quorate_types::Caller;
+use quorate_types::{Caller, Route};
 use std::collections::VecDeque;
 
 /// Decides for one observer of a replica.
@@ -60,8 +60,14 @@ impl ObserverDriver {
 
     /// Asks the plugin as of this moment. The instance may stay for the queries that wait behind this one, until
     /// [`ObserverDriver::end_sharing`].
-    pub fn query(&mut self, point: &ReadPoint, request: &Bytes, caller: Option<&Caller>) -> QueryOutcome {
-        match self.with_observer(point, |observer| observer.query_sharing(point, request, caller)) {
+    pub fn query(
+        &mut self,
+        point: &ReadPoint,
+        request: &Bytes,
+        caller: Option<&Caller>,
+        route: Option<&Route>,
+    ) -> QueryOutcome {
+        match self.with_observer(point, |observer| observer.query_sharing(point, request, caller, route)) {
             None => QueryOutcome::Renewing,
             Some(Ok(call)) => QueryOutcome::Answered(call),
             Some(Err(ReplicaFault::Behind { .. })) => QueryOutcome::Missed,
@@ -163,11 +169,15 @@ mod tests {
         let point = replica.read_point().expect("no fault");
         let mut driver = ObserverDriver::new(replica.observer());
         // What a call burns shows whether its instance was asked anything before.
-        let burnt =
-            |driver: &mut ObserverDriver| match driver.query(&point, &Bytes::from_static(b"get a"), None) {
-                QueryOutcome::Answered(call) => call.fuel,
-                other => panic!("{other:?} is no answer"),
-            };
+        let burnt = |driver: &mut ObserverDriver| match driver.query(
+            &point,
+            &Bytes::from_static(b"get a"),
+            None,
+            None,
+        ) {
+            QueryOutcome::Answered(call) => call.fuel,
+            other => panic!("{other:?} is no answer"),
+        };
         let fresh = burnt(&mut driver);
         assert_ne!(burnt(&mut driver), fresh);
         let mut effects = Vec::new();

@@ -10,7 +10,9 @@ use quorate_replica::{
         AppliedPoint, GroupInfo, History, HostFault, LogSink, Plugin, Plugins, Poison, Snapshots, StateStore,
     },
 };
-use quorate_types::{CheckpointMode, CodeId, GroupSettings, MachineKind, PluginDigest, ReplicaId};
+use quorate_types::{
+    CheckpointMode, CodeId, GroupSettings, MachineKind, PluginDigest, RangeState, ReplicaId,
+};
 use std::{cmp::Ordering, sync::Arc};
 
 /// What a node's disk holds of a replica beside its log.
@@ -47,6 +49,8 @@ pub struct ReplicaSpec {
     pub plugins: Arc<dyn Plugins>,
     /// The policy on traps that the group began with; 0: it never freezes.
     pub freeze_after_traps: u32,
+    /// The state that the group began with, if it began as a range.
+    pub range: Option<Arc<RangeState>>,
 }
 
 /// A replica that is ready to work.
@@ -134,7 +138,7 @@ pub fn open(
         .map_err(|fault| ReplicaFault::Host { doing: "removing snapshots of other logs", fault })?;
     let group = spec.info.id;
     let replica = Replica::open(ReplicaStart {
-        initial: beginning(&log, spec.freeze_after_traps),
+        initial: beginning(&log, spec.freeze_after_traps, spec.range),
         state: disk.state(),
         snapshots: disk.snapshots(),
         history: disk.history(),
@@ -165,12 +169,12 @@ pub fn open_witness(log: RaftState) -> Input {
 
 /// Where the replica with this log began: with what its group was founded with, or with nothing, if it has
 /// joined later.
-fn beginning(log: &RaftState, freeze_after_traps: u32) -> AppliedPoint {
+fn beginning(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeState>>) -> AppliedPoint {
     if log.truncated != RaftState::BOOTSTRAP && !planted!(JoinsAsFounder) {
         return AppliedPoint::joining();
     }
     let poison = Poison::freezing_after(freeze_after_traps);
-    AppliedPoint { poison, ..AppliedPoint::initial(log.configuration.clone()) }
+    AppliedPoint { poison, range, ..AppliedPoint::initial(log.configuration.clone()) }
 }
 
 /// Whether the log goes on from this point: it begins behind it or later, or holds this very entry. What is
@@ -202,14 +206,14 @@ mod tests {
     #[test]
     fn a_founder_begins_with_the_members_and_the_policy_on_traps() {
         let founders = vec![Member { replica: REPLICA, node: NodeId(1), role: MemberRole::Voter }];
-        let began = beginning(&RaftState::bootstrap(GROUP, REPLICA, founders.clone()), 3);
+        let began = beginning(&RaftState::bootstrap(GROUP, REPLICA, founders.clone()), 3, None);
         assert_eq!((began.index, began.configuration.members), (AppliedPoint::FIRST, founders));
         assert_eq!(began.poison, Poison::freezing_after(3));
     }
 
     #[test]
     fn a_replica_that_joined_begins_with_nothing() {
-        assert_eq!(beginning(&RaftState::joining(GROUP, REPLICA), 3), AppliedPoint::joining());
+        assert_eq!(beginning(&RaftState::joining(GROUP, REPLICA), 3, None), AppliedPoint::joining());
     }
 
     #[test]

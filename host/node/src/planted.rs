@@ -73,6 +73,8 @@ mod bugs {
         RefuseWhileBehind,
         /// A watch from a log index repeats the events of that entry.
         WatchRepeatsEntry,
+        /// A watch of a sharded group passes on events without waiting for a key's previous range.
+        MergeWithoutRound,
         /// At a planned stop a group is handed to a member that may never lead.
         AnySuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
@@ -105,6 +107,12 @@ mod bugs {
         NoMargin,
         /// Leaders are transferred to voters with a lower priority.
         IgnorePriorities,
+        /// The source takes a slice back when the target does not answer.
+        ReturnOnTimeout,
+        /// A recovered range serves the bounds that it has, instead of those of the map.
+        RecoveredKeepsBounds,
+        /// An emptied range is deleted at once, with its sessions and events.
+        DeleteWithSessions,
     }
 
     thread_local! {

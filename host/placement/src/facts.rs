@@ -58,7 +58,8 @@ impl DiskFacts {
     }
 
     /// The size of the largest state that fits below `percent`. `None` if the disk is already fuller.
-    pub(crate) fn room(self, percent: u32) -> Option<u64> {
+    #[must_use]
+    pub fn room(self, percent: u32) -> Option<u64> {
         Some(self.limit(percent).checked_sub(self.used_bytes)? / DISK_BYTES_PER_STATE_BYTE)
     }
 }

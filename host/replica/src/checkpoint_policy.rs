@@ -3,6 +3,8 @@ use quorate_proto::entry::EntryBody;
 
 /// The retained events and keys that a snapshot may rewrite for each `entries_max` or `commands_max` of log.
 const RETAINED_BYTES_PER_STRETCH: u64 = 2 << 20;
+/// A resharding that has moved no slice for this long no longer defers snapshots.
+const RESHARDING_IDLE_MS: u64 = 10_000;
 
 /// When a leader should propose a checkpoint (memory machine) or a node take a snapshot (store machine): as
 /// soon as anything has grown past its bound since the last one. A question of cost only, so it is not
@@ -54,6 +56,10 @@ pub(crate) struct Growth {
     /// The part of `entries` and `bytes` that a sync of the state has covered.
     pub(crate) synced_entries: u64,
     pub(crate) synced_bytes: u64,
+    /// Whether a resharding has ended, which outdates the state's known size.
+    pub(crate) is_resized: bool,
+    /// The log time at which a slice last left or arrived, unless its resharding has ended.
+    pub(crate) last_slice_ms: Option<u64>,
 }
 
 impl Growth {
@@ -61,7 +67,15 @@ impl Growth {
         self.entries += 1;
         if let EntryBody::Commands { commands, .. } = &entry.body {
             commands.iter().for_each(|command| self.add_command(command.size()));
+        } else if let EntryBody::Order { order, .. } = &entry.body
+            && let Some(part) = order.slice_part()
+        {
+            self.add_command(part.data.len());
         }
+    }
+
+    pub(crate) fn is_resharding(&self, time_ms: u64) -> bool {
+        self.last_slice_ms.is_some_and(|last_ms| time_ms.saturating_sub(last_ms) < RESHARDING_IDLE_MS)
     }
 
     fn add_command(&mut self, bytes: usize) {
@@ -81,7 +95,8 @@ impl CheckpointPolicy {
     ) -> bool {
         // An entry at least, so that a bound of zero does not ask for checkpoints of nothing.
         growth.entries > 0
-            && (growth.repeated_commands >= self.repeated_commands_max
+            && (growth.is_resized
+                || growth.repeated_commands >= self.repeated_commands_max
                 || (self.is_past(growth, 1, retained_bytes)
                     && self.is_past(growth, self.stretch(state_bytes()), retained_bytes)))
     }

@@ -2,7 +2,7 @@ use crate::hasher::Hasher;
 use crate::ports::{
     Call, OpenedSession, Outcome, SessionAnswer, StateDigest, StoreChanges, TableRows, TrapKind,
 };
-use quorate_types::{ExecutionVersion, Position};
+use quorate_types::{ExecutionVersion, Position, RangeRefusal, RangeState, Verdict};
 
 /// What one entry adds to the rolling digest: its index, how each command ended, and what changed in the
 /// store.
@@ -37,6 +37,10 @@ mod tag {
     pub(super) const ANY_TRAP: u8 = 22;
     pub(super) const SESSION_REPLY_KEPT: u8 = 23;
     pub(super) const RETENTION: u8 = 24;
+    pub(super) const RANGE_REFUSAL: u8 = 25;
+    pub(super) const RANGE: u8 = 26;
+    pub(super) const RELEASED: u8 = 27;
+    pub(super) const SLICE_ROW: u8 = 28;
 }
 
 impl EntryDigest {
@@ -78,6 +82,8 @@ impl EntryDigest {
     pub(crate) fn add_rows(&mut self, rows: &TableRows, execution: ExecutionVersion) {
         for (key, value) in rows.iter() {
             match value {
+                // The release and the adoption cover the data, which is large and may hold the kinds of traps.
+                Some(_) if TableRows::is_slice(key) => add_bytes(&mut self.0, tag::SLICE_ROW, key),
                 // The row may hold the kind of a trap. The rest of it follows from the log and the call's outcome.
                 Some(_) if !execution.depends_on_engine() && TableRows::is_output(key) => {
                     add_bytes(&mut self.0, tag::SESSION_REPLY_KEPT, key);
@@ -101,6 +107,24 @@ impl EntryDigest {
 
     pub(crate) fn add_order(&mut self, encoded: &[u8]) {
         add_bytes(&mut self.0, tag::ORDER, encoded);
+    }
+
+    /// Adds the state of a range after an order, except for the texts of failures, which depend on the engine.
+    pub(crate) fn add_range(&mut self, range: &RangeState) {
+        add_bytes(&mut self.0, tag::RANGE, &range.bounds.start);
+        add_bytes(&mut self.0, tag::RANGE, range.bounds.end.as_deref().unwrap_or_default());
+        let has_adopted = matches!(range.last_verdict, Some((_, Verdict::Adopted)));
+        self.0.update(&[range.bounds.end.is_some(), range.outgoing.is_some(), has_adopted].map(u8::from));
+        for number in
+            [range.generation, range.epoch, range.closed, range.progress.slices, range.progress.bytes]
+        {
+            self.0.update(&number.to_le_bytes());
+        }
+    }
+
+    /// Adds the state that a plugin released. A checksum detects a divergence at a fraction of the hash's cost.
+    pub(crate) fn add_released(&mut self, state: &[u8]) {
+        add_bytes(&mut self.0, tag::RELEASED, &crc32c::crc32c(state).to_le_bytes());
     }
 
     pub(crate) fn add_activation(&mut self, taken: bool) {
@@ -137,6 +161,15 @@ fn add_call(hash: &mut Hasher, ordinal: u32, call: &Call) {
         Outcome::Frozen => hash.update(&[tag::FROZEN]),
         Outcome::Full => hash.update(&[tag::FULL]),
         Outcome::Retention(answer) => hash.update(&[tag::RETENTION, answer.code()]),
+        Outcome::Range(refusal) => {
+            let code = match refusal {
+                RangeRefusal::KeyRequired => 1,
+                RangeRefusal::WrongRange(_) => 2,
+                RangeRefusal::Moving => 3,
+                RangeRefusal::Fenced => 4,
+            };
+            hash.update(&[tag::RANGE_REFUSAL, code]);
+        }
         Outcome::Session(answer) => add_session_answer(hash, answer),
     }
     for event in &call.events {

@@ -8,7 +8,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -23,6 +23,7 @@ pub enum Request {
     Save,
     Load,
     Migrate,
+    Reshard,
     Lifecycle,
 }
 
@@ -70,6 +71,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
 
     fn migrates(&self) -> bool {
         self.plugin.migrates()
+    }
+
+    fn reshards(&self) -> bool {
+        self.plugin.reshards()
     }
 
     fn has_room(&self) -> bool {
@@ -123,6 +128,36 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let position = self.before(Request::Timer, position)?;
         self.instance.fired(position, id, store)
+    }
+
+    fn set_route(&mut self, route: &Route) {
+        self.instance.set_route(route);
+    }
+
+    fn set_range(&mut self, range: &Arc<RangeState>) {
+        self.instance.set_range(range);
+    }
+
+    fn release(
+        &mut self,
+        position: Position,
+        floor: &[u8],
+        bytes: u32,
+        sink: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        let position = self.before(Request::Reshard, position)?;
+        self.instance.release(position, floor, bytes, sink, store)
+    }
+
+    fn adopt(
+        &mut self,
+        position: Position,
+        source: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        let position = self.before(Request::Reshard, position)?;
+        self.instance.adopt(position, source, store)
     }
 
     fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {

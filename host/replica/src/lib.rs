@@ -22,6 +22,7 @@ mod overlay;
 pub mod portable;
 pub mod ports;
 mod random;
+mod range;
 pub mod replayer;
 mod replica;
 mod sink;
@@ -46,8 +47,10 @@ pub use observer::{Observer, ReadPoint};
 pub use overlay::{Overlay, StoreError};
 pub use quorate_proto::entry::{
     Activation, Command, CommittedEntry, Configuration, ConsumerChange, ConsumerCommand, EntryBody,
-    KeyedCommand, Order, Ticket,
+    KeyedCommand, Order, RangeOrder, Release, Routing, SLICE_PART_BYTES_MAX, SetBounds, SlicePart, Ticket,
 };
+pub use random::Random;
+pub use range::KeySample;
 pub use replica::{
     BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart, StateSync,
 };

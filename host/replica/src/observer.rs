@@ -4,10 +4,11 @@ use crate::{
     ports::{
         AppliedPoint, Call, Callback, Instance, LifecycleEvent, NoLogSink, Outcome, PendingTimers, StoreView,
     },
+    range::RangeGate,
     replica::MemoryPoint,
 };
 use bytes::Bytes;
-use quorate_types::{Caller, PluginDigest, Position};
+use quorate_types::{Caller, PluginDigest, Position, Route};
 use std::sync::Arc;
 
 /// The most queries that one instance of a store machine answers: a plugin that frees nothing has more memory after
@@ -30,6 +31,11 @@ impl ReadPoint {
     pub fn applied(&self) -> &AppliedPoint {
         &self.applied
     }
+
+    /// The generation of the bounds; none if the group is not sharded.
+    fn generation(&self) -> Option<u64> {
+        self.applied.range.as_ref().map(|range| range.generation)
+    }
 }
 
 /// Answers queries and runs lifecycle callbacks, never on the instance that applies commands.
@@ -51,15 +57,20 @@ struct SharedInstance {
     instance: Box<dyn Instance>,
     /// How many queries it has answered.
     queries: u32,
+    /// The generation of its bounds, which a plugin may cache for the life of the instance.
+    generation: Option<u64>,
 }
 
 impl SharedInstance {
-    fn start(start: &Arc<ReplicaStart>) -> Result<Self, ReplicaFault> {
-        Ok(Self { start: start.clone(), instance: start.instance()?, queries: 0 })
+    fn start(at: &ReadPoint) -> Result<Self, ReplicaFault> {
+        let instance = at.start.instance(at.applied.range.as_ref())?;
+        Ok(Self { start: at.start.clone(), instance, queries: 0, generation: at.generation() })
     }
 
     fn may_answer(&self, at: &ReadPoint) -> bool {
-        self.queries < QUERIES_PER_INSTANCE_MAX && Arc::ptr_eq(&self.start, &at.start)
+        self.queries < QUERIES_PER_INSTANCE_MAX
+            && Arc::ptr_eq(&self.start, &at.start)
+            && self.generation == at.generation()
     }
 }
 
@@ -70,6 +81,8 @@ struct Follower {
     at: Position,
     /// The timers that are set there.
     timers: PendingTimers,
+    /// The generation of the bounds there.
+    generation: Option<u64>,
 }
 
 impl Observer {
@@ -114,33 +127,43 @@ impl Observer {
         request: &Bytes,
         caller: Option<&Caller>,
     ) -> Result<Call, ReplicaFault> {
-        let answered = self.query_sharing(at, request, caller);
+        let answered = self.query_sharing(at, request, caller, None);
         self.end_sharing();
         answered
     }
 
     /// Answers one of several queries that wait together: to make and drop an instance of a store machine costs more
     /// than most queries do, so it stays for the next one, until [`Observer::end_sharing`]. Each sees its own moment.
+    ///
+    /// A range checks `route` against the bounds of the state that the query reads.
     pub fn query_sharing(
         &mut self,
         at: &ReadPoint,
         request: &Bytes,
         caller: Option<&Caller>,
+        route: Option<&Route>,
     ) -> Result<Call, ReplicaFault> {
         let start = &at.start;
         // Observers on other cores count the references to the same.
         if !Arc::ptr_eq(&self.start, start) {
             self.start = start.clone();
         }
+        if let Some(refusal) = RangeGate::refuse_query(&at.applied, route) {
+            return Ok(Call::of(Outcome::Range(refusal)));
+        }
+        // An instance that is ahead of the point may have released the key.
+        if self.follower.as_ref().is_some_and(|follower| follower.generation > at.generation()) {
+            return Err(ReplicaFault::Behind { index: at.applied.index });
+        }
         let budget = start.limits.fuel_per_query;
         if let Some(trapped) = bounds::oversized(request, &start.limits, budget) {
             return Ok(trapped);
         }
         let call = if at.memory.is_none() {
-            self.ask_shared(at, request, caller)?
+            self.ask_shared(at, request, caller, route)?
         } else {
             self.run(at, |instance, position| {
-                let call = ask(instance, position, at, request, caller)?;
+                let call = ask(instance, position, at, request, caller, route)?;
                 let trapped = matches!(call.outcome, Outcome::Trapped(_));
                 Ok((call, trapped))
             })?
@@ -154,6 +177,7 @@ impl Observer {
         at: &ReadPoint,
         request: &Bytes,
         caller: Option<&Caller>,
+        route: Option<&Route>,
     ) -> Result<Call, ReplicaFault> {
         loop {
             // One that is of no more use goes first: there may be no room for another beside it.
@@ -161,9 +185,9 @@ impl Observer {
             let was_fresh = kept.is_none();
             let mut shared = match kept {
                 Some(shared) => shared,
-                None => SharedInstance::start(&at.start)?,
+                None => SharedInstance::start(at)?,
             };
-            let call = ask(shared.instance.as_mut(), at.applied.position(), at, request, caller)?;
+            let call = ask(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
             match &call.outcome {
                 // No answer may depend on what the queries before it did to the instance.
                 Outcome::Trapped(trap) if trap.kind.depends_on_history() && !was_fresh => {}
@@ -201,11 +225,12 @@ impl Observer {
         let Some(memory) = &point.memory else {
             // There may be no room for another instance beside it.
             self.end_sharing();
-            let mut instance = self.start.instance()?;
+            let mut instance = self.start.instance(point.applied.range.as_ref())?;
             return call(instance.as_mut(), point.applied.position()).map(|(value, _)| value);
         };
         // Put back only when all went well: an instance that trapped, or met a fault, is never called again.
         let mut follower = self.catch_up(&point.applied, memory)?;
+        follower.generation = follower.generation.max(point.generation());
         let (value, trapped) = call(follower.instance.as_mut(), follower.at)?;
         if !trapped {
             self.follower = Some(follower);
@@ -248,7 +273,7 @@ impl Observer {
         let instance = loaded.map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;
         let at = Position { index: base.index, ..Position::default() };
         let instance = instance.into_observer();
-        let mut follower = Follower { plugin, instance, at, timers: base.timers.clone() };
+        let mut follower = Follower { plugin, instance, at, timers: base.timers.clone(), generation: None };
         if self.follow(&mut follower, applied, memory)? {
             return Ok(follower);
         }
@@ -283,8 +308,12 @@ fn ask(
     at: &ReadPoint,
     request: &Bytes,
     caller: Option<&Caller>,
+    route: Option<&Route>,
 ) -> Result<Call, ReplicaFault> {
     instance.set_caller(caller);
+    if let Some(route) = route {
+        instance.set_route(route);
+    }
     let call = instance.query(position, request, at.view.clone());
     call.map_err(ReplicaFault::while_doing("answering a query"))
 }

@@ -9,7 +9,7 @@ use prost::{
     Message,
     encoding::{WireType, encode_key, encode_varint},
 };
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_types::{MachineKind, POSITION_BYTES_MAX, PluginDigest};
 
 /// The field number of `PortableHeader::tables`.
 const TABLES_TAG: u32 = 2;
@@ -17,6 +17,8 @@ const TABLES_TAG: u32 = 2;
 const ITEM_OVERHEAD_BYTES_MAX: u64 = 1 << 10;
 /// An upper bound for the encoded consumers and the start of the stream, which no limit counts.
 const CONSUMERS_BYTES_MAX: u64 = 8 << 10;
+/// An upper bound for the routing key in an idempotency record. Escaping can double its length.
+const ROUTE_BYTES_MAX: u64 = 2 * POSITION_BYTES_MAX as u64;
 
 #[derive(Clone, PartialEq, Message)]
 struct PortableHeader {
@@ -83,11 +85,15 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
     let events = tables.events.iter().flat_map(|events| events.after(events.oldest())).flatten();
     let largest_event = events.map(|event| (event.topic.len() + event.payload.len()) as u64).max();
     let events_bytes = tables.events.as_ref().map_or(0, EventStream::bytes);
+    let route_bytes = if tables.keys.has_routes() { ROUTE_BYTES_MAX } else { 0 };
     let mut needed = vec![
         ("event_bytes_max", largest_event.unwrap_or(0)),
         ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits))),
         ("idempotency_keys_max", tables.keys.count()),
-        ("idempotency_bytes_max", tables.keys.bytes().saturating_sub(last_key_bytes_max(limits))),
+        (
+            "idempotency_bytes_max",
+            tables.keys.bytes().saturating_sub(last_key_bytes_max(limits) + route_bytes),
+        ),
     ];
     needed.retain(|(name, value)| limits.get(name) < Some(*value));
     needed
@@ -97,7 +103,7 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
 #[must_use]
 pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
-    events + limits.idempotency_bytes_max + last_key_bytes_max(limits)
+    events + limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX
 }
 
 /// In a running group, the events of the last command may exceed the size limit.

@@ -5,14 +5,18 @@
 
 use crate::{
     CommittedEntry, ReplicaFault, ReplicaStart,
-    execution::{ApplyInstance, Replay, Skipped},
+    execution::{ApplyInstance, LogCalls, Replay, Skipped},
     ports::{CallFailure, HostFault, SnapshotHeader, SnapshotTail},
+    range::{RangeChange, SliceCall},
     sink::LentReader,
 };
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::EntryBody;
-use std::io::{self, ErrorKind, Read, Write};
+use quorate_proto::{entry::EntryBody, log::v1 as wire};
+use std::{
+    io::{self, ErrorKind, Read, Write},
+    sync::Arc,
+};
 
 /// The largest entry that is read, with room for what stands around it: a damaged length must not ask for
 /// more memory.
@@ -32,6 +36,49 @@ struct TailEntry {
     /// From which place on nothing was done, because the group was frozen.
     #[prost(uint32, optional, tag = "4")]
     frozen: Option<u32>,
+    /// Since level 16.
+    #[prost(message, optional, tag = "5")]
+    range_change: Option<TailRangeChange>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TailRangeChange {
+    #[prost(message, optional, tag = "1")]
+    range: Option<wire::RangeState>,
+    #[prost(uint64, tag = "2")]
+    time_ms: u64,
+    /// Absent if the plugin was not called.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    reply: Option<Bytes>,
+    /// The requested size of a release. Absent for an adoption.
+    #[prost(uint32, optional, tag = "4")]
+    release_bytes: Option<u32>,
+    /// The length of the floor or of the adopted state, which follows the entry because it can exceed its limit.
+    #[prost(uint64, tag = "5")]
+    input_bytes: u64,
+}
+
+impl TailRangeChange {
+    /// The message, and the input that follows it.
+    fn of(RangeChange { range, time_ms, call }: &RangeChange) -> (Self, &[u8]) {
+        let (release_bytes, input): (_, &[u8]) = match call {
+            Some((SliceCall::Release { floor, bytes }, _)) => (Some(*bytes), floor),
+            Some((SliceCall::Adopt { state }, _)) => (None, state),
+            None => (None, &[]),
+        };
+        let (range, reply) = (Some(range.as_ref().into()), call.as_ref().map(|(_, reply)| reply.clone()));
+        (Self { range, time_ms: *time_ms, reply, release_bytes, input_bytes: input.len() as u64 }, input)
+    }
+
+    fn read_input(self, source: &mut dyn Read) -> Result<RangeChange, HostFault> {
+        let input = read_bytes(source, self.input_bytes)?;
+        let call = match self.release_bytes {
+            Some(bytes) => SliceCall::Release { floor: input, bytes },
+            None => SliceCall::Adopt { state: input },
+        };
+        let range = Arc::new(self.range.unwrap_or_default().into());
+        Ok(RangeChange { range, time_ms: self.time_ms, call: self.reply.map(|reply| (call, reply)) })
+    }
 }
 
 /// Adds an entry that was applied, with what is skipped when it is applied again.
@@ -41,11 +88,13 @@ pub(crate) fn write(
     skipped: &Skipped,
 ) -> Result<(), HostFault> {
     let (trapped, frozen) = skipped.of_entry(entry.index);
-    let message = TailEntry { term: entry.term, body: entry.body.encode(), trapped, frozen };
+    let (range_change, input) = skipped.range_change(entry.index).map(TailRangeChange::of).unzip();
+    let message = TailEntry { term: entry.term, body: entry.body.encode(), trapped, frozen, range_change };
     let length = u32::try_from(message.encoded_len())
         .map_err(|error| HostFault::new(format!("entry {} is too large", entry.index), error))?;
     sink.write_all(&length.to_le_bytes())?;
     sink.write_all(&message.encode_to_vec())?;
+    sink.write_all(input.unwrap_or_default())?;
     Ok(())
 }
 
@@ -59,6 +108,9 @@ pub(crate) fn load(
     source: Box<dyn Read + Send>,
 ) -> Result<Result<ApplyInstance, CallFailure>, ReplicaFault> {
     let reading = || ReplicaFault::while_doing("reading the tail of a snapshot");
+    if header.point.range.is_some() {
+        instance.set_range(&tail.saved.range.clone().unwrap_or_default());
+    }
     let lent = LentReader::new(source, tail.saved_bytes);
     let loaded = instance.load(tail.saved.position(), lent.source());
     if let Err(failure) = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))? {
@@ -93,17 +145,25 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
     if length > ENTRY_BYTES_MAX {
         return Err(damaged("an entry exceeds the maximum size"));
     }
+    let message = TailEntry::decode(read_bytes(source, length)?)
+        .map_err(|error| HostFault::new("decoding an entry of a snapshot's tail", error))?;
+    let body = EntryBody::decode(&message.body)
+        .map_err(|error| HostFault::new(format!("decoding entry {index} of a snapshot's tail"), error))?;
+    let mut skipped = Skipped::in_entry(index, message.trapped, message.frozen);
+    if let Some(change) = message.range_change {
+        skipped.add_range_change(index, change.read_input(source)?);
+    }
+    Ok((CommittedEntry { index, term: message.term, body }, skipped))
+}
+
+/// Allocates only as much as the source has, so a damaged length is harmless.
+fn read_bytes(source: &mut dyn Read, length: u64) -> Result<Bytes, HostFault> {
     let mut bytes = Vec::new();
     source.take(length).read_to_end(&mut bytes)?;
     if u64::try_from(bytes.len()) != Ok(length) {
         return Err(damaged("unexpected end of data"));
     }
-    let message = TailEntry::decode(Bytes::from(bytes))
-        .map_err(|error| HostFault::new("decoding an entry of a snapshot's tail", error))?;
-    let body = EntryBody::decode(&message.body)
-        .map_err(|error| HostFault::new(format!("decoding entry {index} of a snapshot's tail"), error))?;
-    let skipped = Skipped::in_entry(index, message.trapped, message.frozen);
-    Ok((CommittedEntry { index, term: message.term, body }, skipped))
+    Ok(bytes.into())
 }
 
 fn early(error: io::Error) -> HostFault {

@@ -273,6 +273,12 @@ node_config! {
     /// Whether a broken replica, such as a diverged one, is replaced automatically.
     rebuild = true => rebuild_replicas: bool, reloadable;
 
+    [resharding]
+    /// Approximate size of the slices in which a split or merge moves keys. Keys pause while they move.
+    slice_bytes = 1_048_576 in 256..=4 * MIB => resharding_slice_bytes: u64, reloadable;
+    /// Share of the time in which a split or merge moves keys. It waits at most 1 s between slices.
+    time_percent = 50 in 1..=100 => resharding_time_percent: u64, reloadable;
+
     [backups]
     /// Rate limit on exports, and separately on log archiving. Must exceed the write rate; 0: no limit.
     export_bytes_per_second_max = 33_554_432 in 65_536..=MIB * MIB, or 0

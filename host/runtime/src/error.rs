@@ -6,7 +6,7 @@ use quorate_machine::PluginRefusal;
 use quorate_node::quotas::RateExceeded;
 use quorate_proto::errors::{self, ErrorKind};
 use quorate_replica::ports::{RetentionRefusal, SessionRefusal};
-use quorate_types::{GroupId, GroupName, NodeId, PluginReference, TenantName, TokenId};
+use quorate_types::{GroupId, GroupName, NodeId, PluginReference, RangeRefusal, TenantName, TokenId};
 use std::time::Duration;
 
 /// The leader of a group, as far as the node that was asked knows.
@@ -159,6 +159,48 @@ pub enum RequestError {
         name: String,
         /// The reason.
         refusal: RetentionRefusal,
+    },
+    /// A range did not pass the request to its plugin.
+    #[error("range {name}: {:.200}", .refusal.to_string())]
+    RangeRefused {
+        /// The range.
+        name: GroupName,
+        /// The reason.
+        refusal: RangeRefusal,
+    },
+    /// A request to a sharded group has no routing key.
+    #[error("group {name} is sharded, so the request needs a routing key or the name of a range")]
+    KeyRequired {
+        /// The group.
+        name: GroupName,
+    },
+    /// The request applies to one range, but names a sharded group.
+    #[error("group {name} is sharded, so the request must name one of its ranges")]
+    RangeRequired {
+        /// The group.
+        name: GroupName,
+    },
+    /// The request applies only to sharded groups.
+    #[error("group {name} is not sharded")]
+    NotSharded {
+        /// The group.
+        name: GroupName,
+    },
+    /// A split or merge cannot start.
+    #[error("cannot reshard group {name}: {why}")]
+    ReshardingRefused {
+        /// The group.
+        name: GroupName,
+        /// The cause.
+        why: String,
+    },
+    /// The error of a range that this node contacted for the client.
+    #[error("{message}")]
+    Relayed {
+        /// The row of the error table.
+        kind: &'static ErrorKind,
+        /// The original message.
+        message: String,
     },
     /// There is no older version to roll a group back to.
     #[error("group {name} has no previous version to roll back to")]
@@ -531,7 +573,16 @@ impl RequestError {
             Self::NoQuorum { .. } => errors::NO_QUORUM,
             Self::DeadlineExceeded { .. } => errors::DEADLINE_EXCEEDED,
             Self::OutcomeUnknown { .. } => errors::OUTCOME_UNKNOWN,
-            Self::PluginRefused { kind, .. } => kind,
+            Self::PluginRefused { kind, .. } | Self::Relayed { kind, .. } => kind,
+            Self::RangeRefused { refusal, .. } => match refusal {
+                RangeRefusal::KeyRequired => errors::KEY_REQUIRED,
+                RangeRefusal::WrongRange(_) => errors::WRONG_RANGE,
+                RangeRefusal::Moving | RangeRefusal::Fenced => errors::RANGE_MOVING,
+            },
+            Self::KeyRequired { .. } => errors::KEY_REQUIRED,
+            Self::RangeRequired { .. } => errors::RANGE_REQUIRED,
+            Self::NotSharded { .. } => errors::NOT_SHARDED,
+            Self::ReshardingRefused { .. } => errors::RESHARDING_REFUSED,
             Self::InvalidArgument { .. } => errors::INVALID_ARGUMENT,
             Self::NotEnoughNodes { .. } | Self::GroupUnplaced { .. } => errors::NOT_ENOUGH_NODES,
             Self::NodeInUse { .. } => errors::NODE_IN_USE,
@@ -609,6 +660,10 @@ impl RequestError {
             | Self::ChangeInProgress { name }
             | Self::NoUpgrade { name }
             | Self::UpgradeUnverified { name, .. } => remedy.replace("GROUP", &name.to_string()),
+            Self::RangeRefused { name, .. }
+            | Self::RangeRequired { name }
+            | Self::NotSharded { name }
+            | Self::ReshardingRefused { name, .. } => remedy.replace("GROUP", &name.logical().to_string()),
             Self::UndeleteRefused { name } => remedy.replace("TENANT/NAME~ID", &name.to_string()),
             Self::PluginInUse { group, .. } => remedy.replace("GROUP", group),
             Self::TenantInUse { group, .. } => remedy.replace("GROUP", &group.to_string()),

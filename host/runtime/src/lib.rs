@@ -35,6 +35,7 @@ mod leadership;
 mod members;
 mod meters;
 pub mod metrics;
+pub mod monitor;
 mod node;
 mod nodes;
 mod peers;
@@ -42,11 +43,14 @@ pub mod placement;
 mod plugins;
 mod pool;
 mod quotas;
+mod ranges;
 mod reload;
 mod replicas;
 mod requester;
 mod requests;
+mod resharding;
 mod rights;
+mod routing;
 mod shard;
 mod snapshot_source;
 mod start;
@@ -65,7 +69,7 @@ pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use error::{LeaderHint, RequestError};
 pub use groups::Groups;
-pub use imports::{ImportGroup, ImportProgress, Imports, StateUpload};
+pub use imports::{ImportGroup, ImportProgress, ImportRange, Imports, StateUpload};
 pub use leadership::Leadership;
 pub use members::Members;
 pub use metrics::NodeMetrics;
@@ -77,22 +81,24 @@ pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
 pub use quorate_node::watching::{
-    EventId, GroupEvent, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
+    EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
 pub use quorate_storage::FOLDER_FORMAT;
 pub use quotas::{ConnectionTasks, Held, ManagementPermit, TenantQuotas};
+pub use ranges::{RangeView, Ranges, RangesView, ReshardingView};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, WatchItem};
 pub use requester::on_behalf_of;
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
 pub use rights::{ActNote, RefusalTrail, Rights, Stranger, Tenants, TokenToMake};
+pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
 pub use thread_priority::drive_in_short_turns;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::Versions;
 pub use view::{
     Consistency, CreateGroup, GroupRecovered, GroupView, LeadershipMoved, MemberView, MembersChangeView,
-    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView,
+    NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,
     SnapshotFailureView, SnapshotTaken, Submitted, TermOfLeader,
 };
-pub use watches::{Watch, Watches, watch_ended};
+pub use watches::{ShardedConsumer, ShardedConsumers, Watch, Watches, watch_ended};

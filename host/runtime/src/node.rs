@@ -8,12 +8,15 @@ use crate::{
     leadership::Leadership,
     members::Members,
     metrics::{Family, NodeMetrics},
+    monitor::Monitor,
     nodes::Nodes,
     placement::Placement,
     plugins::PublishedPlugins,
     quotas::TenantQuotas,
+    ranges::Ranges,
     requests::Requests,
     rights::{Rights, Tenants},
+    routing::Routing,
     traces::Traces,
     versions::Versions,
     watches::Watches,
@@ -29,10 +32,14 @@ pub struct Node {
     pub reloader: Reloader,
     /// Commands, queries, events and snapshots of groups.
     pub requests: Arc<Requests>,
+    /// Resolves names and routing keys.
+    pub routing: Routing,
     /// Watches of groups' events.
     pub watches: Watches,
     /// Groups: created, found, shown and deleted.
     pub groups: Arc<Groups>,
+    /// The ranges of sharded groups.
+    pub ranges: Ranges,
     /// Restores and forks.
     pub imports: Imports,
     /// Exports of groups, logs and plugins.
@@ -51,6 +58,8 @@ pub struct Node {
     pub nodes: Nodes,
     /// What the node has counted and measured.
     pub metrics: Arc<NodeMetrics>,
+    /// Summaries of the local replicas, for the cluster-wide views.
+    pub monitor: Monitor,
     /// The traces that go over the node.
     pub traces: Arc<Traces>,
     /// Who may do what.
@@ -67,8 +76,10 @@ crate::thread_safety::threads_share!(Node {
     config,
     reloader,
     requests,
+    routing,
     watches,
     groups,
+    ranges,
     backups,
     imports,
     members,
@@ -78,6 +89,7 @@ crate::thread_safety::threads_share!(Node {
     plugins,
     nodes,
     metrics,
+    monitor,
     traces,
     rights,
     tenants,

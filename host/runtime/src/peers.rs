@@ -11,15 +11,18 @@ use crate::{
     plugins::PluginBytes,
     quotas::TenantQuotas,
     replicas::Registry,
+    resharding::Resharders,
     snapshot_source::{NeedlessReceiver, StateReceiver, StoredReceiver},
+    watches::Watches,
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, RaftMessage};
 use quorate_machine::Engine;
 use quorate_node::{Delivery, HeldReplicas, Receipt, applying::ApplyInput, deliver, receive_snapshot};
+use quorate_proto::peer::v1::{RangeReply, RangeRequest};
 use quorate_transport::{
-    Background, CatalogAnswer, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver,
-    SnapshotRefusal, Troubles, UploadRefusal,
+    Background, CatalogAnswer, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
+    SnapshotReceiver, SnapshotRefusal, Troubles, UploadRefusal,
 };
 use quorate_types::{
     Acquaintance, Admission, Attestation, Greeting, GroupId, Met, NodeId, NodeReport, PluginDigest,
@@ -38,6 +41,8 @@ pub(crate) struct PeerReceiver {
     pub(crate) plugins: Arc<PluginBytes>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) reports: Arc<Reports>,
+    pub(crate) resharders: Arc<Resharders>,
+    pub(crate) watches: Watches,
     pub(crate) engine: Engine,
     pub(crate) registry: Arc<Registry>,
     pub(crate) control: Arc<Control>,
@@ -269,6 +274,15 @@ impl PeerInbound for Inbound {
 
     fn share_quotas(&self, from: NodeId, uses: Option<TenantUses>) -> Option<TenantShares> {
         self.receiver()?.quotas.shares(from, uses)
+    }
+
+    fn events(&self, requests: EventsRequests) -> Option<EventsReplies> {
+        Some(self.receiver()?.watches.serve(requests))
+    }
+
+    async fn call_range(&self, request: RangeRequest) -> Option<RangeReply> {
+        let resharders = self.receiver()?.resharders.clone();
+        Some(resharders.answer(request).await)
     }
 
     async fn report(&self, survey: Survey) -> Option<NodeReport> {

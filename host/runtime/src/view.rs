@@ -3,7 +3,7 @@
 
 use crate::RequestError;
 use bytes::Bytes;
-use quorate_catalog::{Alarm, Origin, Phase, Upgrade};
+use quorate_catalog::{Alarm, Origin, Phase, RangePolicy, ShardedGroup, Upgrade};
 pub use quorate_node::{
     TermOfLeader,
     applying::{SnapshotTaken, Submitted},
@@ -16,9 +16,9 @@ use quorate_replica::{
 };
 use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, GroupPlacement, Labels, MachineKind,
-    Member, NodeId, PluginDigest, PluginReference, ReplicaId,
+    Member, NodeId, Partitioning, PluginDigest, PluginReference, ReplicaId,
 };
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
 /// A query that was answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +56,26 @@ pub struct CreateGroup {
     pub freeze_after_traps: u32,
     /// How its checkpoints are taken.
     pub checkpoints: CheckpointMode,
+    /// Set for a sharded group. The other fields then apply to each range.
+    pub sharding: Option<Sharding>,
+}
+
+/// The initial ranges of a sharded group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sharding {
+    pub partitioning: Partitioning,
+    /// The positions at which the second and later ranges start: ascending, and not empty.
+    pub borders: Vec<Bytes>,
+    pub policy: RangePolicy,
+}
+
+impl Sharding {
+    /// The borders between this many equally wide ranges of a hashed group.
+    #[must_use]
+    pub fn hashed_borders(ranges: u32) -> Vec<Bytes> {
+        let border = |place| ((u128::from(place) << u64::BITS) / u128::from(ranges)).to_be_bytes();
+        (1..ranges).map(|place| Bytes::copy_from_slice(&border(place)[size_of::<u64>()..])).collect()
+    }
 }
 
 /// A group as the catalog has it.
@@ -111,6 +131,8 @@ pub struct GroupView {
     pub leader: Option<NodeId>,
     /// The replica on this node, when there is one.
     pub local: Option<ReplicaView>,
+    /// Set for a sharded group as a whole, which has neither members nor a leader.
+    pub sharded: Option<Arc<ShardedGroup>>,
 }
 
 /// Why no snapshot of a replica can be taken: the log of its group grows until one can.

@@ -45,6 +45,8 @@ pub(crate) enum ReadFailure {
 pub(crate) struct ReadTicket {
     /// What to ask the plugin; nothing: only that the state is new enough.
     pub(crate) requests: Vec<Bytes>,
+    /// The route of each request; empty if none has one.
+    pub(crate) routes: Vec<Option<quorate_types::Route>>,
     /// The caller of all these requests.
     pub(crate) caller: Option<quorate_types::Caller>,
     /// When it was asked, by the monotonic clock, if a majority is to confirm it.

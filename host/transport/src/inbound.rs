@@ -1,6 +1,8 @@
-use crate::{Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, Troubles};
+use crate::{
+    EventsReplies, EventsRequests, Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, Troubles,
+};
 use bytes::Bytes;
-use quorate_proto::peer::v1::RaftMessage;
+use quorate_proto::peer::v1::{RaftMessage, RangeReply, RangeRequest};
 use quorate_types::{
     Admission, Attestation, Greeting, Met, NodeId, NodeReport, PluginDigest, Survey, TenantShares, TenantUses,
 };
@@ -136,9 +138,21 @@ pub trait PeerInbound: Send + Sync + 'static {
         None
     }
 
+    /// Serves a call to the leader of a range. Returns `None` while the node is starting or shutting down.
+    async fn call_range(&self, request: RangeRequest) -> Option<RangeReply> {
+        let _ = request;
+        None
+    }
+
     /// Answers the placement driver's survey. Returns `None` while the node is starting or shutting down.
     async fn report(&self, survey: Survey) -> Option<NodeReport> {
         let _ = survey;
+        None
+    }
+
+    /// Serves the events and consumers of a range. Returns `None` while the node is starting or shutting down.
+    fn events(&self, requests: EventsRequests) -> Option<EventsReplies> {
+        drop(requests);
         None
     }
 

@@ -3,7 +3,8 @@
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{self, Hello, ReportReply, ReportRequest};
 use quorate_types::{
-    FolderId, GroupId, GroupReport, LeaderTransfer, NodeId, NodeReport, NodeVitals, ReportSequence, Survey,
+    FolderId, GroupId, GroupReport, LeaderTransfer, NodeId, NodeReport, NodeVitals, RangeReport,
+    ReportSequence, Survey,
 };
 use std::{sync::PoisonError, time::Duration};
 
@@ -69,9 +70,13 @@ pub(crate) fn decode_survey(request: ReportRequest) -> Survey {
 pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
     let NodeReport { vitals, sequence, is_reset, has_more, led, resigned, manual_transfers } = report;
     let priority = |(NodeId(node), priority)| v1::NodePriority { node, priority };
-    let group = |GroupReport { group, term, bytes, command_load, query_load, priorities }| {
+    let group = |GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
-        v1::GroupReport { group: group.0, term, bytes, command_load, query_load, priorities }
+        let range = range.map(|range| {
+            let RangeReport { bounds, bytes, can_reshard, median } = *range;
+            v1::RangeReport { bounds: Some((&bounds).into()), bytes, can_reshard, median }
+        });
+        v1::GroupReport { group: group.0, term, bytes, command_load, query_load, priorities, range }
     };
     let manual = |(GroupId(group), age_ms)| v1::ManualTransfer { group, age_ms };
     ReportReply {
@@ -95,9 +100,12 @@ pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
 
 fn decode_report(reply: ReportReply) -> NodeReport {
     let priority = |v1::NodePriority { node, priority }| (NodeId(node), priority);
-    let group = |v1::GroupReport { group, term, bytes, command_load, query_load, priorities }| {
+    let group = |v1::GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
-        GroupReport { group: GroupId(group), term, bytes, command_load, query_load, priorities }
+        let range = range.map(|v1::RangeReport { bounds, bytes, can_reshard, median }| {
+            Box::new(RangeReport { bounds: bounds.unwrap_or_default().into(), bytes, can_reshard, median })
+        });
+        GroupReport { group: GroupId(group), term, bytes, command_load, query_load, priorities, range }
     };
     let manual = |v1::ManualTransfer { group, age_ms }| (GroupId(group), age_ms);
     NodeReport {
@@ -153,6 +161,12 @@ mod tests {
                     bytes: 10,
                     command_load: 11,
                     query_load: 12,
+                    range: Some(Box::new(RangeReport {
+                        bounds: quorate_types::Bounds::empty(),
+                        bytes: 16,
+                        can_reshard: true,
+                        median: Some("m".into()),
+                    })),
                     priorities,
                 }],
                 resigned: vec![GroupId(13)],

@@ -9,11 +9,11 @@ use crate::{
 };
 use futures::{StreamExt, stream::BoxStream};
 use quorate_proto::peer::v1::{
-    AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, Envelope, FetchPluginRequest,
-    Hello, LaneFrame, LaneKind, LaneWelcome, MeetReply, MeetRequest, NodePlace, PluginFrame, PluginStored,
-    PushPluginReply, ReportReply, ReportRequest, ShareQuotasReply, ShareQuotasRequest, SnapshotFrame,
-    SnapshotReply, TroublesReply, TroublesRequest, lane_frame, peer_server, plugin_frame,
-    push_plugin_reply::Reply as PushReply, snapshot_frame,
+    AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, Envelope, EventsFrame, EventsReply,
+    FetchPluginRequest, Hello, LaneFrame, LaneKind, LaneWelcome, MeetReply, MeetRequest, NodePlace,
+    PluginFrame, PluginStored, PushPluginReply, RangeReply, RangeRequest, ReportReply, ReportRequest,
+    ShareQuotasReply, ShareQuotasRequest, SnapshotFrame, SnapshotReply, TroublesReply, TroublesRequest,
+    lane_frame, peer_server, plugin_frame, push_plugin_reply::Reply as PushReply, snapshot_frame,
 };
 use quorate_tls::{Certificates, ConnectionInfo};
 use quorate_types::{Greeting, NodeId};
@@ -239,6 +239,7 @@ impl Shared {
 impl peer_server::Peer for PeerServer {
     type ExchangeStream = ReceiverStream<Result<LaneWelcome, Status>>;
     type SendSnapshotStream = ReceiverStream<Result<SnapshotReply, Status>>;
+    type EventsStream = BoxStream<'static, Result<EventsReply, Status>>;
     type FetchPluginStream = BoxStream<'static, Result<PluginFrame, Status>>;
 
     async fn exchange(
@@ -344,6 +345,21 @@ impl peer_server::Peer for PeerServer {
         Ok(Response::new(PushPluginReply { reply: Some(reply) }))
     }
 
+    async fn events(
+        &self,
+        request: Request<Streaming<EventsFrame>>,
+    ) -> Result<Response<Self::EventsStream>, Status> {
+        let connection = connection_of(&request);
+        let mut frames = request.into_inner();
+        let first = self.shared.first(&mut frames).await?.unwrap_or_default();
+        self.shared.check(first.hello.as_ref(), connection.as_ref())?;
+        let later =
+            frames.scan((), |(), frame| std::future::ready(frame.ok().and_then(|frame| frame.request)));
+        let replies = self.shared.inbound.events(futures::stream::iter(first.request).chain(later).boxed());
+        let replies = replies.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
+        Ok(Response::new(replies.map(Ok).take_until(self.shared.shutdown.clone().cancelled_owned()).boxed()))
+    }
+
     async fn fetch_plugin(
         &self,
         request: Request<FetchPluginRequest>,
@@ -394,6 +410,12 @@ impl peer_server::Peer for PeerServer {
         let shares = self.shared.inbound.share_quotas(from, quotas::uses(request));
         let shares = shares.ok_or_else(|| Status::unavailable("this node is not the catalog leader"))?;
         Ok(Response::new(quotas::reply(shares)))
+    }
+
+    async fn call_range(&self, request: Request<RangeRequest>) -> Result<Response<RangeReply>, Status> {
+        self.shared.check(request.get_ref().hello.as_ref(), connection_of(&request).as_ref())?;
+        let reply = self.shared.inbound.call_range(request.into_inner()).await;
+        reply.map(Response::new).ok_or_else(|| Status::unavailable("the node is starting or shutting down"))
     }
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {

@@ -10,3 +10,12 @@ pub(crate) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     }
     (text.len() == 2 * N).then_some(bytes)
 }
+
+/// Decodes hexadecimal digits of either case.
+///
+/// # Errors
+/// If the text has another character, or an odd length.
+pub fn decode_hex(text: &str) -> Result<bytes::Bytes, &'static str> {
+    let pairs = (0..text.len()).step_by(2).map(|start| Some(bytes::<1>(text.get(start..start + 2)?)?[0]));
+    pairs.collect::<Option<_>>().ok_or("expected pairs of hexadecimal digits, such as 00ff")
+}

@@ -41,8 +41,10 @@ impl Level {
     pub const SYNCED_STATE: Self = Self(14);
     /// The catalog has node labels, placement preferences, and the placement driver's settings and decisions.
     pub const PLACEMENT: Self = Self(15);
+    /// Groups can be sharded, commands carry routing keys, and plugins can use `range` and `resharding`.
+    pub const RANGES: Self = Self(16);
     /// What this version reads.
-    pub const READ: Self = Self::PLACEMENT;
+    pub const READ: Self = Self::RANGES;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

@@ -26,6 +26,8 @@ mod placement;
 mod placement_edit;
 pub mod placement_limits;
 mod position;
+mod range;
+mod range_state;
 mod refusal;
 mod report;
 mod security;
@@ -46,6 +48,7 @@ pub use cursor::{Cursor, CursorError};
 pub use digest::{PluginDigest, PluginDigestError};
 pub use execution::{CodeId, ExecutionVersion, UnknownExecutionVersion};
 pub use greeting::{Acquaintance, Admission, Greeting, Met};
+pub use hexadecimal::decode_hex;
 pub use id::{FolderId, GroupId, NodeId, ReplicaId, TokenId};
 pub use idempotency::{IdempotencyKey, IdempotencyKeyError};
 pub use kind::{CheckpointMode, MachineKind};
@@ -62,9 +65,16 @@ pub use placement::{
 };
 pub use placement_edit::{GroupPlacementEdit, InvalidPlacement, PlacementSettingsEdit};
 pub use position::Position;
+pub use range::{
+    Bounds, Location, POSITION_BYTES_MAX, POSITION_HASH_BYTES, Partitioning, ROUTING_KEY_BYTES_MAX, Route,
+};
+pub use range_state::{
+    RangeRefusal, RangeState, Redirect, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict,
+};
 pub use refusal::Refusal;
 pub use report::{
-    GroupReport, LeaderTransfer, NodeReport, NodeVitals, REPORT_CHANGES_MAX, ReportSequence, Survey,
+    GroupReport, LeaderTransfer, NodeReport, NodeVitals, REPORT_CHANGES_MAX, RangeReport, ReportSequence,
+    Survey,
 };
 pub use security::{Security, SecurityStep, SecurityStepError};
 pub use session::{SessionId, SessionIdError};

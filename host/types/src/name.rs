@@ -126,7 +126,7 @@ macro_rules! two_part_name {
 
 two_part_name!(
     /// `tenant/name` of a group. A group that is deleted or still being imported is *detached* from its name, and is
-    /// called `tenant/name~ID`.
+    /// called `tenant/name~ID`. A range of a sharded group is called `tenant/name:ID`.
     GroupName
 );
 two_part_name!(
@@ -136,8 +136,41 @@ two_part_name!(
 
 /// Precedes the ID in the name of a detached group.
 const DETACHED_MARK: char = '~';
+/// Precedes the ID in the name of a range.
+const RANGE_MARK: char = ':';
+
+/// Splits off the ID after `mark`, if it is spelled canonically.
+fn split_id(text: &str, mark: char) -> (&str, Option<GroupId>) {
+    let split = text.split_once(mark).and_then(|(rest, digits)| {
+        let is_canonical = digits == "0" || !digits.starts_with(['0', '+']);
+        Some((rest, Some(GroupId(digits.parse().ok().filter(|_| is_canonical)?))))
+    });
+    split.unwrap_or((text, None))
+}
 
 impl GroupName {
+    /// The name of range `id` of this sharded group.
+    #[must_use]
+    pub fn range(&self, id: GroupId) -> Self {
+        let Self { tenant, name } = self.logical();
+        Self { tenant, name: format!("{name}{RANGE_MARK}{id}").into() }
+    }
+
+    /// The group ID, if this is the name of a range.
+    #[must_use]
+    pub fn range_id(&self) -> Option<GroupId> {
+        split_id(split_id(&self.name, DETACHED_MARK).0, RANGE_MARK).1
+    }
+
+    /// The name without any ID: for a range, the name of its sharded group. Plugins only see this form.
+    #[must_use]
+    pub fn logical(&self) -> Self {
+        match self.name.split_once([RANGE_MARK, DETACHED_MARK]) {
+            Some((name, _)) => Self { tenant: self.tenant.clone(), name: name.into() },
+            None => self.clone(),
+        }
+    }
+
     /// The name of group `id` while it is detached from this name.
     #[must_use]
     pub fn detached(&self, id: GroupId) -> Self {
@@ -151,7 +184,7 @@ impl GroupName {
         self.name.split_once(DETACHED_MARK)?.1.parse().ok().map(GroupId)
     }
 
-    /// The name without the ID of a detached group. Plugins only see this form.
+    /// The name without the ID of a detached group.
     #[must_use]
     pub fn base(&self) -> Self {
         match self.name.split_once(DETACHED_MARK) {
@@ -165,16 +198,12 @@ impl FromStr for GroupName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let detached = text.split_once(DETACHED_MARK).and_then(|(base, digits)| {
-            let id = digits.parse::<u64>().ok().filter(|id| id.to_string() == digits)?;
-            Some((base, GroupId(id)))
-        });
-        let (tenant, name) = split_two(detached.map_or(text, |(base, _)| base), "tenant/name")?;
-        let base = Self { tenant, name };
-        Ok(match detached {
-            Some((_, id)) => base.detached(id),
-            None => base,
-        })
+        let (text, detached) = split_id(text, DETACHED_MARK);
+        let (text, range) = split_id(text, RANGE_MARK);
+        let (tenant, name) = split_two(text, "tenant/name")?;
+        let logical = Self { tenant, name };
+        let base = range.map(|id| logical.range(id)).unwrap_or(logical);
+        Ok(detached.map(|id| base.detached(id)).unwrap_or(base))
     }
 }
 
@@ -296,6 +325,18 @@ mod tests {
             assert!(text.parse::<GroupName>().is_err(), "{text}");
         }
         assert!("a/b~1@1".parse::<PluginReference>().is_err());
+    }
+
+    #[test]
+    fn the_name_of_a_range_has_one_spelling() {
+        for text in ["a/b:17", "a/b:17~17"] {
+            let name: GroupName = text.parse().expect(text);
+            assert_eq!((name.to_string(), name.range_id()), (text.to_owned(), Some(GroupId(17))));
+            assert_eq!([name.base(), name.logical()].map(|name| name.to_string()), ["a/b:17", "a/b"]);
+        }
+        for text in ["a/b:", "a/b:017", "a/b:+1", "a/b:1:2", "a/b~1:2", "a/:1", "a:1/b"] {
+            assert!(text.parse::<GroupName>().is_err(), "{text}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The settings and decisions of the placement driver.
 
 use crate::{GroupId, Label, LabelKey, NodeId};
+use bytes::Bytes;
 use std::fmt;
 
 /// Whether the driver executes its decisions.
@@ -91,11 +92,14 @@ pub enum PlacementRule {
     BalanceLoad,
     BalanceQueries,
     BalanceLeaders,
+    SplitSize,
+    SplitLoad,
+    Merge,
 }
 
 impl PlacementRule {
     /// Every rule, in order of precedence.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 14] = [
         Self::Repair,
         Self::CatalogVoters,
         Self::Drain,
@@ -107,6 +111,9 @@ impl PlacementRule {
         Self::BalanceLoad,
         Self::BalanceQueries,
         Self::BalanceLeaders,
+        Self::SplitSize,
+        Self::SplitLoad,
+        Self::Merge,
     ];
 
     /// The stable name in the API, the catalog's log and the metrics.
@@ -124,6 +131,9 @@ impl PlacementRule {
             Self::BalanceLoad => "balance-load",
             Self::BalanceQueries => "balance-queries",
             Self::BalanceLeaders => "balance-leaders",
+            Self::SplitSize => "split-size",
+            Self::SplitLoad => "split-load",
+            Self::Merge => "merge",
         }
     }
 }
@@ -145,6 +155,11 @@ pub enum PlacementAction {
     TransferLeader { from: NodeId, to: NodeId },
     /// Replaces the catalog's voters.
     SetCatalogVoters(Vec<NodeId>),
+    /// Moves a range's keys from the position `at` on, or else about `bytes` of them, to a new range on these nodes.
+    /// `generation` is that of the range's entry in the map.
+    Split { generation: u64, at: Option<Bytes>, bytes: u64, voters: Vec<NodeId>, witnesses: Vec<NodeId> },
+    /// Merges a range into `target`, its upper neighbor.
+    Merge { generation: u64, target: GroupId },
 }
 
 /// One decision of the driver.

@@ -1,6 +1,7 @@
 //! What the placement driver asks each node, and what the node reports.
 
-use crate::{FolderId, GroupId, NodeId};
+use crate::{Bounds, FolderId, GroupId, NodeId};
+use bytes::Bytes;
 
 /// The maximum number of changes in one report. Later reports carry the rest.
 pub const REPORT_CHANGES_MAX: usize = 4096;
@@ -83,4 +84,19 @@ pub struct GroupReport {
     pub query_load: u64,
     /// The election priorities that differ from the default.
     pub priorities: Vec<(NodeId, u32)>,
+    /// Set for a range whose size was measured after its keys last moved.
+    pub range: Option<Box<RangeReport>>,
+}
+
+/// The figures by which the driver splits and merges a range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RangeReport {
+    /// The bounds that the figures apply to.
+    pub bounds: Bounds,
+    /// The size of the plugin's state, without sessions and retained events, which do not move.
+    pub bytes: u64,
+    /// Whether the plugin exports `resharding`.
+    pub can_reshard: bool,
+    /// The border that would halve the recent requests, if there is one.
+    pub median: Option<Bytes>,
 }

@@ -1,22 +1,60 @@
 //! What commands do.
 
 use crate::command::{Change, Command};
-use crate::{keys, leaders};
+use crate::layout::{self, Interval};
+use crate::{expiry, keys, leaders};
 use quorate_guest::{Context, Reply, Store};
+use std::slice;
+
+/// The expired keys that a command deletes for each deadline that it sets.
+const SWEPT_PER_DEADLINE: usize = 2;
+
+/// The reason why a change was not applied.
+enum Refusal {
+    /// Another range owns the key.
+    Outside,
+    /// The text starts with a code, which stays first in the rejection of a batch.
+    Coded(String),
+    Other(String),
+}
+
+impl From<String> for Refusal {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
+}
 
 impl Command<'_> {
     pub(crate) fn apply(self, context: &Context, store: &mut Store) -> Result<Reply, String> {
         match self {
-            Self::Change(change) => change.apply(context, store).map(Reply::from),
-            Self::Batch(changes) => {
+            Self::Change(change) => {
+                let reply = change.apply(context, store).map_err(|refusal| match refusal {
+                    Refusal::Outside => layout::outside(change.key()),
+                    Refusal::Coded(why) | Refusal::Other(why) => why,
+                })?;
+                sweep_after(context, store, slice::from_ref(&change));
+                Ok(reply.into())
+            }
+            Self::Batch { changes, is_local } => {
                 let mut replies = Vec::with_capacity(changes.len());
-                for (place, change) in changes.into_iter().enumerate() {
+                for (place, change) in changes.iter().enumerate() {
                     // A rejection drops what the commands before it wrote and emitted.
-                    let reply = change.apply(context, store);
-                    let reply = reply.map_err(|why| format!("command {} of the batch: {why}", place + 1))?;
-                    replies.push(reply);
+                    replies.push(match change.apply(context, store) {
+                        Ok(reply) => reply,
+                        Err(Refusal::Outside) if is_local => layout::SKIPPED.to_owned(),
+                        Err(Refusal::Outside) => return Err(layout::crosses_ranges(change.key())),
+                        Err(Refusal::Coded(why)) => return Err(why),
+                        Err(Refusal::Other(why)) => {
+                            return Err(format!("command {} of the batch: {why}", place + 1));
+                        }
+                    });
                 }
+                sweep_after(context, store, &changes);
                 Ok(replies.join("\n").into())
+            }
+            Self::LocalDeleteRange { start, end } => {
+                let border = delete_range(context, store, &start, &end)?;
+                Ok(border.map_or_else(|| "ok".to_owned(), |border| layout::more(&border)).into())
             }
             Self::NoteLeader { term } => {
                 leaders::note(store, term, context.position().index);
@@ -27,63 +65,127 @@ impl Command<'_> {
 }
 
 impl Change<'_> {
-    fn apply(self, context: &Context, store: &mut Store) -> Result<String, String> {
+    fn apply(&self, context: &Context, store: &mut Store) -> Result<String, Refusal> {
+        let key = self.key();
+        let position = context.position_of(key);
+        let is_ordered = position.len() == key.len();
+        if !context.owns(&position) {
+            return Err(Refusal::Outside);
+        }
+        let slot = if is_ordered || layout::claim_positions(store) { &*position } else { key };
         match self {
-            Self::Put { key, value } => put(context, store, &key, &value),
+            Self::Put { key, value } => put(context, store, key, slot, value),
             Self::Create { key, value } => {
-                if store.contains(keys::entry(&key)) {
-                    return Err(format!("{} has a value", words::written(&key)));
+                if store.contains(keys::entry(slot)) {
+                    return Err(format!("{} has a value", words::written(key)).into());
                 }
-                put(context, store, &key, &value);
+                put(context, store, key, slot, value);
             }
             Self::CompareAndSwap { key, old, new } => {
-                match store.get(keys::entry(&key)) {
-                    Some(found) if found == *old => {}
+                match store.get(keys::entry(slot)) {
+                    Some(found) if found == **old => {}
                     Some(found) => {
-                        let (key, found) = (words::written(&key), words::written(&found));
-                        return Err(format!("{key} is {found}"));
+                        let (key, found) = (words::written(key), words::written(&found));
+                        return Err(format!("{key} is {found}").into());
                     }
-                    None => return Err(format!("{} has no value", words::written(&key))),
+                    None => return Err(format!("{} has no value", words::written(key)).into()),
                 }
-                put(context, store, &key, &new);
+                put(context, store, key, slot, new);
             }
             Self::Swap { key, value } => {
-                let old = store.get(keys::entry(&key));
-                put(context, store, &key, &value);
+                let old = store.get(keys::entry(slot));
+                put(context, store, key, slot, value);
                 return Ok(old.map(|old| words::written(&old)).unwrap_or_default());
             }
             Self::Merge { key, value, separator } => {
-                let merged = match store.get(keys::entry(&key)) {
-                    Some(found) => [&found, &*separator, &*value].concat(),
-                    None => value.into_owned(),
+                let merged = match store.get(keys::entry(slot)) {
+                    Some(found) => [&found, &**separator, &**value].concat(),
+                    None => value.to_vec(),
                 };
                 keys::check_value(&merged)?;
-                put(context, store, &key, &merged);
+                write(context, store, key, slot, &merged);
             }
             Self::Delete { key } => {
-                store.delete(keys::entry(&key));
+                store.delete(keys::entry(slot));
+                expiry::clear(store, slot);
                 context.emit("delete", key);
             }
-            Self::DeleteRange { start, end } => {
-                let behind = if end.is_empty() { keys::end_of_entries() } else { keys::entry(&end) };
-                store.delete_range(keys::entry(&start), Some(&behind));
-                context.emit("delete-range", format!("{} {}", words::written(&start), words::written(&end)));
+            Self::PutIfAbsent { key, value } => {
+                if let Some(found) = store.get(keys::entry(slot)) {
+                    return Ok(words::written(&found));
+                }
+                put(context, store, key, slot, value);
+                return Ok(String::new());
             }
-            Self::Allocate { name, count } => return allocate(store, &name, count),
-            Self::Reset { name } => store.delete(keys::sequence(&name)),
+            Self::PutExpiring { key, value, ttl_ms } => {
+                write(context, store, key, slot, value);
+                expiry::set(context, store, slot, *ttl_ms);
+            }
+            Self::Expire { ttl_ms, .. } => {
+                let exists = store.contains(keys::entry(slot));
+                match ttl_ms {
+                    Some(ttl_ms) if exists => expiry::set(context, store, slot, *ttl_ms),
+                    _ => expiry::clear(store, slot),
+                }
+                return Ok(exists.to_string());
+            }
+            Self::Expect { key, value } => {
+                if store.get(keys::entry(slot)).as_deref() != value.as_deref() {
+                    let key = words::written(key);
+                    return Err(Refusal::Coded(format!("MISMATCH: {key} does not have the expected value")));
+                }
+            }
+            Self::DeleteRange { start, end } => {
+                if let Some(border) = delete_range(context, store, start, end)? {
+                    return Err(Refusal::Coded(layout::crosses_ranges(&border)));
+                }
+            }
+            Self::Allocate { name, count } => return Ok(allocate(store, name, slot, *count)?),
+            Self::Reset { .. } => store.delete(keys::sequence(slot)),
         }
         Ok("ok".to_owned())
     }
 }
 
-fn put(context: &Context, store: &mut Store, key: &[u8], value: &[u8]) {
-    store.put(keys::entry(key), value);
+/// Deletes expired keys faster than commands set deadlines, which the timer alone could not do under load.
+fn sweep_after(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
+    let deadlines = changes.iter().filter(|change| change.sets_deadline()).count();
+    if deadlines > 0 {
+        let spare_events = expiry::EVENTS_MAX.saturating_sub(changes.len());
+        expiry::sweep(context, store, spare_events.min(SWEPT_PER_DEADLINE * deadlines));
+    }
+}
+
+/// Deletes this range's part of an interval, and returns the border at which the interval continues.
+fn delete_range(
+    context: &Context,
+    store: &mut Store,
+    start: &[u8],
+    end: &[u8],
+) -> Result<Option<Vec<u8>>, String> {
+    let interval = Interval::clip(context, start, end, false)?;
+    let (first, behind) = interval.stored(keys::ENTRY);
+    store.delete_range(first, Some(&behind));
+    expiry::clear_interval(store, &interval);
+    let end = interval.border.as_deref().unwrap_or(end);
+    context.emit("delete-range", format!("{} {}", words::written(start), words::written(end)));
+    Ok(interval.border)
+}
+
+fn put(context: &Context, store: &mut Store, key: &[u8], slot: &[u8], value: &[u8]) {
+    expiry::clear(store, slot);
+    write(context, store, key, slot, value);
+}
+
+/// Sets a value, and keeps its deadline.
+fn write(context: &Context, store: &mut Store, key: &[u8], slot: &[u8], value: &[u8]) {
+    store.put(keys::entry(slot), value);
     context.emit("put", key);
 }
 
 /// Gives the next numbers of a sequence: the first and the last of them.
-fn allocate(store: &mut Store, name: &[u8], count: u64) -> Result<String, String> {
-    let key = keys::sequence(name);
+fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<String, String> {
+    let key = keys::sequence(slot);
     let before = store.get(&key).map_or(0, |last| keys::number(&last));
     if count == 0 {
         return Err("at least one number is allocated at a time".to_owned());

@@ -1,19 +1,31 @@
 //! What changes the state, as it is typed.
 
-use crate::keys;
+use crate::{expiry, keys};
 use words::Word;
 
 /// What may be typed, for those who typed something else.
 const KNOWN: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `swap KEY VALUE`, \
     `merge KEY VALUE [SEPARATOR]`, `delete KEY`, `delete-range START END`, `allocate NAME COUNT`, \
-    `reset NAME`, `batch COMMAND ; COMMAND ...`";
+    `reset NAME`, `put-if-absent KEY VALUE`, `expect KEY [VALUE]`, `put-expiring KEY VALUE TTL-MS`, \
+    `expire KEY TTL-MS`, `persist KEY`, `batch COMMAND ; COMMAND ...`, `local-batch COMMAND ; COMMAND ...`, \
+    `local-delete-range START END`";
 
 /// What one command does.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command<'text> {
-    Batch(Vec<Change<'text>>),
+    /// A local batch skips the commands for other ranges.
+    Batch {
+        changes: Vec<Change<'text>>,
+        is_local: bool,
+    },
+    LocalDeleteRange {
+        start: Word<'text>,
+        end: Word<'text>,
+    },
     Change(Change<'text>),
-    NoteLeader { term: u64 },
+    NoteLeader {
+        term: u64,
+    },
 }
 
 /// What may also stand in a batch.
@@ -24,6 +36,10 @@ pub(crate) enum Change<'text> {
     CompareAndSwap { key: Word<'text>, old: Word<'text>, new: Word<'text> },
     Swap { key: Word<'text>, value: Word<'text> },
     Merge { key: Word<'text>, value: Word<'text>, separator: Word<'text> },
+    PutIfAbsent { key: Word<'text>, value: Word<'text> },
+    PutExpiring { key: Word<'text>, value: Word<'text>, ttl_ms: u64 },
+    Expire { key: Word<'text>, ttl_ms: Option<u64> },
+    Expect { key: Word<'text>, value: Option<Word<'text>> },
     Delete { key: Word<'text> },
     DeleteRange { start: Word<'text>, end: Word<'text> },
     Allocate { name: Word<'text>, count: u64 },
@@ -33,23 +49,27 @@ pub(crate) enum Change<'text> {
 impl<'text> Command<'text> {
     pub(crate) fn parse(line: &'text [u8]) -> Result<Self, String> {
         let line = line.trim_ascii_start();
-        if let Some(commands) = line.strip_prefix(b"batch")
+        let local = line.strip_prefix(b"local-");
+        if let Some(commands) = local.unwrap_or(line).strip_prefix(b"batch")
             && commands.first().is_none_or(u8::is_ascii_whitespace)
         {
-            return batch(commands);
+            return Ok(Self::Batch { changes: batch(commands)?, is_local: local.is_some() });
         }
         match words::split(line)?.as_slice() {
             [name, term] if **name == *b"note-leader" => Ok(Self::NoteLeader { term: words::number(term)? }),
+            [name, start, end] if **name == *b"local-delete-range" => {
+                Ok(Self::LocalDeleteRange { start: start.clone(), end: end.clone() })
+            }
             words => Change::parse(words).map(Self::Change),
         }
     }
 }
 
-fn batch(commands: &[u8]) -> Result<Command<'_>, String> {
+fn batch(commands: &[u8]) -> Result<Vec<Change<'_>>, String> {
     let commands = words::split_commands(commands)?.into_iter().enumerate().map(|(place, words)| {
         Change::parse(&words).map_err(|problem| format!("command {} of the batch: {problem}", place + 1))
     });
-    commands.collect::<Result<_, _>>().map(Command::Batch)
+    commands.collect()
 }
 
 impl<'text> Change<'text> {
@@ -69,13 +89,27 @@ impl<'text> Change<'text> {
             (b"merge", [key, value, separator]) => {
                 Self::Merge { key: key.clone(), value: value.clone(), separator: separator.clone() }
             }
+            (b"put-if-absent", [key, value]) => Self::PutIfAbsent { key: key.clone(), value: value.clone() },
+            (b"put-expiring", [key, value, ttl]) => {
+                Self::PutExpiring { key: key.clone(), value: value.clone(), ttl_ms: expiry::parse_ttl(ttl)? }
+            }
+            (b"expire", [key, ttl]) => {
+                Self::Expire { key: key.clone(), ttl_ms: Some(expiry::parse_ttl(ttl)?) }
+            }
+            (b"persist", [key]) => Self::Expire { key: key.clone(), ttl_ms: None },
+            (b"expect", [key] | [key, _]) => {
+                Self::Expect { key: key.clone(), value: parameters.get(1).cloned() }
+            }
             (b"delete", [key]) => Self::Delete { key: key.clone() },
             (b"delete-range", [start, end]) => Self::DeleteRange { start: start.clone(), end: end.clone() },
             (b"allocate", [name, count]) => {
                 Self::Allocate { name: name.clone(), count: words::number(count)? }
             }
             (b"reset", [name]) => Self::Reset { name: name.clone() },
-            (b"put" | b"create" | b"cas" | b"swap" | b"merge", [_, _, _, ..]) => {
+            (
+                b"put" | b"create" | b"cas" | b"swap" | b"merge" | b"put-if-absent" | b"put-expiring",
+                [_, _, _, ..],
+            ) => {
                 return Err(format!(
                     "too many words: a value with spaces is written in quotes; known are {KNOWN}"
                 ));
@@ -86,19 +120,46 @@ impl<'text> Change<'text> {
         Ok(change)
     }
 
+    /// The routing key.
+    pub(crate) fn key(&self) -> &[u8] {
+        match self {
+            Self::Put { key, .. }
+            | Self::Create { key, .. }
+            | Self::CompareAndSwap { key, .. }
+            | Self::Swap { key, .. }
+            | Self::Merge { key, .. }
+            | Self::PutIfAbsent { key, .. }
+            | Self::PutExpiring { key, .. }
+            | Self::Expire { key, .. }
+            | Self::Expect { key, .. }
+            | Self::Delete { key }
+            | Self::DeleteRange { start: key, .. }
+            | Self::Allocate { name: key, .. }
+            | Self::Reset { name: key } => key,
+        }
+    }
+
+    pub(crate) fn sets_deadline(&self) -> bool {
+        matches!(self, Self::PutExpiring { .. } | Self::Expire { ttl_ms: Some(_), .. })
+    }
+
     fn check(&self) -> Result<(), String> {
         match self {
             Self::Put { key, value }
             | Self::Create { key, value }
+            | Self::PutIfAbsent { key, value }
+            | Self::PutExpiring { key, value, .. }
             | Self::Swap { key, value }
             | Self::CompareAndSwap { key, new: value, .. }
             | Self::Merge { key, value, .. } => {
                 keys::check_key(key)?;
                 keys::check_value(value)
             }
-            Self::Delete { key: name } | Self::Allocate { name, .. } | Self::Reset { name } => {
-                keys::check_key(name)
-            }
+            Self::Delete { key: name }
+            | Self::Expire { key: name, .. }
+            | Self::Expect { key: name, .. }
+            | Self::Allocate { name, .. }
+            | Self::Reset { name } => keys::check_key(name),
             // An end of a range is no key that anything is put at, and may be empty.
             Self::DeleteRange { start, end } => [start, end]
                 .into_iter()

@@ -2,15 +2,26 @@
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `k` and the key | the value |
-//! | `s` and the name of a sequence | its last number, 8 bytes, the highest first |
+//! | `k` and the slot of a key (see `layout`) | the value |
+//! | `s` and the slot of a sequence | its last number, 8 bytes, the highest first |
 //! | `l` and the term, 8 bytes, the highest first | the index of the entry that noted it, likewise |
+//! | `d` and the slot of a key | its deadline in log time, likewise |
+//! | `e`, a deadline and a slot | nothing: the index of deadlines |
+//! | `t` | a time before which nothing is due; present while the index has entries |
+//! | `h` | nothing: the slots of this hashed range are positions |
+
+use quorate_guest::Pair;
+
+pub(crate) const DEADLINE: u8 = b'd';
+pub(crate) const DUE: u8 = b'e';
+pub(crate) const EARLIEST: &[u8] = b"t";
+pub(crate) const HASHED: &[u8] = b"h";
 
 /// Before every key of the user's.
-const ENTRY: u8 = b'k';
+pub(crate) const ENTRY: u8 = b'k';
 
 /// Before every name of a sequence.
-const SEQUENCE: u8 = b's';
+pub(crate) const SEQUENCE: u8 = b's';
 
 /// Before every term.
 pub(crate) const LEADER: u8 = b'l';
@@ -26,9 +37,24 @@ pub(crate) fn entry(key: &[u8]) -> Vec<u8> {
     [&[ENTRY], key].concat()
 }
 
-/// The first stored key behind every entry.
-pub(crate) fn end_of_entries() -> Vec<u8> {
-    vec![ENTRY + 1]
+pub(crate) fn deadline(slot: &[u8]) -> Vec<u8> {
+    [&[DEADLINE], slot].concat()
+}
+
+/// The key of a deadline's index entry.
+pub(crate) fn due(at_ms: u64, slot: &[u8]) -> Vec<u8> {
+    [&[DUE], &at_ms.to_be_bytes()[..], slot].concat()
+}
+
+/// The key of the index entry, if the pair is a deadline.
+pub(crate) fn due_of(pair: &Pair) -> Option<Vec<u8>> {
+    pair.key.strip_prefix(&[DEADLINE]).map(|slot| due(number(&pair.value), slot))
+}
+
+/// The deadline and the slot of an index entry.
+pub(crate) fn read_due(key: &[u8]) -> Option<(u64, &[u8])> {
+    let (at_ms, slot) = key.strip_prefix(&[DUE])?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*at_ms), slot))
 }
 
 /// Where the last number of a sequence is.

@@ -4,15 +4,23 @@
 
 mod apply;
 mod command;
+mod expiry;
 mod keys;
+mod layout;
 mod leaders;
+mod pages;
 mod query;
+mod resharding;
 #[cfg(test)]
 mod tests;
 
 use command::Command;
 use query::Query;
-use quorate_guest::{Callback, Context, Host, Lifecycle, Rejection, Reply, Store, StoreMachine, StoreView};
+use quorate_guest::{
+    Callback, Context, Host, Lifecycle, Rejection, Release, Reply, SnapshotReader, Store, StoreMachine,
+    StoreResharding, StoreTimers, StoreView,
+};
+use std::io;
 
 /// The machine. Its state is in the store: see `keys`.
 #[derive(Debug, Default)]
@@ -23,8 +31,25 @@ impl StoreMachine for Kv {
         Ok(Command::parse(command)?.apply(context, store)?)
     }
 
-    fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        Ok(Query::parse(request)?.answer(store)?)
+    fn query(&self, host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
+        Ok(Query::parse(request)?.answer(host, store)?)
+    }
+}
+
+impl StoreTimers for Kv {
+    fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
+        expiry::fired(context, store);
+        Ok(())
+    }
+}
+
+impl StoreResharding for Kv {
+    fn release(&self, context: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
+        resharding::release(context, store, release)
+    }
+
+    fn adopt(&self, context: &Context, store: &mut Store, slice: &mut SnapshotReader) -> io::Result<()> {
+        resharding::adopt(context, store, slice)
     }
 }
 
@@ -36,4 +61,4 @@ impl Lifecycle for Kv {
     }
 }
 
-quorate_guest::export_store_machine!(Kv, lifecycle);
+quorate_guest::export_store_machine!(Kv, lifecycle, timers, resharding);

@@ -1,7 +1,8 @@
 //! What only reads.
 
-use crate::{keys, leaders};
-use quorate_guest::{Reply, StoreView};
+use crate::pages::{self, Page};
+use crate::{keys, layout, leaders};
+use quorate_guest::{Host, Reply, StoreView};
 use words::Word;
 
 /// How many pairs a scan gives when it is not told.
@@ -15,12 +16,17 @@ pub(crate) const SCAN_BYTES_MAX: usize = 256 * 1024;
 
 /// What may be typed, for those who typed something else.
 const KNOWN: &str = "`get KEY`, `multi-get KEY ...`, `scan PREFIX [LIMIT [AFTER]]`, \
-    `reverse-scan PREFIX [LIMIT [BEFORE]]`, `sequence NAME`, `leaders`";
+    `reverse-scan PREFIX [LIMIT [BEFORE]]`, `sequence NAME`, `leaders`, `contains KEY`, `deadline KEY`, \
+    `local-get KEY ...`, `range START END [LIMIT [keys]]`, `reverse-range START END [LIMIT [keys]]`";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Query<'text> {
     Get { key: Word<'text> },
     MultiGet { keys: Vec<Word<'text>> },
+    Contains { key: Word<'text> },
+    Deadline { key: Word<'text> },
+    LocalGet { keys: Vec<Word<'text>> },
+    Page(Page<'text>),
     Scan(Scan<'text>),
     Sequence { name: Word<'text> },
     Leaders,
@@ -60,25 +66,68 @@ impl<'text> Query<'text> {
                 keys::check_key(name)?;
                 Ok(Self::Sequence { name: name.clone() })
             }
+            (b"contains", [key]) => keys::check_key(key).map(|()| Self::Contains { key: key.clone() }),
+            (b"deadline", [key]) => keys::check_key(key).map(|()| Self::Deadline { key: key.clone() }),
+            (b"local-get", [_, ..]) => {
+                parameters.iter().try_for_each(|key| keys::check_key(key))?;
+                Ok(Self::LocalGet { keys: parameters.to_vec() })
+            }
+            (b"range" | b"reverse-range", [start, end, rest @ ..])
+                if rest.len() <= 1 || rest[1..] == [&b"keys"[..]] =>
+            {
+                Ok(Self::Page(Page {
+                    start: start.clone(),
+                    end: end.clone(),
+                    limit: rest.first().map_or(Ok(SCAN_PAIRS), |limit| scan_limit(limit))?,
+                    reverse: name == b"reverse-range",
+                    keys_only: rest.len() == 2,
+                }))
+            }
             (b"leaders", []) => Ok(Self::Leaders),
             _ => Err(format!("unknown query `{}`; known are {KNOWN}", words::written(name))),
         }
     }
 
-    pub(crate) fn answer(&self, store: &StoreView) -> Result<Reply, String> {
+    pub(crate) fn answer(&self, host: &Host, store: &StoreView) -> Result<Reply, String> {
         match self {
             Self::Get { key } => {
-                let value = store.get(keys::entry(key));
+                let value = read(host, store, keys::entry, key)?;
                 value.map(Reply::from).ok_or_else(|| format!("{} has no value", words::written(key)))
             }
-            Self::MultiGet { keys } => Ok(multi_get(store, keys).into()),
-            Self::Scan(scan) => Ok(scan.run(store).into()),
+            Self::MultiGet { keys } => Ok(multi_get(host, store, keys)?.into()),
+            Self::Contains { key } => Ok(read(host, store, keys::entry, key)?.is_some().to_string().into()),
+            Self::Deadline { key } => {
+                let deadline = read(host, store, keys::deadline, key)?;
+                Ok(deadline.map(|at_ms| keys::number(&at_ms).to_string()).unwrap_or_default().into())
+            }
+            Self::LocalGet { keys } => Ok(pages::local_get(host, store, keys).into()),
+            Self::Page(page) => page.read(host, store).map(Reply::from),
+            Self::Scan(scan) => {
+                let offset = layout::key_offset(host, store);
+                if offset > 0 && !scan.prefix.is_empty() {
+                    layout::require_order(host)?;
+                }
+                Ok(scan.run(store, offset).into())
+            }
             Self::Sequence { name } => {
-                let last = store.get(keys::sequence(name)).map_or(0, |last| keys::number(&last));
+                let last = read(host, store, keys::sequence, name)?.map_or(0, |last| keys::number(&last));
                 Ok(last.to_string().into())
             }
             Self::Leaders => Ok(leaders::text(store).into()),
         }
+    }
+}
+
+/// Reads a key's row. Only a miss needs the bounds, because a range stores no keys of other ranges.
+fn read(
+    host: &Host,
+    store: &StoreView,
+    row: fn(&[u8]) -> Vec<u8>,
+    key: &[u8],
+) -> Result<Option<Vec<u8>>, String> {
+    match store.get(row(&layout::slot(store, key))) {
+        None if !layout::owns(host, key) => Err(layout::outside(key)),
+        value => Ok(value),
     }
 }
 
@@ -91,25 +140,25 @@ fn scan_limit(word: &[u8]) -> Result<u32, String> {
 }
 
 /// One line a key; it stands alone when there is no value.
-fn multi_get(store: &StoreView, keys: &[Word<'_>]) -> String {
+fn multi_get(host: &Host, store: &StoreView, keys: &[Word<'_>]) -> Result<String, String> {
     let mut text = String::new();
     for key in keys {
         if !text.is_empty() {
             text.push('\n');
         }
         words::write(key, &mut text);
-        if let Some(value) = store.get(keys::entry(key)) {
+        if let Some(value) = read(host, store, keys::entry, key)? {
             text.push(' ');
             words::write(&value, &mut text);
         }
     }
-    text
+    Ok(text)
 }
 
 impl Scan<'_> {
     /// One line a pair; when there are more, a last line with the query that goes on.
-    fn run(&self, store: &StoreView) -> String {
-        let (start, end) = self.range();
+    fn run(&self, store: &StoreView, key_offset: usize) -> String {
+        let (start, end) = self.range(store);
         // One more than asked for shows whether there is more.
         let range = store.range(&start, Some(&end)).page(self.limit.saturating_add(1));
         let range = if self.reverse { range.reversed() } else { range };
@@ -127,7 +176,7 @@ impl Scan<'_> {
             if last.is_some() {
                 text.push('\n');
             }
-            let key = keys::of_entry(&pair.key);
+            let key = &keys::of_entry(&pair.key)[key_offset..];
             words::write(key, &mut text);
             text.push(' ');
             words::write(&pair.value, &mut text);
@@ -137,9 +186,9 @@ impl Scan<'_> {
     }
 
     /// The stored keys to look at, the last one not included.
-    fn range(&self) -> (Vec<u8>, Vec<u8>) {
+    fn range(&self, store: &StoreView) -> (Vec<u8>, Vec<u8>) {
         let (start, end) = (keys::entry(&self.prefix), end_of_entries(&self.prefix));
-        match self.last.as_deref().map(keys::entry) {
+        match self.last.as_deref().map(|last| keys::entry(&layout::slot(store, last))) {
             Some(last) if self.reverse => (start, last.min(end)),
             // The first key that is behind another is that key and a zero byte.
             Some(last) => (start.max([&last[..], &[0]].concat()), end),

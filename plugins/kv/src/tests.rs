@@ -1,8 +1,10 @@
 use super::*;
 use quorate_guest::testing::{LifecycleEvent, StoreHarness};
 
+mod expiry;
 mod model;
 mod operations;
+mod ranges;
 
 fn kv() -> StoreHarness<Kv> {
     StoreHarness::new()

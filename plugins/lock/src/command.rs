@@ -52,6 +52,14 @@ impl<'text> Command<'text> {
         Ok(command)
     }
 
+    pub(crate) fn name(&self) -> &[u8] {
+        let (Self::Acquire { name, .. }
+        | Self::Renew { name, .. }
+        | Self::Release { name, .. }
+        | Self::GiveUp { name, .. }) = self;
+        name
+    }
+
     pub(crate) fn apply(&self, locks: &mut Locks<'_>) -> Result<String, String> {
         match self {
             Self::Acquire { name, owner, lease_ms, wait_ms } => {

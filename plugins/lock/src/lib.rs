@@ -8,6 +8,7 @@ mod keys;
 mod locks;
 mod query;
 mod record;
+mod resharding;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ pub struct Lock;
 impl StoreMachine for Lock {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let command = Command::parse(command)?;
+        named_slices::check_command(context, command.name())?;
         let mut locks = Locks::new(context, store);
         locks.end_what_is_due();
         let reply = command.apply(&mut locks)?;
@@ -30,8 +32,10 @@ impl StoreMachine for Lock {
         Ok(reply.into())
     }
 
-    fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        Ok(Query::parse(request)?.answer(store)?.into())
+    fn query(&self, host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
+        let query = Query::parse(request)?;
+        query.name().map_or(Ok(()), |name| named_slices::check_query(host, name))?;
+        Ok(query.answer(store)?.into())
     }
 }
 
@@ -45,4 +49,4 @@ impl StoreTimers for Lock {
     }
 }
 
-quorate_guest::export_store_machine!(Lock, timers);
+quorate_guest::export_store_machine!(Lock, timers, resharding);

@@ -159,8 +159,11 @@ impl<'call> Locks<'call> {
         let due = self.store.range(self.clock.first_end(), Some(&later)).take(ENDS_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
         for key in due {
-            let Some((_, what, name)) = keys::read_end(&key) else { continue };
+            let Some((at_ms, what, name)) = keys::read_end(&key) else { continue };
             match self.store.get(what).as_deref().and_then(Waiter::read) {
+                // An adopted waiter has replaced one that timed out before the lock left this range.
+                Some(waiter) if keys::is_waiter(what) && waiter.until_ms != at_ms => self.store.delete(&key),
+                None if keys::is_waiter(what) => self.store.delete(&key),
                 Some(waiter) if keys::is_waiter(what) => self.give_up(name, keys::number(what), &waiter),
                 _ => drop(self.holder(name)),
             }
@@ -169,6 +172,18 @@ impl<'call> Locks<'call> {
                 break;
             }
         }
+        self.wake_for_first();
+    }
+
+    /// Accounts for a slice with the source's last token, and no deadline before `earliest_ms`.
+    pub(crate) fn adopted(&mut self, token: u64, earliest_ms: u64) {
+        self.clock.token = self.clock.token.max(token);
+        self.clock.ended = keys::end(earliest_ms, &[]).min(self.clock.ended.clone());
+        self.clock.timer_ms = None;
+        self.wake_for_first();
+    }
+
+    fn wake_for_first(&mut self) {
         let first = self.store.range(self.clock.first_end(), Some(keys::BEHIND_ENDS)).page(1).next();
         match first.as_ref().and_then(|pair| keys::read_end(&pair.key)) {
             Some((at_ms, ..)) => self.wake_at(at_ms),

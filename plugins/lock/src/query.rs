@@ -34,6 +34,13 @@ impl<'text> Query<'text> {
         }
     }
 
+    pub(crate) fn name(&self) -> Option<&[u8]> {
+        match self {
+            Self::Holder { name } | Self::Check { name, .. } | Self::Waiters { name } => Some(name),
+            Self::List { .. } => None,
+        }
+    }
+
     pub(crate) fn answer(&self, store: &StoreView) -> Result<String, String> {
         let holder = |name: &[u8]| {
             let holder = store.get(keys::holder(name)).and_then(|bytes| Holder::read(&bytes));

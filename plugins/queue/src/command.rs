@@ -66,6 +66,10 @@ impl<'text> Command<'text> {
         Ok(Self { queue: queue.clone(), action })
     }
 
+    pub(crate) fn name(&self) -> &[u8] {
+        &self.queue
+    }
+
     pub(crate) fn apply(&self, queues: &mut Queues<'_>) -> Result<String, String> {
         let name = &*self.queue;
         match &self.action {

@@ -9,6 +9,7 @@ mod keys;
 mod query;
 mod queues;
 mod record;
+mod resharding;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ pub struct Queue;
 impl StoreMachine for Queue {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let command = Command::parse(command)?;
+        named_slices::check_command(context, command.name())?;
         let mut queues = Queues::new(context, store);
         queues.bring_back_what_is_due();
         let reply = command.apply(&mut queues)?;
@@ -31,8 +33,10 @@ impl StoreMachine for Queue {
         Ok(reply.into())
     }
 
-    fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        Ok(Query::parse(request)?.answer(store)?.into())
+    fn query(&self, host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
+        let query = Query::parse(request)?;
+        query.name().map_or(Ok(()), |name| named_slices::check_query(host, name))?;
+        Ok(query.answer(store)?.into())
     }
 }
 
@@ -46,4 +50,4 @@ impl StoreTimers for Queue {
     }
 }
 
-quorate_guest::export_store_machine!(Queue, timers);
+quorate_guest::export_store_machine!(Queue, timers, resharding);

@@ -46,6 +46,13 @@ impl<'text> Query<'text> {
         }
     }
 
+    pub(crate) fn name(&self) -> Option<&[u8]> {
+        match self {
+            Self::Depth { queue } | Self::Messages { queue, .. } => Some(queue),
+            Self::Queues => None,
+        }
+    }
+
     pub(crate) fn answer(&self, store: &StoreView) -> Result<String, String> {
         match self {
             Self::Depth { queue } => {

@@ -189,6 +189,17 @@ impl<'call> Queues<'call> {
                 break;
             }
         }
+        self.wake_for_first();
+    }
+
+    /// Accounts for a slice with no deadline before `earliest_ms`.
+    pub(crate) fn adopted(&mut self, earliest_ms: u64) {
+        self.clock.came_back = keys::back_at(earliest_ms).min(self.clock.came_back.clone());
+        self.clock.timer_ms = None;
+        self.wake_for_first();
+    }
+
+    fn wake_for_first(&mut self) {
         let first = self.store.range(self.clock.first_back(), Some(keys::BEHIND_BACK)).page(1).next();
         match first.as_ref().and_then(|pair| keys::read_back(&pair.key)) {
             Some((at_ms, ..)) => self.wake_at(at_ms),

@@ -2,6 +2,7 @@ use super::*;
 use quorate_guest::testing::StoreHarness;
 
 mod model;
+mod resharding;
 
 type Harness = StoreHarness<Queue>;
 

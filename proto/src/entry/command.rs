@@ -1,9 +1,9 @@
 //! Commands as entries of the log hold them.
 
-use super::{ConsumerCommand, EntryError, KeyedCommand, callers::CALLER_FRAME_BYTES_MAX};
+use super::{ConsumerCommand, EntryError, KeyedCommand, Routing, callers::CALLER_FRAME_BYTES_MAX};
 use crate::log::v1 as wire;
 use bytes::Bytes;
-use quorate_types::{Caller, IdempotencyKey, Level, SessionId};
+use quorate_types::{Caller, IdempotencyKey, Level, Route, SessionId};
 
 /// What a client has a group do, by way of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +16,8 @@ pub enum Command {
         ticket: Option<Ticket>,
         /// The token that submitted the command.
         caller: Option<Caller>,
+        /// The routing key, if any.
+        routing: Routing,
     },
     /// Bytes for the group's machine, with an idempotency key. Boxed to keep all other commands small.
     ApplyKeyed(Box<KeyedCommand>),
@@ -63,7 +65,19 @@ impl Command {
     /// A command for the machine that is applied as often as it is in the log.
     #[must_use]
     pub fn new(bytes: impl Into<Bytes>) -> Self {
-        Self::Apply { bytes: bytes.into(), ticket: None, caller: None }
+        Self::Apply { bytes: bytes.into(), ticket: None, caller: None, routing: Routing::Unrouted }
+    }
+
+    /// A command that a range's own plugin proposes.
+    #[must_use]
+    pub fn local(bytes: impl Into<Bytes>) -> Self {
+        Self::Apply { bytes: bytes.into(), ticket: None, caller: None, routing: Routing::Local }
+    }
+
+    /// A command for the machine that is applied once if it has a ticket.
+    #[must_use]
+    pub fn ticketed(bytes: impl Into<Bytes>, ticket: Option<Ticket>) -> Self {
+        Self::Apply { bytes: bytes.into(), ticket, caller: None, routing: Routing::Unrouted }
     }
 
     /// A command for the machine that is applied once while the group retains `key`.
@@ -72,7 +86,7 @@ impl Command {
         Self::ApplyKeyed(Box::new(KeyedCommand {
             bytes: bytes.into(),
             key,
-            routing_key: Bytes::new(),
+            routing: Routing::Unrouted,
             caller: None,
         }))
     }
@@ -105,10 +119,47 @@ impl Command {
         self
     }
 
+    /// How the command relates to the bounds of a range. Operations on sessions and consumers are unrouted.
+    #[must_use]
+    pub fn routing(&self) -> &Routing {
+        static UNROUTED: Routing = Routing::Unrouted;
+        match self {
+            Self::Apply { routing, .. } => routing,
+            Self::ApplyKeyed(keyed) => &keyed.routing,
+            _ => &UNROUTED,
+        }
+    }
+
+    /// The route, if the command has a routing key.
+    #[must_use]
+    pub fn route(&self) -> Option<&Route> {
+        self.routing().route()
+    }
+
+    /// Replaces the routing of a command for the machine.
+    pub fn set_routing(&mut self, new: Routing) {
+        match self {
+            Self::Apply { routing, .. } => *routing = new,
+            Self::ApplyKeyed(keyed) => keyed.routing = new,
+            _ => {}
+        }
+    }
+
+    /// The command with this route, or without any.
+    #[must_use]
+    pub fn with_route(mut self, route: Option<Route>) -> Self {
+        self.set_routing(route.into());
+        self
+    }
+
     /// The level that the cluster must have reached before this kind of command is proposed.
     #[must_use]
     pub fn level(&self) -> Level {
-        if matches!(self, Self::ApplyKeyed(_) | Self::Consumer(_)) { Level::RETENTION } else { Level::FIRST }
+        match self {
+            _ if !matches!(self.routing(), Routing::Unrouted) => Level::RANGES,
+            Self::ApplyKeyed(_) | Self::Consumer(_) => Level::RETENTION,
+            _ => Level::FIRST,
+        }
     }
 
     /// The size of all variable-length fields, in bytes: the payload, keys and names. A caller counts in full,
@@ -116,11 +167,12 @@ impl Command {
     #[must_use]
     pub fn stored_size(&self) -> usize {
         let own = match self {
-            Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len() + keyed.routing_key.len(),
+            Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len(),
             Self::Consumer(consumer) => consumer.name.as_str().len(),
             _ => self.size(),
         };
-        own + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
+        own + self.routing().stored_size()
+            + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 
     /// The bytes for the machine; none if the command manages a session or a consumer.
@@ -220,7 +272,7 @@ impl TryFrom<wire::SessionCommand> for Command {
             What::Consumer(consumer) => Self::Consumer(consumer.try_into()?),
             What::Once(wire::CommandOnce { session: id, sequence, answered_below, command: bytes }) => {
                 let ticket = Ticket { session: session(id)?, sequence, answered_below };
-                Self::Apply { bytes, ticket: Some(ticket), caller: None }
+                Self::ticketed(bytes, Some(ticket))
             }
             What::Open(wire::OpenSession { timeout_ms, scope }) => Self::OpenSession { timeout_ms, scope },
             What::Keep(wire::KeepSession { session: id, answered_below }) => {

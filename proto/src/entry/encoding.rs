@@ -1,6 +1,6 @@
 //! The bytes of an entry: its format, its kind, and a protobuf message of that kind.
 
-use super::{Command, EntryBody, EntryError, callers, command::SESSION_FRAME_BYTES_MAX};
+use super::{Command, EntryBody, EntryError, callers, command::SESSION_FRAME_BYTES_MAX, routes};
 use crate::log::v1 as wire;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::{Message, encoding::decode_varint};
@@ -23,8 +23,9 @@ const KIND_SESSION_COMMANDS: u8 = 11;
 const HEADER_BYTES: usize = 2;
 /// Field 1, a varint.
 const TIME_TAG: u8 = 1 << 3;
-/// What protobuf adds to a command: a tag, a length of at most four bytes, and a byte if only others have a caller.
-const COMMAND_FRAME_BYTES_MAX: usize = 6;
+/// What protobuf adds to a command: a tag, a length of at most four bytes, and a byte each if only others have a caller
+/// or a routing key.
+const COMMAND_FRAME_BYTES_MAX: usize = 7;
 /// What an entry of commands holds besides them: the header, and the time with its tag.
 const COMMANDS_FRAME_BYTES_MAX: usize = HEADER_BYTES + 11;
 
@@ -35,14 +36,17 @@ impl EntryBody {
         match self {
             Self::Empty => Bytes::new(),
             Self::Commands { time_ms, commands } if commands.iter().any(Command::has_session) => {
-                let callers = callers::encode(commands);
+                let (callers, routes) = (callers::encode(commands), routes::encode(commands));
                 let commands = commands.iter().map(Into::into).collect();
-                framed(KIND_SESSION_COMMANDS, &wire::SessionCommands { time_ms: *time_ms, commands, callers })
+                framed(
+                    KIND_SESSION_COMMANDS,
+                    &wire::SessionCommands { time_ms: *time_ms, commands, callers, routes },
+                )
             }
             Self::Commands { time_ms, commands } => {
-                let callers = callers::encode(commands);
+                let (callers, routes) = (callers::encode(commands), routes::encode(commands));
                 let commands = commands.iter().filter_map(Command::bytes).cloned().collect();
-                framed(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers })
+                framed(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers, routes })
             }
             Self::Checkpoint { time_ms } => framed(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms }),
             Self::BackgroundCheckpoint { time_ms } => {
@@ -77,20 +81,26 @@ impl EntryBody {
         let message = data.slice(HEADER_BYTES..);
         match kind {
             KIND_COMMANDS => {
-                let wire::Commands { time_ms, commands, callers } = read(message)?;
+                let wire::Commands { time_ms, commands, callers, routes } = read(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
                 let commands = commands.into_iter().map(Command::new).collect();
-                Ok(Self::Commands { time_ms, commands: callers::decode(commands, callers)? })
+                Ok(Self::Commands {
+                    time_ms,
+                    commands: routes::decode(callers::decode(commands, callers)?, routes)?,
+                })
             }
             KIND_SESSION_COMMANDS => {
-                let wire::SessionCommands { time_ms, commands, callers } = read(message)?;
+                let wire::SessionCommands { time_ms, commands, callers, routes } = read(message)?;
                 if commands.is_empty() {
                     return Err(EntryError::Damaged { cause: "empty command list".into() });
                 }
                 let commands = commands.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;
-                Ok(Self::Commands { time_ms, commands: callers::decode(commands, callers)? })
+                Ok(Self::Commands {
+                    time_ms,
+                    commands: routes::decode(callers::decode(commands, callers)?, routes)?,
+                })
             }
             KIND_CHECKPOINT => {
                 let wire::Checkpoint { time_ms } = read(message)?;

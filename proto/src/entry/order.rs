@@ -1,6 +1,6 @@
 //! Orders of operators to groups, by way of their logs.
 
-use super::EntryError;
+use super::{EntryError, RangeOrder, SlicePart};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::{PluginDigest, SettingsEdit};
@@ -34,6 +34,14 @@ pub enum Order {
         /// The settings that change.
         edit: SettingsEdit,
     },
+    /// Change the bounds of a range.
+    Range(Box<RangeOrder>),
+}
+
+impl From<RangeOrder> for Order {
+    fn from(order: RangeOrder) -> Self {
+        Self::Range(Box::new(order))
+    }
 }
 
 /// The change of a group to another plugin.
@@ -55,8 +63,16 @@ impl Order {
             | Self::FreezeAfter { .. }
             | Self::Full { .. }
             | Self::Room
-            | Self::Reconfigure { .. } => None,
+            | Self::Reconfigure { .. }
+            | Self::Range(_) => None,
         }
+    }
+
+    /// The part of a slice that the order delivers.
+    #[must_use]
+    pub fn slice_part(&self) -> Option<&SlicePart> {
+        let Self::Range(order) = self else { return None };
+        if let RangeOrder::Adopt(part) = order.as_ref() { Some(part) } else { None }
     }
 }
 
@@ -76,6 +92,7 @@ impl From<&Order> for wire::order::Order {
             Order::Unfreeze => Self::Unfreeze(wire::Unfreeze {}),
             Order::FreezeAfter { traps } => Self::FreezeAfter(wire::FreezeAfter { traps: *traps }),
             Order::Full { bytes } => Self::Full(wire::Full { bytes: *bytes }),
+            Order::Range(order) => Self::Range(order.as_ref().into()),
             Order::Room => Self::Room(wire::Room {}),
             Order::Reconfigure { number, edit } => {
                 Self::Reconfigure(wire::Reconfigure { number: *number, edit: Some(edit.into()) })
@@ -98,6 +115,7 @@ impl TryFrom<wire::order::Order> for Order {
             wire::order::Order::Unfreeze(wire::Unfreeze {}) => Self::Unfreeze,
             wire::order::Order::FreezeAfter(wire::FreezeAfter { traps }) => Self::FreezeAfter { traps },
             wire::order::Order::Full(wire::Full { bytes }) => Self::Full { bytes },
+            wire::order::Order::Range(order) => RangeOrder::try_from(order)?.into(),
             wire::order::Order::Room(wire::Room {}) => Self::Room,
             wire::order::Order::Reconfigure(wire::Reconfigure { number, edit }) => {
                 let edit = SettingsEdit::try_from(edit.unwrap_or_default());

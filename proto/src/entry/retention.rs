@@ -1,6 +1,6 @@
 //! Commands that use an idempotency key or change a consumer.
 
-use super::{EntryError, command::damaged};
+use super::{EntryError, Routing, command::damaged};
 use crate::log::v1::{self as wire, consumer_command::Change};
 use bytes::Bytes;
 use quorate_types::{Caller, ConsumerName, Cursor, IdempotencyKey};
@@ -12,8 +12,8 @@ pub struct KeyedCommand {
     pub bytes: Bytes,
     /// The caller's key.
     pub key: IdempotencyKey,
-    /// The part of the state that the key's record is stored under. Empty for the whole group.
-    pub routing_key: Bytes,
+    /// The routing key, which scopes the idempotency key. The record moves between ranges with it.
+    pub routing: Routing,
     /// The token that submitted the command.
     pub caller: Option<Caller>,
 }
@@ -42,8 +42,8 @@ pub enum ConsumerChange {
 }
 
 impl From<&KeyedCommand> for wire::KeyedCommand {
-    fn from(KeyedCommand { bytes, key, routing_key, .. }: &KeyedCommand) -> Self {
-        Self { key: key.to_string(), routing_key: routing_key.clone(), command: bytes.clone() }
+    fn from(KeyedCommand { bytes, key, .. }: &KeyedCommand) -> Self {
+        Self { key: key.to_string(), command: bytes.clone() }
     }
 }
 
@@ -52,7 +52,7 @@ impl TryFrom<wire::KeyedCommand> for KeyedCommand {
 
     fn try_from(message: wire::KeyedCommand) -> Result<Self, EntryError> {
         let key = message.key.parse().map_err(|_| damaged("invalid idempotency key"))?;
-        Ok(Self { bytes: message.command, key, routing_key: message.routing_key, caller: None })
+        Ok(Self { bytes: message.command, key, routing: Routing::Unrouted, caller: None })
     }
 }
 

@@ -6,7 +6,7 @@ fn member(replica: u64, role: MemberRole) -> Member {
 }
 
 fn once(ticket: Ticket, bytes: impl Into<Bytes>) -> Command {
-    Command::Apply { bytes: bytes.into(), ticket: Some(ticket), caller: None }
+    Command::ticketed(bytes, Some(ticket))
 }
 
 fn consumer(change: ConsumerChange) -> Command {

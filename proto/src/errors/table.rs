@@ -87,6 +87,12 @@ errors! {
             archiving",
         remedy: "choose a time or index in a range that `quorate backup list` shows",
     }
+    /// The keys of an atomic batch belong to different ranges. Nothing was changed.
+    BATCH_CROSSES_RANGES {
+        code: FAILED_PRECONDITION,
+        cause: "a command is atomic only within one range, and a split can separate keys that shared a range",
+        remedy: "send one batch for each range, or keep related data under one routing key",
+    }
     /// A command in a `SubmitStream` was not submitted, because an earlier command failed.
     BEHIND_FAILURE {
         code: ABORTED,
@@ -213,6 +219,18 @@ errors! {
         remedy: "check the data directory's path, permissions and free space; if its files are corrupt, see \
             \"Damaged files\" in docs/operate/trouble.md",
     }
+    /// A node could not copy a group. No group was created.
+    FORK_FAILED {
+        code: FAILED_PRECONDITION,
+        cause: "the node could not export, replay or import the state",
+        remedy: "correct the cause in the message, or copy the group with `quorate group fork`",
+    }
+    /// The node knows no fork with this operation, request and token.
+    FORK_NOT_FOUND {
+        code: NOT_FOUND,
+        cause: "the request differs from the one that started the fork, or the fork's node has restarted",
+        remedy: "check whether the new group exists, and otherwise start the fork again",
+    }
     /// The group is frozen and rejects commands, because too many consecutive commands trapped.
     GROUP_FROZEN {
         code: FAILED_PRECONDITION,
@@ -281,6 +299,19 @@ errors! {
         code: INVALID_ARGUMENT,
         cause: "groups are named tenant/name and plugins tenant/name@version",
         remedy: "correct the name",
+    }
+    /// The request has no routing key. It had no effect.
+    KEY_REQUIRED {
+        code: INVALID_ARGUMENT,
+        cause: "the group is sharded, and the routing key selects the range",
+        remedy: "pass a routing key: `--key` on the command line, `?key=` over HTTP, or `route` over gRPC",
+    }
+    /// A split or merge stopped at a key whose state is too large to move. Both ranges keep serving.
+    KEY_TOO_LARGE_TO_MOVE {
+        code: FAILED_PRECONDITION,
+        cause: "all state of one routing key must move in a single slice",
+        remedy: "reduce the key's state, split above the key, or raise `changed_bytes_per_migration_max` \
+            with `quorate group set`",
     }
     /// A membership change was accepted and is still in progress.
     MEMBERS_CHANGING {
@@ -367,6 +398,12 @@ errors! {
         code: UNAVAILABLE,
         cause: "only the leader of a group accepts commands, and a witness does not serve queries either",
         remedy: "try another node, or retry after a leader is elected",
+    }
+    /// The group is not sharded.
+    NOT_SHARDED {
+        code: FAILED_PRECONDITION,
+        cause: "only a sharded group has ranges",
+        remedy: "run `quorate group shard GROUP` first",
     }
     /// A quorum of the group's replicas could not be reached in time. The request had no effect.
     NO_QUORUM {
@@ -529,6 +566,18 @@ errors! {
             tenant describe` shows usage and quotas; if the quota caps a group limit, request a lower value \
             with `--limit`",
     }
+    /// The key is being moved to another range. The request had no effect.
+    RANGE_MOVING {
+        code: UNAVAILABLE,
+        cause: "a split or merge makes one slice of keys unavailable at a time",
+        remedy: "retry shortly; if the error persists, check both ranges with `quorate group ranges GROUP`",
+    }
+    /// The request must name one range of the sharded group. It had no effect.
+    RANGE_REQUIRED {
+        code: FAILED_PRECONDITION,
+        cause: "each range has its own log, members, leader and sessions",
+        remedy: "use a range name from `quorate group ranges GROUP`",
+    }
     /// A group keeps its previous settings. The message names the cause.
     RECONFIGURATION_FAILED {
         cause: "the plugin does not start, or cannot save and load its state, under the new settings",
@@ -564,6 +613,23 @@ errors! {
         code: INVALID_ARGUMENT,
         cause: "requests are copied into the plugin's memory",
         remedy: "send smaller queries, or raise `command_bytes_max` with `quorate group set`",
+    }
+    /// A split or merge ended before it reached its goal. Both ranges keep serving.
+    RESHARDING_FAILED {
+        code: ABORTED,
+        cause: "it was stopped, or the plugin failed to release or adopt a slice",
+        remedy: "check the plugin with `quorate plugin test --resharding`, then split or merge again",
+    }
+    /// The command line stopped waiting for a split or merge that made no progress.
+    RESHARDING_IN_PROGRESS {
+        cause: "the operation continues in the background, and needs a leader in both ranges",
+        remedy: "check it with `quorate group ranges GROUP`, or end it with `quorate group stop-resharding GROUP`",
+    }
+    /// The split or merge cannot start. Nothing was changed.
+    RESHARDING_REFUSED {
+        code: FAILED_PRECONDITION,
+        cause: "resharding needs a plugin that supports it, and ranges with no other change in progress",
+        remedy: "check the borders and the changes in progress with `quorate group ranges GROUP`",
     }
     /// A reload was refused, and nothing was applied.
     RESTART_REQUIRED {
@@ -767,5 +833,11 @@ errors! {
         code: ALREADY_EXISTS,
         cause: "published versions are immutable, and two builds of the same source can differ",
         remedy: "upload it under a new version",
+    }
+    /// The range does not own the routing key. The request had no effect.
+    WRONG_RANGE {
+        code: FAILED_PRECONDITION,
+        cause: "a split or merge has moved the key, or the request named the wrong range",
+        remedy: "send the request to GROUP, which selects the range by the key",
     }
 }

@@ -1,5 +1,5 @@
 //! What is measured: `cargo xtask bench load | clients | failover | density | placement | growth | snapshot | backup | threads |
-//! metrics | protection | floor | nacos | neighbour | shares | dev` and `cargo xtask endurance` on real processes, `machine`
+//! metrics | protection | floor | nacos | neighbour | shares | dev | ranges` and `cargo xtask endurance` on real processes, `machine`
 //! within this one. `cargo xtask dashboard` draws instead.
 //!
 //! Every figure is a ratio to another of the same run, or stands beside one: absolute times are those of a
@@ -14,6 +14,7 @@ mod endurance;
 mod failover;
 mod figures;
 mod floor;
+mod goals;
 mod groups;
 mod growth;
 mod large_state;
@@ -26,6 +27,7 @@ mod neighbour;
 mod placement;
 mod process;
 mod protection;
+mod ranges;
 mod shares;
 mod snapshot;
 mod table;
@@ -53,6 +55,8 @@ enum Command {
     Density(density::Arguments),
     /// Measure the placement driver: group creation, idle cost, repair, a zone failure, balancing and planning time
     Placement(placement::Arguments),
+    /// Measure sharded groups: a split under load, the cost of routing, and scaling with nodes
+    Ranges(ranges::Arguments),
     /// Measure the time from a save to the first answer of the new code in `quorate dev`
     Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
@@ -101,6 +105,7 @@ async fn main() -> ExitCode {
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
         Command::Placement(arguments) => return placement::run(&arguments).await,
+        Command::Ranges(arguments) => return ranges::run(&arguments).await,
         Command::Load(arguments) => load::run(&arguments).await,
         Command::Clients(arguments) => clients::run(&arguments).await,
         Command::Failover(arguments) => failover::run(&arguments).await,

@@ -1,7 +1,7 @@
 //! What the system says of a process.
 
 pub(crate) use quorate_end_to_end::memory::{peak_bytes, resident_bytes};
-use std::{collections::BTreeMap, fs, path::Path, time::Duration};
+use std::{collections::BTreeMap, ffi::OsString, fs, path::Path, time::Duration};
 
 /// The kernel counts the time of processes in hundredths of a second.
 const TICKS_PER_SECOND: u64 = 100;
@@ -9,6 +9,31 @@ const TICKS_PER_SECOND: u64 = 100;
 /// The time that it has used of all cores.
 pub(crate) fn cpu_time(process: u32) -> Duration {
     named_time(&format!("/proc/{process}/stat")).expect("the process runs").1
+}
+
+/// Measures a process's CPU time over periods too short for [`cpu_time`]. Omits threads that exit meanwhile.
+pub(crate) struct CpuTimer {
+    process: u32,
+    nanoseconds_by_thread: BTreeMap<OsString, u64>,
+}
+
+impl CpuTimer {
+    pub(crate) fn start(process: u32) -> Self {
+        let read = |task: fs::DirEntry| {
+            let statistics = fs::read_to_string(task.path().join("schedstat")).ok()?;
+            Some((task.file_name(), statistics.split(' ').next()?.parse().ok()?))
+        };
+        let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process runs");
+        let nanoseconds_by_thread: BTreeMap<_, _> = tasks.flatten().filter_map(read).collect();
+        assert!(!nanoseconds_by_thread.is_empty(), "the kernel provides no scheduler statistics");
+        Self { process, nanoseconds_by_thread }
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        let before = |thread: &OsString| self.nanoseconds_by_thread.get(thread).copied().unwrap_or(0);
+        let now = Self::start(self.process).nanoseconds_by_thread;
+        Duration::from_nanos(now.iter().map(|(thread, now)| now.saturating_sub(before(thread))).sum())
+    }
 }
 
 /// For how long the host of this virtual machine has kept cores from it that it wanted.

@@ -11,6 +11,8 @@ pub struct Client {
     driver: Arc<Driver>,
     name: String,
     group: String,
+    /// The fields of the routing key, if there is one.
+    route: Value,
 }
 
 /// An open watch or follower.
@@ -41,7 +43,7 @@ impl Client {
             "timeout_ms": timeout_ms, "watch_idle_ms": 2 * timeout_ms,
         });
         driver.request(merge(request, options)).await.is("ok");
-        Self { driver: driver.clone(), name, group: group.to_owned() }
+        Self { driver: driver.clone(), name, group: group.to_owned(), route: json!({}) }
     }
 
     /// The same client, addressing another group.
@@ -49,8 +51,19 @@ impl Client {
         Self { group: group.to_owned(), ..self.clone() }
     }
 
+    /// The same client, with a routing key.
+    pub fn for_key(&self, key: impl AsRef<[u8]>) -> Self {
+        Self { route: json!({"key": BASE64_STANDARD.encode(key)}), ..self.clone() }
+    }
+
+    /// The same client, addressing the range directly below a key.
+    pub fn before_key(&self, key: impl AsRef<[u8]>) -> Self {
+        Self { route: json!({"key": BASE64_STANDARD.encode(key), "before": true}), ..self.clone() }
+    }
+
     /// Runs any operation of this client.
     pub async fn call(&self, op: &str, options: Value) -> Response {
+        let options = merge(self.route.clone(), options);
         self.driver.request(merge(json!({"op": op, "client": self.name, "group": self.group}), options)).await
     }
 

@@ -1,7 +1,7 @@
 //! A component from the bodies of its functions.
 
 use crate::{
-    parts::{CALLER, HOST, HOST_FUNCTIONS, LIBC, PRELUDE, STORE, STREAM, WITH_CALLER},
+    parts::{CALLER, HOST, HOST_FUNCTIONS, LIBC, PRELUDE, RANGE, STORE, STREAM, WITH_CALLER},
     wat,
 };
 
@@ -20,6 +20,8 @@ pub struct Guest {
     fired: Option<String>,
     /// The bodies of `state-version` and `migrate`.
     upgrade: Option<(String, String)>,
+    /// The bodies of `release` and `adopt`.
+    resharding: Option<(String, String)>,
     module: String,
     top: String,
     pages: u32,
@@ -39,6 +41,7 @@ impl Guest {
             callback: String::new(),
             fired: None,
             upgrade: None,
+            resharding: None,
             module: String::new(),
             top: String::new(),
             pages: 1,
@@ -108,6 +111,12 @@ impl Guest {
         self
     }
 
+    /// Exports `resharding`, and imports the stream and `range` as `$key`, `$position` and `$bounds`. `release` has the
+    /// parameters `$time $ptr $len $bytes`, and `adopt` has `$time`. Both return the address of the answer.
+    pub fn resharding(self, release: &str, adopt: &str) -> Self {
+        Self { resharding: Some((release.into(), adopt.into())), ..self }
+    }
+
     /// More functions, globals, data of the core module.
     pub fn module(mut self, text: &str) -> Self {
         self.module = text.into();
@@ -145,7 +154,7 @@ impl Guest {
                 (import "store" "scan" (func $scan (param i32 i32 i32 i32 i32 i32 i32 i32))){prelude}"#
             );
         }
-        if self.snapshot {
+        if self.snapshot || self.resharding.is_some() {
             imports += STREAM;
             lowered += &lower("stream", &["write", "read"]);
             with += &self::with("stream", &["write", "read"]);
@@ -159,6 +168,19 @@ impl Guest {
             lowered += &lower("caller", &["get"]);
             with += &self::with("caller", &["get"]);
             prelude = format!(r#"(import "caller" "get" (func $caller (param i32))){prelude}{WITH_CALLER}"#);
+        }
+        if let Some((release, adopt)) = &self.resharding {
+            imports += RANGE;
+            lowered += &lower("range", &["key", "position", "bounds"]);
+            with += &self::with("range", &["key", "position", "bounds"]);
+            prelude = format!(
+                r#"(import "range" "key" (func $key (param i32)))
+                (import "range" "position" (func $position (param i32 i32 i32)))
+                (import "range" "bounds" (func $bounds (param i32))){prelude}
+                (func (export "release") (param $time i64) (param $ptr i32) (param $len i32) (param $bytes i32)
+                    (result i32) {release})
+                (func (export "adopt") (param $time i64) (result i32) {adopt})"#
+            );
         }
         let libc = LIBC.replace("PAGES", &self.pages.to_string());
         let Self { apply, query, save, load, module, top, .. } = self;
@@ -252,6 +274,12 @@ impl Guest {
                 r#"(param "index" u64) (param "ordinal" u32) (param "time-ms" u64) (param "id" u64)"#;
             exports += &lift("fired", &format!("{position} (result (result (error (list u8))))"));
             exports += &instance("timers", &["fired"]);
+        }
+        if self.resharding.is_some() {
+            let request = r#"(param "time-ms" u64) (param "floor" (list u8)) (param "bytes" u32)"#;
+            exports += &lift("release", &format!("{request} (result (result (list u8) (error string)))"));
+            exports += &lift("adopt", r#"(param "time-ms" u64) (result (result (error string)))"#);
+            exports += &instance("resharding", &["release", "adopt"]);
         }
         if self.upgrade.is_some() {
             exports += &lift("state-version", "(result u32)");

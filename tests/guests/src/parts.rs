@@ -81,6 +81,13 @@ pub(crate) const WITH_CALLER: &str = r#"
         (call $answer (local.get $tag) (i32.const 512) (i32.sub (local.get $end) (i32.const 513))))
 "#;
 
+pub(crate) const RANGE: &str = r#"
+    (import "quorate:machine/range@0.1.0" (instance $range
+        (export "key" (func (result (option (list u8)))))
+        (export "position" (func (param "key" (list u8)) (result (list u8))))
+        (export "bounds" (func (result (tuple (list u8) (option (list u8))))))))
+"#;
+
 pub(crate) const STREAM: &str = r#"
     (import "quorate:machine/snapshot-stream@0.1.0" (instance $stream
         (export "write" (func (param "chunk" (list u8))))

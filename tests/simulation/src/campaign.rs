@@ -9,9 +9,6 @@ use std::{
     thread,
 };
 
-/// The prefix of the counters that the placement scenario must reach. The general one must reach the others.
-const PLACEMENT_PREFIX: &str = "placement: ";
-
 /// States that few seeds get to.
 const RARE: [&str; 18] = [
     "snapshot transfers displaced",
@@ -49,11 +46,8 @@ impl Campaign {
     /// The states that no seed got to, but for rare ones: nothing is proved about them.
     #[must_use]
     pub fn missed(&self, scenario: Scenario) -> Vec<&'static str> {
-        let counters = self
-            .coverage
-            .counters()
-            .into_iter()
-            .filter(|(name, _)| name.starts_with(PLACEMENT_PREFIX) == (scenario == Scenario::Placement));
+        let counters =
+            self.coverage.counters().into_iter().filter(|(name, _)| Scenario::of_counter(name) == scenario);
         counters.filter(|(name, count)| *count == 0 && !RARE.contains(name)).map(|(name, _)| name).collect()
     }
 }
@@ -141,6 +135,16 @@ fn known_seed(bug: Bug) -> Option<u64> {
         Bug::TimeUnsaid => Some(82),
         Bug::StaleTransferReport => Some(77),
         Bug::MonotonicIsSet => Some(76),
+        Bug::ForgetWrongRange => Some(19),
+        Bug::BoundsBeforeSession => Some(15),
+        Bug::AdoptBeforeStamp => Some(7),
+        Bug::RecoveredKeepsBounds => Some(6),
+        Bug::MergeWithoutRound => Some(5),
+        Bug::ReturnOnTimeout
+        | Bug::BoundsAtProposalOnly
+        | Bug::BoundsBeforeReadIndex
+        | Bug::AdoptTwice
+        | Bug::ReleaseAfterClose => Some(3),
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! What is yet to happen, in the order of virtual time.
 
-use crate::{control::HostWork, disk::WrittenSnapshot, placement::DriverEvent};
+use crate::{control::HostWork, disk::WrittenSnapshot, placement::DriverEvent, ranges::RangeEvent};
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftMessage, RequestId};
 use quorate_node::applying::Wake;
@@ -78,6 +78,8 @@ pub(crate) enum Event {
     Driver { node: NodeId, event: Box<DriverEvent> },
     /// The next action of the placement scenario.
     OperatePlacement,
+    /// A timer or a message of the ranges scenario.
+    Ranges(Box<RangeEvent>),
     /// Somebody asks for something.
     Act,
     /// Something goes wrong.
@@ -123,6 +125,7 @@ impl Event {
             | Self::Operate
             | Self::BackupRound
             | Self::OperatePlacement
+            | Self::Ranges(_)
             | Self::Act
             | Self::Upset => None,
         }

@@ -31,6 +31,7 @@ mod placement;
 mod plan;
 mod planted;
 mod random;
+mod ranges;
 mod report;
 mod scenario;
 mod shrink;

@@ -40,6 +40,7 @@ pub(crate) enum Stream {
     Retention,
     States,
     Placement,
+    Ranges,
 }
 
 /// A stream of numbers.

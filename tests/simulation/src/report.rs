@@ -9,7 +9,7 @@ pub struct Settings {
     /// Decides everything.
     pub seed: u64,
     pub scenario: Scenario,
-    /// The number of steps before the faults stop. A step is one event, or four in the placement scenario.
+    /// The number of steps before the faults stop. A step is one event, or four outside the general scenario.
     pub steps: u64,
     /// A bug that the host has.
     pub bug: Option<Bug>,
@@ -37,8 +37,8 @@ impl Settings {
     #[must_use]
     pub fn command(&self) -> String {
         let mut command = format!("cargo xtask sim --seed {} --steps {}", self.seed, self.steps);
-        if self.scenario == Scenario::Placement {
-            command += " --scenario placement";
+        if self.scenario != Scenario::General {
+            command += &format!(" --scenario {}", self.scenario.word());
         }
         if let Some(bug) = self.bug {
             command += &format!(" --bug {bug}");
@@ -385,6 +385,26 @@ coverage! {
     moves_cancelled = "placement: moves cancelled";
     /// Decisions that the catalog rejected.
     decisions_rejected = "placement: decisions rejected";
+    /// Slices that their targets adopted.
+    slices_adopted = "ranges: slices adopted";
+    /// Refused slices that their sources took back.
+    slices_returned = "ranges: slices returned";
+    /// Parts that a target kept until the rest of their slice arrived.
+    slice_parts = "ranges: slice parts";
+    /// Emptied ranges that were deleted.
+    ranges_deleted = "ranges: ranges deleted";
+    /// Recovered ranges whose bounds were confirmed.
+    ranges_refitted = "ranges: ranges refitted";
+    /// Routed commands and queries that were answered.
+    routed_requests = "ranges: routed requests";
+    /// Requests for a key of another range.
+    requests_redirected = "ranges: requests redirected";
+    /// Requests that met a slice in flight or a fenced range.
+    requests_paused = "ranges: requests paused";
+    /// Events that a watcher of the sharded group received.
+    events_merged = "ranges: events merged";
+    /// Restores that had to leave out entries, because the archived logs disagreed about a slice.
+    restores_cut_back = "ranges: restores cut back";
     /// Histories of clients that were checked.
     histories = "histories checked";
     /// Of these, too tangled to decide.

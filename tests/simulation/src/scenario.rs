@@ -8,14 +8,32 @@ pub enum Scenario {
     General,
     /// The placement driver, while nodes die, join and drain.
     Placement,
+    /// Splits and merges of a sharded group.
+    Ranges,
 }
 
 impl Scenario {
-    /// The placement driver needs more virtual time to act than the general scenario lasts.
+    /// The placement driver and reshardings need more virtual time than the general scenario lasts.
     pub(crate) fn events_per_step(self) -> usize {
         match self {
             Self::General => 1,
-            Self::Placement => 4,
+            Self::Placement | Self::Ranges => 4,
         }
+    }
+
+    /// Its name on the command line.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::General => "general",
+            Self::Placement => "placement",
+            Self::Ranges => "ranges",
+        }
+    }
+
+    /// The scenario that must reach a coverage counter: the one that its prefix names, or else the general one.
+    pub(crate) fn of_counter(name: &str) -> Self {
+        let named =
+            name.split_once(": ").and_then(|(prefix, _)| clap::ValueEnum::from_str(prefix, false).ok());
+        named.unwrap_or_default()
     }
 }

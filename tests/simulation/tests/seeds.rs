@@ -64,6 +64,15 @@ fn a_run_with_the_placement_driver_is_deterministic() {
 }
 
 #[test]
+fn a_run_with_ranges_is_deterministic() {
+    let settings = Settings { scenario: Scenario::Ranges, ..Settings::new(3, STEPS / 4) };
+    let outcome = run(&settings);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.coverage.slices_adopted > 0);
+    assert_eq!(outcome.trace_hash, run(&settings).trace_hash);
+}
+
+#[test]
 fn a_node_that_joins_the_large_model_gets_its_share_in_few_moves() {
     let Measurements { timings, join } = measure(31, 1_500).expect("the model converges");
     let has_work: Vec<bool> = timings.iter().map(|timing| timing.decisions > 0).collect();

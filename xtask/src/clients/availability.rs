@@ -27,7 +27,7 @@ const NETWORK_ERRORS: [&str; 17] = [
 
 /// The only error that skips a language.
 #[derive(Debug)]
-pub(super) struct Unavailable(String);
+pub(crate) struct Unavailable(String);
 
 impl fmt::Display for Unavailable {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,7 +38,7 @@ impl fmt::Display for Unavailable {
 impl std::error::Error for Unavailable {}
 
 /// An error that skips the language. `why` names what is missing.
-pub(super) fn unavailable(why: impl Into<String>) -> Error {
+pub(crate) fn unavailable(why: impl Into<String>) -> Error {
     Unavailable(why.into()).into()
 }
 
@@ -67,7 +67,7 @@ fn version(text: &str) -> Option<(u32, u32)> {
 
 /// Runs a command that downloads dependencies, and skips the language if the registry is unreachable. A wrong version
 /// or checksum is a failure. The command must not run tests, whose output could contain network errors of their own.
-pub(super) fn download(command: &mut Command) -> Result<()> {
+pub(crate) fn download(command: &mut Command) -> Result<()> {
     say(&Shown(command).to_string());
     let output = command.output().with_context(|| format!("cannot start {}", Shown(command)))?;
     if output.status.success() {

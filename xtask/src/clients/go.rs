@@ -25,7 +25,7 @@ const GENERATED: &str = "quoratev1";
 /// The typed SDK's probe, which also contains the SDK's tests.
 const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
-const PROTOS: [&str; 5] = ["commands", "consumers", "groups", "plugins", "quorate"];
+const PROTOS: [&str; 6] = ["commands", "consumers", "groups", "plugins", "quorate", "ranges"];
 
 /// A command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
 fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
@@ -72,7 +72,17 @@ fn check(workspace: &Workspace) -> Result<()> {
     };
     let [probe, template] = typed_plugins(workspace)?;
     // Parts of the SDK's other packages are unused outside WebAssembly.
-    lint(&probe, &[".", "quorate/caller", "quorate/internal/...", "quorate/typed/..."])?;
+    lint(
+        &probe,
+        &[
+            ".",
+            "quorate/caller",
+            "quorate/internal/...",
+            "quorate/keyspace",
+            "quorate/ranges",
+            "quorate/typed/...",
+        ],
+    )?;
     [source.join("tools"), source, template].iter().try_for_each(|module| lint(module, &["./..."]))
 }
 

@@ -1,10 +1,10 @@
 //! `cargo xtask clients`: checks, installs and tests the client libraries in `clients/`.
 
-mod availability;
+pub(crate) mod availability;
 mod go;
 mod java;
 mod python;
-mod typescript;
+pub(crate) mod typescript;
 mod workspace;
 
 use crate::{
@@ -62,7 +62,7 @@ const VECTORS: &str = "tests/typed/vectors.json";
 
 impl Server {
     /// Builds whatever the environment does not provide.
-    fn find_or_build() -> Result<Self> {
+    pub(crate) fn find_or_build() -> Result<Self> {
         let given = |name| env::var_os(name).filter(|value| !value.is_empty()).map(path::absolute);
         let binary = match given("QUORATE_BINARY") {
             Some(binary) => binary?,

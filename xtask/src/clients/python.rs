@@ -24,7 +24,8 @@ const TOOLS: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const INSTALLED: &str = "test";
 /// The annotated parts of the guest SDK, relative to its directory.
-const SDK_SOURCES: [&str; 8] = [
+const SDK_SOURCES: [&str; 9] = [
+    "quorate/ranges.py",
     "quorate/typed",
     "quorate/__init__.pyi",
     "quorate/memory.pyi",

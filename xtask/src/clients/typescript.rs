@@ -23,19 +23,19 @@ pub(super) const LANGUAGE: Language =
     Language { name: "typescript", ready, check, install, test, generate: None };
 
 /// The environment variable with the path of the browser.
-const CHROMIUM: &str = "QUORATE_CHROMIUM";
+pub(crate) const CHROMIUM: &str = "QUORATE_CHROMIUM";
 /// The application in the cache that depends on the packed library.
 const APPLICATION: &str = "application";
 /// The development dependencies that the tests import.
 const TEST_TOOLS: [&str; 2] = ["esbuild", "playwright-core"];
 
-fn ready() -> Result<()> {
+pub(crate) fn ready() -> Result<()> {
     // ESLint needs a later version than the library does.
     require("Node.js", Command::new("node").arg("--version"), (20, 19))?;
     require("npm", Command::new("npm").arg("--version"), (10, 0))
 }
 
-fn npm(directory: &Path, arguments: &[&str]) -> Command {
+pub(crate) fn npm(directory: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("npm");
     command.current_dir(directory).args(arguments).arg("--ignore-scripts");
     command.args(["--no-audit", "--no-fund", "--no-update-notifier", "--prefer-offline", "--loglevel=error"]);
@@ -110,7 +110,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
 }
 
 /// Finds Chromium, and installs Debian's package if there is none.
-fn chromium() -> Result<PathBuf> {
+pub(crate) fn chromium() -> Result<PathBuf> {
     let on_path = || {
         let directories = env::var_os("PATH")?;
         env::split_paths(&directories).map(|directory| directory.join("chromium")).find(|path| path.is_file())

@@ -18,7 +18,7 @@ fn manifests(folder: &Path) -> BTreeSet<PathBuf> {
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
         if name == "Cargo.toml" {
             found.insert(path);
-        } else if path.is_dir() && !name.starts_with('.') && name != "target" {
+        } else if path.is_dir() && !name.starts_with('.') && !["target", "node_modules"].contains(&name) {
             found.extend(manifests(&path));
         }
     }

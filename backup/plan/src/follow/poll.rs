@@ -87,7 +87,8 @@ impl Poll {
     }
 
     /// The replicas that have moved beyond `index`. Those that reported a gap come last.
-    pub(super) fn sources_after(&self, index: u64) -> Vec<NodeId> {
+    #[must_use]
+    pub fn sources_after(&self, index: u64) -> Vec<NodeId> {
         let ahead = self.ranked().filter(|report| report.applied.index > index);
         ahead.map(|report| report.node).chain(self.gaps.iter().copied()).collect()
     }
@@ -102,7 +103,9 @@ impl Poll {
         reports.into_iter()
     }
 
-    fn newest(&self) -> Position {
+    /// The newest position that any replica reported.
+    #[must_use]
+    pub fn newest(&self) -> Position {
         self.reports
             .iter()
             .map(|report| report.applied)

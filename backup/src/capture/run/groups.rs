@@ -46,7 +46,7 @@ impl Runner {
         for source in &self.view.groups {
             let mut group = previous.remove(&source.history).unwrap_or_else(|| Tracked {
                 source: source.clone(),
-                follower: Follower::new(self.options.is_continuous),
+                follower: Follower::new(self.options.archives_log(&source.history)),
                 phase_seen_ms: now_ms,
                 is_fetch_failing: false,
             });
@@ -61,13 +61,13 @@ impl Runner {
     }
 
     pub(super) async fn resume_groups(&mut self) -> Result<()> {
-        let (archive, is_continuous) = (&self.capture.archive, self.options.is_continuous);
+        let (archive, options) = (&self.capture.archive, &self.options);
         let inventory = &archive.inventory(&self.options.scope).await?;
         let resumes = self.groups.iter_mut().map(|(id, group)| async move {
             if let Some(history) = inventory.histories.get(id)
                 && let Some(tip) = archive.tip(history).await?
             {
-                group.follower = Follower::resume(is_continuous, history, from_wire(&tip));
+                group.follower = Follower::resume(options.archives_log(id), history, from_wire(&tip));
             }
             Ok(())
         });
@@ -79,15 +79,14 @@ impl Runner {
         let histories: Vec<_> = self.groups.keys().cloned().collect();
         let cursors: Vec<_> =
             self.groups.values().map(|group| (&group.source, group.follower.cursor())).collect();
-        let polls =
-            self.capture.poll(&cursors, if self.options.is_continuous { &self.holder } else { "" }).await;
+        let polls = self.capture.poll(&cursors, &self.holder).await;
         // A group whose fetch ended during a slow poll must not wait for the next one.
         while let Some(event) = self.tasks.try_join_next() {
             self.handle(event?)?;
         }
         for (history, poll) in histories.iter().zip(&polls) {
             let Some(group) = self.groups.get_mut(history) else { continue };
-            let due_ms = match (group.source.is_deleted, self.options.is_continuous) {
+            let due_ms = match (group.source.is_deleted, self.options.archives_log(history)) {
                 (false, _) if !self.is_stopping => self.schedule.due_ms(now_ms),
                 // Without the log, only a base preserves a deleted group's last changes.
                 (true, false) => group.phase_seen_ms.min(now_ms),

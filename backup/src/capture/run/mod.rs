@@ -55,6 +55,11 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
+    /// The logs of ranges are always archived, because their bases alone do not fit together.
+    fn archives_log(&self, history: &HistoryId) -> bool {
+        self.is_continuous || history.sharded.is_some()
+    }
+
     /// The lag that a healthy service does not exceed.
     pub(super) fn lag_limit(&self) -> Duration {
         let bases = if self.is_continuous { Duration::ZERO } else { self.every.saturating_mul(2) };
@@ -72,6 +77,7 @@ enum Event {
     /// Carries the number of retired marks that were stored.
     RecordWritten(Result<usize>),
     Pruned(Result<Pruned>),
+    Reported,
 }
 
 /// A backup service. It keeps no local state, and resumes from the archive.
@@ -221,6 +227,7 @@ impl Runner {
             Event::CatalogWritten(write, result) => self.catalog_written(write, result),
             Event::RecordWritten(result) => self.record_written(result),
             Event::Pruned(result) => self.pruned(result),
+            Event::Reported => {}
         }
         Ok(())
     }

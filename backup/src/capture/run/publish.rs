@@ -11,12 +11,15 @@ use crate::{
     plan::{HistoryId, Mark, follow::CatalogWrite, time_text},
 };
 use futures::future::try_join_all;
-use quorate_proto::v1::Plugin;
+use quorate_proto::v1::{Plugin, RecordBackupRequest};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// How often the record is written while no group changes. This is the only request that an idle scope causes.
 const IDLE_RECORD_INTERVAL: Duration = Duration::from_secs(60);
 const LAG_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the cluster is told the progress, and how late that may be before the cluster warns.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const REPORT_GRACE: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
 pub(super) struct Published {
@@ -29,6 +32,7 @@ pub(super) struct Published {
     is_writing_record: bool,
     is_pruning: bool,
     lag_warning: Option<Instant>,
+    reported: Option<Instant>,
 }
 
 impl Published {
@@ -43,7 +47,29 @@ impl Runner {
         self.publish_lag();
         self.publish_record();
         self.publish_catalog();
+        self.report_to_cluster();
         self.prune();
+    }
+
+    fn report_to_cluster(&mut self) {
+        let is_due = self.published.reported.is_none_or(|last| last.elapsed() >= REPORT_INTERVAL);
+        let is_complete =
+            self.groups.values().all(|group| group.source.is_deleted || group.live_mark().is_some());
+        if !is_due || !is_complete {
+            return;
+        }
+        self.published.reported = Some(Instant::now());
+        let request = RecordBackupRequest {
+            archived_until_ms: self.archived_until_ms(),
+            continuous: self.options.is_continuous,
+            overdue_after_ms: millis(self.options.lag_limit().saturating_add(REPORT_GRACE)),
+            ..Default::default()
+        };
+        let capture = self.capture.clone();
+        self.tasks.spawn(async move {
+            capture.record(request).await;
+            Event::Reported
+        });
     }
 
     fn furthest_behind(&self) -> Option<&Tracked> {

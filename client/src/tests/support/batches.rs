@@ -20,11 +20,12 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
         while let Ok(Some(BatchRequest { groups: named, commands, queries })) = asked.message().await {
             groups.extend(named.into_iter().map(|NumberedGroup { number, name }| (number, name)));
             fake.batches.lock().expect("no panic").push(commands.len() + queries.len());
-            for BatchedCommand { sequence, group, command, ticket, timeout_ms, idempotency_key, .. } in
-                commands
+            for BatchedCommand {
+                sequence, group, command, ticket, timeout_ms, idempotency_key, route, ..
+            } in commands
             {
                 let request =
-                    SubmitRequest { group: groups[&group].clone(), command, ticket, idempotency_key };
+                    SubmitRequest { group: groups[&group].clone(), command, ticket, idempotency_key, route };
                 let timeout = Some(format!("{}u", u64::from(timeout_ms) * 1000));
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
@@ -32,9 +33,10 @@ pub(super) fn serve(fake: Arc<Fake>, mut asked: Streaming<BatchRequest>) -> Fram
                     tell(&answers, sequence, answer.map(|answer| Answer::Applied(answer.into_inner())));
                 });
             }
-            for BatchedQuery { sequence, group, request, consistency, max_staleness_ms, .. } in queries {
+            for BatchedQuery { sequence, group, request, consistency, max_staleness_ms, route, .. } in queries
+            {
                 let group = groups[&group].clone();
-                let request = QueryRequest { group, request, consistency, max_staleness_ms };
+                let request = QueryRequest { group, request, consistency, max_staleness_ms, route };
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
                     let answer = fake.query.call(request).await;

@@ -22,7 +22,11 @@ use quorate_proto::v1::{
     VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest, WatchResponse, commands_server, groups_server,
     nodes_server, plugins_server,
 };
-use quorate_proto::v1::{ReloadNodeRequest, ReloadNodeResponse};
+use quorate_proto::v1::{
+    ListRangesRequest, ListRangesResponse, MergeRangesRequest, MergeRangesResponse, ReloadNodeRequest,
+    ReloadNodeResponse, ReplaceRangeRequest, ReplaceRangeResponse, ShardGroupRequest, ShardGroupResponse,
+    SplitRangeRequest, SplitRangeResponse, StopReshardingRequest, StopReshardingResponse,
+};
 use std::sync::{
     Arc, Mutex,
     atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -151,6 +155,12 @@ pub(in crate::tests) struct Fake {
     pub(in crate::tests) finalize: Method<FinalizeClusterRequest, FinalizeClusterResponse>,
     pub(in crate::tests) catch_up: Method<CatchUpRequest, CatchUpResponse>,
     pub(in crate::tests) remove_plugin: Method<RemovePluginRequest, RemovePluginResponse>,
+    pub(in crate::tests) ranges: Method<ListRangesRequest, ListRangesResponse>,
+    pub(in crate::tests) shard: Method<ShardGroupRequest, ShardGroupResponse>,
+    pub(in crate::tests) split: Method<SplitRangeRequest, SplitRangeResponse>,
+    pub(in crate::tests) merge: Method<MergeRangesRequest, MergeRangesResponse>,
+    pub(in crate::tests) stop_resharding: Method<StopReshardingRequest, StopReshardingResponse>,
+    pub(in crate::tests) replace_range: Method<ReplaceRangeRequest, ReplaceRangeResponse>,
     pub(in crate::tests) list_nodes: Method<ListNodesRequest, ListNodesResponse>,
     pub(in crate::tests) status: Method<NodeStatusRequest, NodeStatusResponse>,
     pub(in crate::tests) reload: Method<ReloadNodeRequest, ReloadNodeResponse>,
@@ -284,6 +294,12 @@ impl groups_server::Groups for Services {
         set_checkpoints => set_checkpoints: SetCheckpointsRequest, SetCheckpointsResponse;
         set_poison_policy => set_poison_policy: SetPoisonPolicyRequest, SetPoisonPolicyResponse;
         set_placement => set_placement: SetGroupPlacementRequest, SetGroupPlacementResponse;
+        ranges => ranges: ListRangesRequest, ListRangesResponse;
+        shard => shard: ShardGroupRequest, ShardGroupResponse;
+        split => split: SplitRangeRequest, SplitRangeResponse;
+        merge => merge: MergeRangesRequest, MergeRangesResponse;
+        stop_resharding => stop_resharding: StopReshardingRequest, StopReshardingResponse;
+        replace_range => replace_range: ReplaceRangeRequest, ReplaceRangeResponse;
         reconfigure => reconfigure: ReconfigureGroupRequest, ReconfigureGroupResponse;
     }
 }

@@ -9,12 +9,6 @@ import (
 	"quorate/internal/abi"
 )
 
-//go:wasmimport quorate:machine/snapshot-stream@0.1.0 write
-func streamWrite(data unsafe.Pointer, length uint32)
-
-//go:wasmimport quorate:machine/snapshot-stream@0.1.0 read
-func streamRead(limit uint32, result unsafe.Pointer)
-
 //go:wasmexport quorate:machine/machine@0.1.0#apply
 func exportApply(index uint64, ordinal uint32, timeMs uint64, data unsafe.Pointer, length uint32) unsafe.Pointer {
 	context := &quorate.Context{Index: index, Ordinal: ordinal, TimeMs: timeMs}
@@ -54,17 +48,4 @@ func exportLoad() unsafe.Pointer {
 //go:wasmexport cabi_post_quorate:machine/snapshot@0.1.0#load
 func exportLoadPost(unsafe.Pointer) {
 	abi.End()
-}
-
-// Written by the host while the caller's stack may move.
-var readResult abi.Bytes
-
-func write(chunk []byte) {
-	bytes := abi.Keep(chunk)
-	streamWrite(bytes.Pointer(), bytes.Length())
-}
-
-func read(limit uint32) []byte {
-	streamRead(limit, unsafe.Pointer(&readResult))
-	return readResult.Take()
 }

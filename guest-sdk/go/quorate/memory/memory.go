@@ -2,7 +2,10 @@
 // rejection must leave the state unchanged, so validate a command before modifying the state.
 package memory
 
-import "quorate"
+import (
+	"quorate"
+	"quorate/internal/stream"
+)
 
 // A Machine keeps its state in its own fields.
 type Machine interface {
@@ -23,15 +26,10 @@ func Export(machine Machine) {
 	exported = machine
 }
 
-// chunkBytesMax is how much the host takes and gives at a time.
-const chunkBytesMax = 1 << 20
-
 func save() error {
 	saved, err := exported.Save()
-	for err == nil && len(saved) > 0 {
-		chunk := saved[:min(len(saved), chunkBytesMax)]
-		write(chunk)
-		saved = saved[len(chunk):]
+	if err == nil {
+		stream.Write(saved)
 	}
 	return err
 }
@@ -42,12 +40,5 @@ func load() error {
 
 // Saved returns the snapshot of the previous plugin version. Call it only during a migration.
 func Saved() []byte {
-	var saved []byte
-	for {
-		chunk := read(chunkBytesMax)
-		if len(chunk) == 0 {
-			return saved
-		}
-		saved = append(saved, chunk...)
-	}
+	return stream.ReadAll()
 }

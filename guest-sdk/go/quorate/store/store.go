@@ -64,7 +64,7 @@ func (View) Reversed(start, end []byte) iter.Seq[Pair] {
 
 // Prefix iterates in key order over the pairs whose keys start with prefix.
 func (View) Prefix(prefix []byte) iter.Seq[Pair] {
-	return pairs(prefix, endOf(prefix), false)
+	return pairs(prefix, PrefixEnd(prefix), false)
 }
 
 func pairs(start, end []byte, reverse bool) iter.Seq[Pair] {
@@ -99,7 +99,7 @@ const maxKeyBytes = 4 << 10
 func successor(key []byte) []byte {
 	if len(key) >= maxKeyBytes {
 		// A longer bound may exceed the group's limit, unless a longer key exists.
-		end := endOf(key)
+		end := PrefixEnd(key)
 		if last := scan(key, end, 1, true); len(last) == 0 || len(last[0].Key) == len(key) {
 			return end
 		}
@@ -107,8 +107,8 @@ func successor(key []byte) []byte {
 	return append(bytes.Clone(key), 0)
 }
 
-// endOf is behind the last key with a prefix; nil when that is the last of all.
-func endOf(prefix []byte) []byte {
+// PrefixEnd returns the first key after all keys with a prefix, or nil if there is none.
+func PrefixEnd(prefix []byte) []byte {
 	for length := len(prefix); length > 0; length-- {
 		if prefix[length-1] != 0xff {
 			end := bytes.Clone(prefix[:length])

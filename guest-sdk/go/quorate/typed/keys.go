@@ -11,6 +11,7 @@ import (
 	"quorate"
 	"quorate/internal/abi"
 	"quorate/internal/codec"
+	"quorate/ranges"
 	"quorate/store"
 )
 
@@ -33,11 +34,26 @@ const (
 
 var rawStore store.Store
 
-func encodeText(text string) string {
+func checkText(text string) string {
 	if !utf8.ValidString(text) {
 		panic(fmt.Sprintf("the key or ID %.64q is not valid UTF-8", text))
 	}
-	return strings.ReplaceAll(text, "\x00", "\x00\xff") + textEnd
+	return text
+}
+
+func escape(raw string) string { return strings.ReplaceAll(raw, "\x00", "\x00\xff") + textEnd }
+
+func encodeText(text string) string { return escape(checkText(text)) }
+
+// encodeRoute encodes the position of a routing key.
+func encodeRoute(route string) string {
+	return escape(string(ranges.Position([]byte(checkText(route)))))
+}
+
+func cutRoute(encoded string) (route, rest string) {
+	position, rest, _ := cutText(encoded)
+	hashBytes := len(ranges.Position(nil))
+	return position[hashBytes:], rest
 }
 
 func cutText(encoded string) (text, rest string, ok bool) {

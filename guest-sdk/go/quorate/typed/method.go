@@ -18,7 +18,7 @@ type Command[A, R any] struct{ named }
 
 // NewCommand defines a method that can change the state. A must be a struct.
 func NewCommand[A, R any](p *Plugin, name, description string, run func(*Context, A) (R, error)) Command[A, R] {
-	p.define(method(commands, name, description, run))
+	p.define(method(p, commands, name, description, run))
 	return Command[A, R]{named{name}}
 }
 
@@ -27,13 +27,14 @@ type Query[A, R any] struct{ named }
 
 // NewQuery defines a read-only method. A must be a struct.
 func NewQuery[A, R any](p *Plugin, name, description string, run func(*QueryContext, A) (R, error)) Query[A, R] {
-	p.define(method(queries, name, description, func(ctx *Context, args A) (R, error) {
+	p.define(method(p, queries, name, description, func(ctx *Context, args A) (R, error) {
 		return run(&ctx.QueryContext, args)
 	}))
 	return Query[A, R]{named{name}}
 }
 
-func method[A, R any](section section, name, description string, run func(*Context, A) (R, error)) definition {
+func method[A, R any](p *Plugin, section section, name, description string, run func(*Context, A) (R, error)) definition {
+	p.routingKeys = append(p.routingKeys, func() string { return codec.Arguments[A]().RoutingKey() })
 	describe := func(schemas *codec.Schemas) codec.Object {
 		args := codec.Arguments[A]()
 		return codec.Object{}.With("args", schemas.Inline(args)).With("result", schemas.Of(codec.For[R]())).
@@ -44,10 +45,14 @@ func method[A, R any](section section, name, description string, run func(*Conte
 		if err != nil {
 			return nil, err
 		}
-		if field := codec.Arguments[A]().RoutingKey(); field != "" {
+		field := codec.Arguments[A]().RoutingKey()
+		if field != "" {
 			if ctx.route = encoded.Get(field).(string); ctx.route == "" || len(ctx.route) > maxRoutingKeyBytes {
 				return nil, InvalidArgument(field, fmt.Sprintf("a routing key must have 1 to %d bytes", maxRoutingKeyBytes))
 			}
+		}
+		if err := p.checkRoute(ctx.route, field); err != nil {
+			return nil, err
 		}
 		result, err := run(ctx, args)
 		if err != nil {

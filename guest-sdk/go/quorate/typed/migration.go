@@ -56,11 +56,11 @@ func (m *Migration) Routes() iter.Seq[Writer] {
 			if len(first) == 0 {
 				return
 			}
-			route, _, _ := cutText(string(first[0].Key[len(routesPrefix):]))
+			route, _ := cutRoute(string(first[0].Key[len(routesPrefix):]))
 			if !yield(m.Route(route)) {
 				return
 			}
-			start = routesPrefix + encodeText(route) + beyond
+			start = routesPrefix + encodeRoute(route) + beyond
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 
 	"quorate"
 	"quorate/internal/codec"
+	"quorate/resharding"
 	"quorate/store"
 	"quorate/timers"
 	"quorate/upgrade"
@@ -46,6 +47,7 @@ type Enum interface {
 // A Plugin is a set of definitions. Its methods Apply, Query, Fire and Migrate are the host's entry points.
 type Plugin struct {
 	definitions []definition
+	routingKeys []func() string // the field of each command and query, or ""
 	version     uint32
 	migrate     func(*Migration) error
 }
@@ -88,6 +90,7 @@ func NewPlugin() *Plugin {
 func (p *Plugin) export() {
 	if runtime.GOARCH == "wasm" {
 		store.Export(p)
+		resharding.Export(p.release, adopt)
 		timers.Export(p.Fire)
 		upgrade.Export(p.version, p.Migrate)
 	}

@@ -59,14 +59,18 @@ func (s Scheduled[A]) Schedule(ctx *Context, id string, at time.Time, args A) {
 		panic(fmt.Sprintf("%s runs under the current routing key %q, but its argument %s differs", s.name, ctx.route, field))
 	}
 	ctx.Cancel(id)
-	now := ctx.raw.TimeMs
-	due := uint64(max(at.UnixMilli(), int64(now)))
+	due := uint64(max(at.UnixMilli(), int64(ctx.raw.TimeMs)))
 	call{route: ctx.route, id: id, due: due, request: request}.save()
+	dispatchBy(ctx.raw, due)
+}
+
+// dispatchBy ensures that the dispatcher runs by a time that is not in the past.
+func dispatchBy(raw *quorate.Context, due uint64) {
 	// Setting a timer postpones it by the group's minimum delay, so a dispatcher that fires in time is left alone.
 	if set, found := rawStore.Get([]byte(dispatcherKey)); !found || quorate.FromOrdered(set) > due {
-		setDispatcher(ctx.raw, due)
-	} else if quorate.FromOrdered(set)+maxOverdueMs < now {
-		setDispatcher(ctx.raw, now)
+		setDispatcher(raw, due)
+	} else if quorate.FromOrdered(set)+maxOverdueMs < raw.TimeMs {
+		setDispatcher(raw, raw.TimeMs)
 	}
 }
 
@@ -85,11 +89,11 @@ type call struct {
 }
 
 func (c call) key() []byte {
-	return []byte(routesPrefix + encodeText(c.route) + callTag + encodeText(c.id))
+	return []byte(routesPrefix + encodeRoute(c.route) + callTag + encodeText(c.id))
 }
 
 func (c call) indexKey() []byte {
-	return []byte(duePrefix + string(quorate.Ordered(c.due)) + encodeText(c.route) + encodeText(c.id))
+	return []byte(duePrefix + string(quorate.Ordered(c.due)) + encodeRoute(c.route) + encodeText(c.id))
 }
 
 func loadCall(route, id string) (call, bool) {
@@ -133,7 +137,7 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 func dispatchDue(raw *quorate.Context) {
 	notDue := append([]byte(duePrefix), quorate.Ordered(raw.TimeMs+1)...)
 	for slot, entry := range rawStore.Scan([]byte(duePrefix), notDue, slots, false) {
-		route, rest, _ := cutText(string(entry.Key[len(notDue):]))
+		route, rest := cutRoute(string(entry.Key[len(notDue):]))
 		id, _, _ := cutText(rest)
 		rawStore.Delete(entry.Key)
 		if c, found := loadCall(route, id); found {
@@ -157,7 +161,7 @@ func (p *Plugin) runSlot(raw *quorate.Context, slot uint64) error {
 		return nil
 	}
 	rawStore.Delete(slotKey(slot))
-	route, rest, _ := cutText(string(key[len(routesPrefix):]))
+	route, rest := cutRoute(string(key[len(routesPrefix):]))
 	id, _, _ := cutText(rest[len(callTag):])
 	c, found := loadCall(route, id)
 	if !found || c.attempts == 0 {

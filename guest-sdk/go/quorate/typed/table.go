@@ -140,7 +140,7 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 }
 
 func (r Range[K, V]) base(ctx Reader) string {
-	return routesPrefix + encodeText(ctx.RoutingKey()) + rowTag + encodeText(r.table)
+	return routesPrefix + encodeRoute(ctx.RoutingKey()) + rowTag + encodeText(r.table)
 }
 
 func (t Table[K, V]) storeKey(ctx Reader, key K) []byte {

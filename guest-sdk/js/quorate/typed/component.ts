@@ -3,8 +3,10 @@
 import * as host from "quorate:machine/host@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
 import { answer, Host, log, Rejection as RawRejection } from "../core.js";
+import { owns, positionOf, routingKey } from "../ranges.ts";
 import { Rejection } from "./errors.ts";
 import { compile } from "./plugin.ts";
+import { resharding } from "./resharding.ts";
 import { Runtime } from "./runtime.ts";
 
 /** Returns the component's exports. Throws if the definition has a mistake. */
@@ -12,6 +14,7 @@ export function component(definition: unknown) {
   const raw = new Host();
   const runtime = new Runtime(compile(definition), {
     store,
+    range: { owns, positionOf, routingKey },
     emit: host.emit,
     setTimer: host.setTimer,
     log: (level, values) => log(level, ...values),
@@ -35,6 +38,7 @@ export function component(definition: unknown) {
         respond(() => runtime.call(command, { index, ordinal, timeMs })),
       query: (request: Uint8Array) => respond(() => runtime.call(request)),
     },
+    resharding: resharding(runtime),
     timers: {
       fired: (index: number, ordinal: number, timeMs: number, id: number) =>
         respond(() => runtime.fired(id, { index, ordinal, timeMs })),

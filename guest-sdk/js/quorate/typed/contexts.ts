@@ -3,7 +3,7 @@
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { expected, invalid, Rejection } from "./errors.ts";
 import { type Host, prefixEnd, Store } from "./host.ts";
-import { DUE_INDEX, readText, ROUTES, text, textEnd } from "./keys.ts";
+import { decodeRoute, DUE_INDEX, encodeRoute, ROUTES, text, textEnd } from "./keys.ts";
 import type { Plugin } from "./plugin.ts";
 import { serialize } from "./requests.ts";
 import { TIME_MS_MAX } from "./scalars.ts";
@@ -94,14 +94,15 @@ export function migrationStore(store: Store): MigrationStore {
 
 export function migrationContext(plugin: Plugin, host: Host) {
   const store = new Store(host.store);
-  const scope = (routingKey: string) => ({ route: text(routingKey), writable: true });
+  const scope = (routingKey: string) => ({ route: encodeRoute(host.range, routingKey), writable: true });
   const under = (routingKey: string) => tables(plugin, store, scope(routingKey));
 
   function* routingKeys() {
     let key = store.firstKey(ROUTES, DUE_INDEX);
     while (key) {
-      yield readText(key, ROUTES.length);
-      key = store.firstKey(key.slice(0, textEnd(key, ROUTES.length)) + "\xff", DUE_INDEX);
+      const route = key.slice(ROUTES.length, textEnd(key, ROUTES.length));
+      yield decodeRoute(host.range, route);
+      key = store.firstKey(ROUTES + route + "\xff", DUE_INDEX);
     }
   }
 

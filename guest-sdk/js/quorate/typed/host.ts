@@ -15,9 +15,17 @@ export interface RawStore {
   scan(start: Uint8Array, end: Uint8Array | null, limit: number, reverse: boolean): Pair[];
 }
 
+/** The range of a sharded group in which the plugin runs. */
+export interface Range {
+  routingKey: () => Uint8Array | undefined;
+  positionOf: (key: Uint8Array) => Uint8Array;
+  owns: (position: Uint8Array) => boolean;
+}
+
 /** What the SDK needs from a node. The test harness implements it in memory. */
 export interface Host {
   store: RawStore;
+  range: Range;
   emit: (topic: string, payload: Uint8Array) => void;
   setTimer: (id: number, atMs: number) => void;
   log: (level: LogLevel, values: unknown[]) => void;

@@ -1,8 +1,9 @@
 // The layout of store keys, which all typed SDKs share.
 
-import { type Binary, fromUtf8, HIGH_WORD, readU32, toUtf8, u32 } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, HIGH_WORD, readU32, toBytes, toUtf8, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
 import { expected } from "./errors.ts";
+import type { Range } from "./host.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { checkedText } from "./scalars.ts";
 
@@ -35,6 +36,20 @@ export function readText(key: Binary, start: number, end = textEnd(key, start)):
   const encoded = key.slice(start, end - TERMINATOR.length);
   // The cheapest way to recognize a typical key, which needs no decoding.
   return encodeURIComponent(encoded) === encoded ? encoded : fromUtf8(encoded.replaceAll("\0\xff", "\0"));
+}
+
+export function encodePosition(position: Uint8Array): Binary {
+  return fromBytes(position).replaceAll("\0", "\0\xff") + TERMINATOR;
+}
+
+/** Encodes the position of a routing key. */
+export function encodeRoute(range: Range, routingKey: string): Binary {
+  return encodePosition(range.positionOf(toBytes(toUtf8(checkedText(routingKey)))));
+}
+
+export function decodeRoute(range: Range, route: Binary): string {
+  const hashBytes = range.positionOf(new Uint8Array(0)).length;
+  return fromUtf8(route.slice(0, -TERMINATOR.length).replaceAll("\0\xff", "\0").slice(hashBytes));
 }
 
 function encodePart(part: string | number | bigint): Binary {

@@ -1,7 +1,7 @@
 // The host of unit tests.
 
 import { type Binary, fromBytes, toBytes } from "./binary.ts";
-import { type Host, KEY_BYTES_MAX, type RawStore } from "./host.ts";
+import { type Host, KEY_BYTES_MAX, type Range, type RawStore } from "./host.ts";
 import { DISPATCHER } from "./scheduler.ts";
 import type { Caller, LogLevel } from "./types.ts";
 
@@ -37,6 +37,8 @@ export class MemoryHost implements Host {
       return pairs.slice(0, limit).map(([key, value]) => ({ key: toBytes(key), value: value.slice() }));
     },
   };
+
+  readonly range: Range = { routingKey: () => undefined, positionOf: (key) => key, owns: () => true };
 
   emit = (topic: string, payload: Uint8Array) => void this.events.push({ topic, payload });
   log = (level: LogLevel, values: unknown[]) => void this.logs.push({ level, values });

@@ -1,10 +1,10 @@
 // Dispatches calls to a plugin's methods. A node and the test harness run the same code.
 
-import { toBytes, toUtf8 } from "./binary.ts";
+import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { commandContext, type Current, migrationContext, queryContext, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
-import { type Host, Store } from "./host.ts";
-import { readText, text } from "./keys.ts";
+import { type Host, type Range, Store } from "./host.ts";
+import { decodeRoute, encodePosition, encodeRoute, readText } from "./keys.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
 import { parseRequest, serialize } from "./requests.ts";
 import { Scheduler } from "./scheduler.ts";
@@ -20,10 +20,22 @@ function routingKeyOf({ routingKey }: Method, args: Record<string, unknown>): st
   throw new Mismatch(`a routing key must have 1 to ${ROUTING_KEY_BYTES_MAX} bytes`, [routingKey]);
 }
 
+/** Returns the encoded position. Throws if the request was routed by another key, or sent to another range. */
+function checkedRoute(range: Range, { routingKey: field }: Method, routingKey: string): Binary {
+  const key = toUtf8(routingKey);
+  const sent = range.routingKey();
+  const position = range.positionOf(toBytes(key));
+  if ((!sent || fromBytes(sent) === key) && range.owns(position)) return encodePosition(position);
+  if (field === undefined) throw new Mismatch("send the request with the empty routing key");
+  throw new Mismatch("send the request with this value as its routing key", [field]);
+}
+
 /** Its methods throw a Rejection to reject a call, and any other error to trap. The host undoes the call either way. */
 export class Runtime {
   readonly #current: Current = { route: "", writable: false, timeMs: 0 };
-  readonly #scheduler;
+  readonly scheduler;
+  /** Whether any method has a routing key. */
+  readonly isRouted;
   readonly #queryContext;
   readonly #commandContext;
   readonly #description;
@@ -32,25 +44,27 @@ export class Runtime {
     readonly plugin: Plugin,
     private readonly host: Host,
   ) {
-    this.#scheduler = new Scheduler(new Store(host.store), host);
+    this.isRouted = [...plugin.methods.values()].some((method) => method.routingKey !== undefined);
+    this.scheduler = new Scheduler(new Store(host.store), host);
     this.#queryContext = queryContext(plugin, host, this.#current);
-    this.#commandContext = commandContext(plugin, host, this.#current, this.#scheduler);
+    this.#commandContext = commandContext(plugin, host, this.#current, this.scheduler);
     this.#description = toBytes(toUtf8(describe(plugin)));
   }
 
   /** Runs a command at `position`, or a query if there is none. */
   call(bytes: Uint8Array, position?: Position): Uint8Array {
-    let method, args, routingKey;
+    let method, args, routingKey, route;
     try {
       const request = parseRequest(bytes);
       if (!position && request.method === "$describe") return this.#description;
       method = this.#find(request.method, position ? "command" : "query");
       args = method.args.decode(request.args);
       routingKey = routingKeyOf(method, request.args);
+      route = this.isRouted ? checkedRoute(this.host.range, method, routingKey) : encodeRoute(this.host.range, "");
     } catch (error) {
       throw invalidArguments(error);
     }
-    const result = method.run(this.#enter(routingKey, position), args);
+    const result = method.run(this.#enter(routingKey, route, position), args);
     try {
       return serialize(method.result.encode(result));
     } catch (error) {
@@ -59,13 +73,14 @@ export class Runtime {
   }
 
   fired(timer: number, position: Position): void {
-    const call = this.#scheduler.fired(timer, position.timeMs);
+    const call = this.scheduler.fired(timer, position.timeMs);
     if (!call) return;
     const subject = () => `scheduled call ${JSON.stringify(readText(call.id, 0))}`;
     try {
       const request = parseRequest(call.request);
       const method = this.#find(request.method, "scheduled method");
-      const context = Object.assign(this.#enter(readText(call.route, 0), position), { attempt: call.attempts });
+      const routingKey = decodeRoute(this.host.range, call.route);
+      const context = Object.assign(this.#enter(routingKey, call.route, position), { attempt: call.attempts });
       method.result.encode(method.run(context, method.args.decode(request.args)));
     } catch (error) {
       if (error instanceof Rejection) {
@@ -106,8 +121,8 @@ export class Runtime {
   }
 
   /** Scopes the tables and schedules to a call, and returns its context. */
-  #enter(routingKey: string, position?: Position): object {
-    this.#current.route = text(routingKey);
+  #enter(routingKey: string, route: Binary, position?: Position): object {
+    this.#current.route = route;
     this.#current.writable = position !== undefined;
     this.#current.timeMs = position?.timeMs ?? 0;
     if (!position) return { ...this.#queryContext, routingKey };

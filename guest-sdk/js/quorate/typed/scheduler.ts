@@ -2,7 +2,7 @@
 // callback, so a call that traps is retried and blocks no other call.
 
 import { type Binary, fromBytes, readU32, readU64, toBytes, u32, u64 } from "./binary.ts";
-import type { Host, Store } from "./host.ts";
+import type { Host, Pair, Store } from "./host.ts";
 import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, textEnd } from "./keys.ts";
 
 /** Timers below this ID each run one call. */
@@ -30,6 +30,15 @@ const callKey = (route: Binary, id: Binary) => ROUTES + route + CALL + id;
 const indexKey = (call: Call) => DUE_INDEX + u64(call.dueMs) + call.route + call.id;
 const slotKey = (slot: number) => SLOTS + String.fromCharCode(slot);
 
+/** Returns the index key of a pair that is a scheduled call. */
+function indexKeyOf(pair: Pair): Binary | undefined {
+  const key = fromBytes(pair.key);
+  const routeEnd = textEnd(key, ROUTES.length);
+  if (key[routeEnd] !== CALL) return undefined;
+  const due = fromBytes(pair.value.subarray(0, TIME_BYTES));
+  return DUE_INDEX + due + key.slice(ROUTES.length, routeEnd) + key.slice(routeEnd + CALL.length);
+}
+
 export class Scheduler {
   constructor(
     private readonly store: Store,
@@ -43,6 +52,24 @@ export class Scheduler {
     const dueMs = Math.max(atMs, nowMs);
     this.cancel(route, id);
     this.write({ route, id, dueMs, attempts: 0, request });
+    this.dispatchBy(dueMs, nowMs);
+  }
+
+  /** Updates the index after a row or call has left the range. */
+  released(pair: Pair): void {
+    const key = indexKeyOf(pair);
+    if (key) this.store.delete(key);
+  }
+
+  /** Updates the index and the dispatcher after a row or call has entered the range. */
+  adopted(pair: Pair, nowMs: number): void {
+    const key = indexKeyOf(pair);
+    if (!key) return;
+    this.store.put(key, "");
+    this.dispatchBy(Math.max(readU64(key, DUE_INDEX.length), nowMs), nowMs);
+  }
+
+  private dispatchBy(dueMs: number, nowMs: number): void {
     const stored = this.store.get(DISPATCH_TIME);
     const dispatchMs = stored ? readU64(stored, 0) : Infinity;
     // Setting a timer that is already due would postpone it.

@@ -13,5 +13,8 @@ import { finishBuild } from "./state.js";
 export * from "./quorate-bundle.js";
 
 if (!settings.typed) checkExports(plugin, settings.exports, settings.source);
+else if (!plugin.resharding) {
+  throw new Error("quorate: the SDK in quorate/ is outdated; copy it from a project created by `quorate plugin new`");
+}
 for (const name of settings.exports) guard(plugin[name]);
 finishBuild();

@@ -11,6 +11,7 @@ const PARTS = {
     "error",
     "shutdown",
   ],
+  resharding: ["release", "adopt"],
   timers: ["fired"],
   upgrade: ["migrate", "stateVersion"],
 };
@@ -41,14 +42,15 @@ export function checkExports(plugin, listed, source) {
     if (listed.includes(name)) {
       if (!exported(name))
         refuse(`quorate.toml lists "${name}", but ${source} does not export it; write ${written(listed)}`);
-      if (has && !has.length) {
-        refuse(
-          `quorate.toml lists "${name}", but ${source} defines no \`${functions[0]}\`; define it, or remove "${name}"`,
-        );
+      const missing = has && functions.find((called) => !has.includes(called));
+      if (missing && (!has.length || name === "resharding")) {
+        refuse(`quorate.toml lists "${name}", but ${source} defines no \`${missing}\`; define it, or remove "${name}"`);
       }
       continue;
     }
-    const unlisted = has ? has.find((called) => !COMMON.includes(called)) : exported(name) && name;
+    // `release` is a common name, so only the export shows that resharding is intended.
+    const unlisted =
+      has && name !== "resharding" ? has.find((called) => !COMMON.includes(called)) : exported(name) && name;
     if (unlisted) {
       const parts = [...listed.filter((other) => PARTS[other]), name].map((part) => `"${part}"`).join(", ");
       refuse(

@@ -3,12 +3,17 @@
 from collections.abc import Iterator
 from typing import Any, get_args, get_origin
 
+from ..ranges import KeySpace, bounds, position_of
 from ..store import Store
 from ._codec import Codec, derive, unalias
 from ._json import Mismatch
 
 STORE = Store()
 ROUTES = b"\xfe\x01"
+#: All rows and scheduled calls, by the position of their routing key.
+ROUTED = KeySpace(ROUTES, nested=True)
+#: A position within another key.
+POSITION = KeySpace(b"", nested=True)
 _TERMINATOR = b"\x00\x01"
 _INTEGER, _STRING = b"\x01", b"\x02"
 _SIGN_BIT = 1 << 63
@@ -24,6 +29,17 @@ def read_text(source: bytes, start: int) -> tuple[str, int]:
     return source[start:end].replace(b"\x00\xff", b"\x00").decode(), end + len(_TERMINATOR)
 
 
+def encode_route(route: str) -> bytes:
+    return POSITION.key(position_of(route))
+
+
+def read_route(source: bytes, start: int) -> tuple[str, int]:
+    """Returns the routing key whose position is at `start`, and the offset after it."""
+    position, rest = POSITION.split(source[start:])
+    hash_bytes = len(position_of(b""))
+    return position[hash_bytes:].decode(), len(source) - len(rest)
+
+
 def end_of(prefix: bytes) -> bytes:
     """Returns the first key after all keys with this prefix."""
     head = prefix.rstrip(b"\xff")
@@ -34,9 +50,18 @@ def routes() -> Iterator[str]:
     """Yields every routing key that has data, with one scan for each."""
     start = ROUTES
     while pair := next(STORE.range(start, end_of(ROUTES), page=1), None):
-        route, end = read_text(pair[0], len(ROUTES))
+        route, end = read_route(pair[0], len(ROUTES))
         yield route
         start = end_of(pair[0][:end])
+
+
+def has_stray_keys() -> bool:
+    """Returns whether the store has pairs that no slice would include, and that a merge would therefore lose."""
+    start, end = bounds()
+    gaps = [(b"", ROUTED.key(start)), (b"\xff", None)]
+    if end is not None:
+        gaps.append((ROUTED.key(end), end_of(ROUTES)))
+    return any(any(STORE.range(*gap, page=1)) for gap in gaps)
 
 
 def _part(codec: Codec) -> tuple[Codec, bytes, bool]:

@@ -5,7 +5,7 @@ from codecs import BOM_UTF8
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from .. import _check_result
+from .. import _check_result, ranges
 from .. import store as raw
 from . import _json, _scheduler
 from ._codec import Definition, Schema, defining, documented
@@ -22,6 +22,7 @@ from ._declarations import (
     rejection_data,
 )
 from ._json import Mismatch
+from ._keys import ROUTED, has_stray_keys
 
 ROUTING_KEY_BYTES_MAX = 1024
 _CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext}
@@ -82,6 +83,7 @@ class Dispatcher(raw.StoreMachine):
                         method.section, method.name, method.define(member, _CONTEXTS[method.section]), self._methods
                     )
                     self._methods[method.name] = method
+        self._is_routed = any(method.routing_key for method in self._methods.values())
         for rejection in rejections:
             data = rejection_data(rejection)
             description = documented(rejection) | ({"data": data.schema} if data else {})
@@ -117,6 +119,16 @@ class Dispatcher(raw.StoreMachine):
         except Rejection as rejection:
             raise raw.Rejection(str(rejection)) from rejection
 
+    def release(self, context: raw.Context, store: raw.Store, floor: bytes, size: int) -> tuple[bytes, bytes]:
+        if not self._is_routed:
+            raise raw.Rejection("no method of the plugin has a routing key")
+        if has_stray_keys():
+            raise raw.Rejection("the store has untyped keys or rows of other ranges; remove them in a migration")
+        return ranges.release_pairs(store, [ROUTED], floor, size, _scheduler.released)
+
+    def adopt(self, context: raw.Context, store: raw.Store, data: bytes) -> None:
+        ranges.adopt_pairs(store, data, lambda key, value: _scheduler.adopted(key, value, context.time_ms))
+
     def _call(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
         try:
             return self._run(section, ctx, request)
@@ -136,6 +148,8 @@ class Dispatcher(raw.StoreMachine):
                 ctx.routing_key = args[method.routing_key]
                 if not 1 <= len(ctx.routing_key.encode()) <= ROUTING_KEY_BYTES_MAX:
                     raise Mismatch(f"expected 1 to {ROUTING_KEY_BYTES_MAX} bytes").within(method.routing_key)
+            if self._is_routed and section != "scheduled":
+                _check_route(ctx.routing_key.encode(), method.routing_key)
         except Mismatch as error:
             raise InvalidArguments(str(error), field=error.field) from None
         return method.run(self._machine, ctx, record)
@@ -148,6 +162,15 @@ class Dispatcher(raw.StoreMachine):
         if method.section != section:
             raise UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")
         return method
+
+
+def _check_route(route: bytes, field: str | None) -> None:
+    """Refuses a request that was routed by another key than its argument `field`, or sent to another range."""
+    if ranges.routing_key() in (None, route) and ranges.owns(ranges.position_of(route)):
+        return
+    if field:
+        raise Mismatch("send the request with this value as its routing key").within(field)
+    raise Mismatch("send the request with the empty routing key")
 
 
 def _parse_request(request: bytes) -> tuple[str, dict[str, Any]]:

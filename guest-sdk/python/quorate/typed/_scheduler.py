@@ -9,7 +9,7 @@ from itertools import islice
 
 from .. import from_ordered, ordered
 from .._host import host
-from ._keys import ROUTES, STORE, read_text, text
+from ._keys import POSITION, ROUTED, ROUTES, STORE, encode_route, read_route, read_text, text
 
 SLOTS = 32
 DISPATCHER_TIMER = SLOTS
@@ -18,6 +18,7 @@ OVERDUE_MS_MAX = 60_000
 BACKOFF_MS_MAX = 3_600_000
 
 _INDEX, _SLOT, _DISPATCHER = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04"
+_CALL = b"\x02"
 #: A call's due time and attempts, which precede its request.
 _HEADER = struct.Struct(">QI")
 
@@ -28,6 +29,28 @@ def schedule(route: str, id: str, due_ms: int, now_ms: int, request: bytes) -> N
     due_ms = max(due_ms, now_ms)
     cancel(route, id)
     _put(route, id, due_ms, 0, request)
+    _dispatch_by(due_ms, now_ms)
+
+
+def released(key: bytes, value: bytes) -> None:
+    """Updates the index after a row or call has left the range."""
+    if entry := _index_key_of(key, value):
+        STORE.delete(entry)
+
+
+def adopted(key: bytes, value: bytes, now_ms: int) -> None:
+    """Updates the index and the dispatcher after a row or call has entered the range."""
+    if entry := _index_key_of(key, value):
+        STORE.put(entry, b"")
+        _dispatch_by(max(from_ordered(value), now_ms), now_ms)
+
+
+def _index_key_of(key: bytes, value: bytes) -> bytes | None:
+    position, rest = ROUTED.split(key)
+    return _INDEX + value[:8] + POSITION.key(position) + rest[1:] if rest.startswith(_CALL) else None
+
+
+def _dispatch_by(due_ms: int, now_ms: int) -> None:
     set_for = STORE.get(_DISPATCHER)
     if set_for is None or from_ordered(set_for) > due_ms:
         _set_dispatcher(due_ms)
@@ -45,7 +68,7 @@ def cancel(route: str, id: str) -> None:
 def dispatch(now_ms: int) -> None:
     due = list(islice(STORE.range(_INDEX, _INDEX + ordered(now_ms + 1), page=SLOTS), SLOTS))
     for slot, (entry, _) in enumerate(due):
-        route, end = read_text(entry, len(_INDEX) + 8)
+        route, end = read_route(entry, len(_INDEX) + 8)
         id, _end = read_text(entry, end)
         STORE.delete(entry)
         if call := STORE.get(key := _call_key(route, id)):
@@ -68,18 +91,18 @@ def take(slot: int) -> tuple[str, str, int, bytes] | None:
     call = STORE.get(key)
     if call is None or not (attempt := _HEADER.unpack_from(call)[1]):
         return None
-    route, end = read_text(key, len(ROUTES))
+    route, end = read_route(key, len(ROUTES))
     id, _ = read_text(key, end + 1)
     cancel(route, id)
     return route, id, attempt, call[_HEADER.size :]
 
 
 def _call_key(route: str, id: str) -> bytes:
-    return ROUTES + text(route) + b"\x02" + text(id)
+    return ROUTES + encode_route(route) + _CALL + text(id)
 
 
 def _index_key(route: str, id: str, due_ms: int) -> bytes:
-    return _INDEX + ordered(due_ms) + text(route) + text(id)
+    return _INDEX + ordered(due_ms) + encode_route(route) + text(id)
 
 
 def _put(route: str, id: str, due_ms: int, attempts: int, request: bytes) -> None:

@@ -129,7 +129,7 @@ class Table(Declaration, Generic[K, V]):
 
     def _base(self, route: str) -> bytes:
         self._check_defined()
-        return _keys.ROUTES + _keys.text(route) + self._infix
+        return _keys.ROUTES + _keys.encode_route(route) + self._infix
 
     def _locate(self, ctx: QueryContext, key: object, is_prefix: bool = False) -> bytes:
         try:

@@ -24,6 +24,8 @@ T = TypeVar("T")
 
 #: The default of a group's `timer_delay_ms_min`.
 _TIMER_DELAY_MS = 10
+#: The host's `range` interface.
+_UNSHARDED = SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=lambda: (b"", None))
 
 
 class Harness:
@@ -123,7 +125,11 @@ class Harness:
         )
         try:
             with patch.multiple(
-                sys.modules["quorate._host"], _host=host, _store=store, _caller=SimpleNamespace(get=lambda: caller)
+                sys.modules["quorate._host"],
+                _host=host,
+                _store=store,
+                _caller=SimpleNamespace(get=lambda: caller),
+                _range=_UNSHARDED,
             ):
                 yield
         except raw.Rejection as rejection:

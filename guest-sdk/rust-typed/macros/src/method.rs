@@ -13,6 +13,7 @@ pub(crate) struct Method {
     pub(crate) entry: TokenStream,
     /// A method of the type that `call()` returns.
     pub(crate) call: TokenStream,
+    pub(crate) has_routing_key: bool,
 }
 
 struct Parameter {
@@ -27,6 +28,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     let (is_query, is_scheduled) = (is(marker, &["query"]), is(marker, &["scheduled"]));
     let parameters = parameters(&mut function.sig, is_query)?;
     let routing_key = routing_key(marker, &parameters)?;
+    let has_routing_key = routing_key.is_some();
     // The SDK uses the routing key even if the function does not.
     if let Some(key) = routing_key.as_ref().filter(|key| parameters.iter().any(|it| it.name == **key)) {
         function.block.stmts.insert(0, syn::parse_quote!(let _ = &#key;));
@@ -98,7 +100,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
             #call::new::<#record>(#name, &#packed)
         }
     };
-    Ok(Method { args: quote!(#conditions #args), entry, call })
+    Ok(Method { args: quote!(#conditions #args), entry, call, has_routing_key })
 }
 
 /// Validates the signature, and removes the attributes that the compiler does not accept on parameters.

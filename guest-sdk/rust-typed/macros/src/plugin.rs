@@ -51,6 +51,10 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
     let args = methods.iter().map(|method| &method.args);
     let entries = methods.iter().map(|method| &method.entry);
     let calls = methods.iter().map(|method| &method.call);
+    let is_routed = methods.iter().any(|method| method.has_routing_key);
+    let (routed, resharding) = is_routed
+        .then(|| (quote!(impl ::quorate_typed::private::Routed for #plugin {}), quote!(resharding)))
+        .unzip();
     Ok(quote! {
         #block
 
@@ -65,6 +69,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 const TABLES: &'static [::quorate_typed::private::TableDefinition] = &[#(#tables),*];
                 #migration
             }
+            #routed
             // Evaluates the constants, so that `cargo check` reports invalid names.
             const _: usize = <#plugin as ::quorate_typed::Plugin>::METHODS.len()
                 + <#plugin as ::quorate_typed::Plugin>::TABLES.len();
@@ -78,7 +83,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 pub(crate) fn call() -> __Calls { __Calls }
             }
 
-            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, timers, upgrade);
+            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, timers, upgrade, #resharding);
         };
     })
 }

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod definitions;
+mod ranges;
 mod tables;
 #[path = "../../template/src/lib.rs"]
 mod template;

@@ -1,6 +1,9 @@
 use crate::bindings::caller::quorate::machine::caller;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
-use crate::{Caller, Group, Level, Pair};
+use crate::bindings::range::quorate::machine::range;
+use crate::{Bounds, Caller, Group, Level, Pair};
+use std::borrow::Cow;
+use std::cell::{Cell, RefCell};
 
 pub(crate) fn group() -> Group {
     let group = host::group();
@@ -9,6 +12,37 @@ pub(crate) fn group() -> Group {
 
 pub(crate) fn caller() -> Option<Caller> {
     caller::get().map(|caller::Identity { tenant, name, role }| Caller { tenant, name, role })
+}
+
+pub(crate) fn routing_key() -> Option<Vec<u8>> {
+    range::key()
+}
+
+pub(crate) fn position(key: &[u8]) -> Cow<'_, [u8]> {
+    // A group never changes its partitioning, so an instance in an ordered group asks only once.
+    thread_local! { static IS_ORDERED: Cell<bool> = const { Cell::new(false) }; }
+    if IS_ORDERED.get() {
+        return Cow::Borrowed(key);
+    }
+    let position = range::position(key);
+    IS_ORDERED.set(position.len() == key.len());
+    Cow::Owned(position)
+}
+
+pub(crate) fn bounds() -> Bounds {
+    let (start, end) = range::bounds();
+    Bounds { start, end }
+}
+
+/// Fetches the bounds once for each log entry.
+pub(crate) fn owns(entry: u64, position: &[u8]) -> bool {
+    thread_local! { static CACHE: RefCell<(u64, Bounds)> = const { RefCell::new((0, Bounds::ALL)) }; }
+    CACHE.with_borrow_mut(|cache| {
+        if cache.0 != entry {
+            *cache = (entry, bounds());
+        }
+        cache.1.contains(position)
+    })
 }
 
 pub(crate) fn random() -> u64 {

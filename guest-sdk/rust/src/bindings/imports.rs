@@ -215,9 +215,9 @@ pub mod quorate {
             /// any timer with the same ID. The timer fires no sooner than the group's minimum delay (10 ms by default),
             /// even if `at-ms` is in the past.
             ///
-            /// Allowed only in `apply` and `fired`, in a plugin that exports `timers`. Has no effect if the call is
-            /// rejected or traps. Traps if the group's `timers_max` is exceeded. That limit is small, so to track many
-            /// deadlines, set one timer for the earliest.
+            /// Allowed only in `apply`, `fired`, `release` and `adopt`, in a plugin that exports `timers`. Has no effect
+            /// if the call is rejected or traps. Traps if the group's `timers_max` is exceeded. That limit is small, so
+            /// to track many deadlines, set one timer for the earliest.
             #[allow(async_fn_in_trait)]
             pub fn set_timer(id: u64, at_ms: u64) -> () {
                 unsafe {
@@ -253,8 +253,8 @@ pub mod quorate {
                 }
             }
         }
-        /// The byte stream of a snapshot. Available only during `snapshot.save`, `snapshot.load` and a memory
-        /// machine's `upgrade.migrate`. Calls at any other time trap.
+        /// The byte stream of a snapshot or a slice. Available only during `snapshot.save`, `snapshot.load`, a memory
+        /// machine's `upgrade.migrate`, and the functions of `resharding`. Calls at any other time trap.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod snapshot_stream {
             #[used]
@@ -262,7 +262,7 @@ pub mod quorate {
             static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
             use super::super::super::_rt;
             #[allow(unused_unsafe, clippy::all)]
-            /// Appends a chunk of at most 1 MiB. Traps outside `save`, or if the size limit is exceeded.
+            /// Appends a chunk of at most 1 MiB. Traps outside `save` and `release`, or if the size limit is exceeded.
             #[allow(async_fn_in_trait)]
             pub fn write(chunk: &[u8]) -> () {
                 unsafe {
@@ -284,7 +284,7 @@ pub mod quorate {
             }
             #[allow(unused_unsafe, clippy::all)]
             /// Reads up to `limit` bytes, and at most 1 MiB. Returns an empty list at the end of the stream. Traps
-            /// outside `load` and `migrate`.
+            /// outside `load`, `migrate` and `adopt`.
             ///
             /// A `limit` of 0 reports that the plugin received bytes that it did not consume. Unconsumed or unread
             /// bytes mean that the plugin does not understand the state, so an upgrade to it fails.

@@ -4,6 +4,8 @@ pub mod caller;
 pub mod imports;
 pub mod lifecycle;
 pub mod machine;
+pub mod range;
+pub mod resharding;
 pub mod snapshot;
 pub mod timers;
 pub mod upgrade;

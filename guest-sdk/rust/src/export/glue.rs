@@ -1,13 +1,15 @@
 //! The component's exports, in terms of the traits an author implements.
 
 use super::answers::{Answer, Answers};
-use crate::bindings::{lifecycle, snapshot, timers, upgrade};
+use crate::bindings::{lifecycle, resharding, snapshot, timers, upgrade};
+use crate::resharding::{run_adopt, run_release};
 use crate::{
-    Callback, Context, Host, Level, Lifecycle, MemoryMachine, MemoryTimers, MemoryUpgrade, Position,
-    Rejection, Reply, SnapshotReader, SnapshotWriter, Store, StoreMachine, StoreTimers, StoreUpgrade,
-    StoreView, backend,
+    Callback, Context, Host, Level, Lifecycle, MemoryMachine, MemoryResharding, MemoryTimers, MemoryUpgrade,
+    Position, Rejection, Reply, SnapshotReader, SnapshotWriter, Store, StoreMachine, StoreResharding,
+    StoreTimers, StoreUpgrade, StoreView, backend,
 };
 use lifecycle::exports::quorate::machine::lifecycle::Guest as LifecycleGuest;
+use resharding::exports::quorate::machine::resharding::Guest as ReshardingGuest;
 use snapshot::exports::quorate::machine::snapshot::Guest as SnapshotGuest;
 use std::cell::Cell;
 use std::marker::PhantomData;
@@ -143,6 +145,35 @@ where
         let migrated = migrated.map_err(|error| error.to_string())?;
         Slot::with(|machine| *machine = Some(migrated));
         Ok(())
+    }
+}
+
+impl<Machine: StoreResharding> ReshardingGuest for Stored<Machine> {
+    fn release(time_ms: u64, floor: Vec<u8>, bytes: u32) -> Result<Vec<u8>, String> {
+        log_panics();
+        run_release(time_ms, floor, bytes, |context, release| {
+            Machine::default().release(context, &mut Store::new(), release)
+        })
+    }
+
+    fn adopt(time_ms: u64) -> Result<(), String> {
+        log_panics();
+        run_adopt(time_ms, |context, slice| Machine::default().adopt(context, &mut Store::new(), slice))
+    }
+}
+
+impl<Slot: MemorySlot> ReshardingGuest for Memory<Slot>
+where
+    Slot::Machine: MemoryResharding,
+{
+    fn release(time_ms: u64, floor: Vec<u8>, bytes: u32) -> Result<Vec<u8>, String> {
+        Self::with(|machine| {
+            run_release(time_ms, floor, bytes, |context, release| machine.release(context, release))
+        })
+    }
+
+    fn adopt(time_ms: u64) -> Result<(), String> {
+        Self::with(|machine| run_adopt(time_ms, |context, slice| machine.adopt(context, slice)))
     }
 }
 

@@ -12,6 +12,8 @@ pub(super) struct Harness {
     pub(super) leads: bool,
     /// The caller of subsequent commands and queries.
     pub(super) caller: Option<Caller>,
+    /// The routing key of subsequent commands and queries.
+    pub(super) routing_key: Option<Vec<u8>>,
 }
 
 impl Harness {
@@ -19,7 +21,7 @@ impl Harness {
         let mut host = MemoryHost::default();
         // The first entry of a group is never a client's.
         host.position = Position { index: 1, ordinal: 0, time_ms: FIRST_TIME_MS };
-        Self { host, leads: false, caller: None }
+        Self { host, leads: false, caller: None, routing_key: None }
     }
 
     /// The timer that fires next, if one is due, in the order of a group.
@@ -59,19 +61,23 @@ impl Harness {
     ) -> Vec<Outcome> {
         self.next_entry();
         self.host.caller = self.caller.clone();
+        self.host.routing_key.clone_from(&self.routing_key);
         let mut outcomes = Vec::new();
         for command in commands {
             outcomes.push(apply(self, command));
             self.host.position.ordinal += 1;
         }
         self.host.caller = None;
+        self.host.routing_key = None;
         outcomes
     }
 
     pub(super) fn query<Outcome>(&mut self, query: impl FnOnce() -> Outcome) -> Outcome {
         self.host.caller = self.caller.clone();
+        self.host.routing_key.clone_from(&self.routing_key);
         let outcome = lend(&mut self.host, Phase::Query, query);
         self.host.caller = None;
+        self.host.routing_key = None;
         outcome
     }
 }
@@ -94,6 +100,37 @@ macro_rules! common_methods {
         /// Sets the caller of subsequent commands and queries. Initially, there is none.
         pub fn set_caller(&mut self, caller: Option<$crate::Caller>) {
             self.harness.caller = caller;
+        }
+
+        /// Sets the routing key of subsequent commands and queries. Initially, there is none.
+        pub fn set_routing_key(&mut self, key: Option<&[u8]>) {
+            self.harness.routing_key = key.map(<[u8]>::to_vec);
+        }
+
+        /// Makes the group hashed. The hash differs from that of a node.
+        #[must_use]
+        pub fn hashed(mut self) -> Self {
+            self.harness.host.is_hashed = true;
+            self
+        }
+
+        /// Makes the group a range with these bounds. Unlike a node, the harness does not enforce them.
+        #[must_use]
+        pub fn in_range(mut self, bounds: $crate::Bounds) -> Self {
+            self.harness.host.bounds = bounds;
+            self
+        }
+
+        /// Returns the positions that the range owns.
+        #[must_use]
+        pub fn bounds(&self) -> &$crate::Bounds {
+            &self.harness.host.bounds
+        }
+
+        /// Returns the position of a routing key.
+        #[must_use]
+        pub fn position_of(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
+            self.harness.host.position_of(key.as_ref()).into_owned()
         }
 
         /// Advances the log time for subsequent commands.
@@ -134,9 +171,9 @@ macro_rules! common_methods {
         /// Applies the pending proposals, each in its own log entry and without a caller.
         pub fn apply_proposals(&mut self) -> Vec<Outcome> {
             let proposals = std::mem::take(&mut self.harness.host.proposals);
-            let caller = self.harness.caller.take();
+            let request = (self.harness.caller.take(), self.harness.routing_key.take());
             let outcomes = proposals.into_iter().map(|command| self.apply(command)).collect();
-            self.harness.caller = caller;
+            (self.harness.caller, self.harness.routing_key) = request;
             outcomes
         }
     };

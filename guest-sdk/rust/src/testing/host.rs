@@ -1,8 +1,10 @@
 //! The in-memory host: what a harness lends to the machine while it runs it.
 
-use crate::{Caller, Group, Level, Pair, Position};
+use crate::{Bounds, Caller, Group, Level, Pair, Position};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
 use std::mem;
 use std::ops::Bound;
 use std::panic::{self, AssertUnwindSafe};
@@ -45,6 +47,14 @@ pub(crate) enum Phase {
     },
     Save,
     Load,
+    Release,
+    Adopt,
+}
+
+impl Phase {
+    fn changes_state(self) -> bool {
+        matches!(self, Self::Apply | Self::Release | Self::Adopt)
+    }
 }
 
 pub(crate) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -55,6 +65,10 @@ pub(crate) struct MemoryHost {
     pub(crate) group: Group,
     /// The caller of the command or query in progress.
     pub(crate) caller: Option<Caller>,
+    /// The routing key of the command or query in progress.
+    pub(crate) routing_key: Option<Vec<u8>>,
+    pub(crate) is_hashed: bool,
+    pub(crate) bounds: Bounds,
     pub(crate) phase: Phase,
     pub(crate) position: Position,
     pub(crate) pairs: Pairs,
@@ -73,6 +87,9 @@ impl Default for MemoryHost {
         Self {
             group: Group { id: 1, name: "test/group".into() },
             caller: None,
+            routing_key: None,
+            is_hashed: false,
+            bounds: Bounds::ALL,
             phase: Phase::default(),
             position: Position::default(),
             pairs: Pairs::new(),
@@ -84,6 +101,18 @@ impl Default for MemoryHost {
             snapshot_read: 0,
             random_state: 0,
         }
+    }
+}
+
+impl MemoryHost {
+    /// Uses the standard library's hash, because SHA-256 would add a dependency to every plugin.
+    pub(crate) fn position_of<'key>(&self, key: &'key [u8]) -> Cow<'key, [u8]> {
+        if !self.is_hashed {
+            return key.into();
+        }
+        let mut hasher = DefaultHasher::new();
+        hasher.write(key);
+        [&hasher.finish().to_be_bytes(), key].concat().into()
     }
 }
 
@@ -122,6 +151,22 @@ pub(crate) fn caller() -> Option<Caller> {
     with(|host| host.caller.clone())
 }
 
+pub(crate) fn routing_key() -> Option<Vec<u8>> {
+    with(|host| host.routing_key.clone())
+}
+
+pub(crate) fn position(key: &[u8]) -> Cow<'_, [u8]> {
+    with(|host| host.position_of(key))
+}
+
+pub(crate) fn bounds() -> Bounds {
+    with(|host| host.bounds.clone())
+}
+
+pub(crate) fn owns(_entry: u64, position: &[u8]) -> bool {
+    with(|host| host.bounds.contains(position))
+}
+
 /// SplitMix64.
 pub(crate) fn random() -> u64 {
     with(|host| {
@@ -155,7 +200,7 @@ pub(crate) fn propose(command: &[u8]) {
 pub(crate) fn set_timer(id: u64, at_ms: u64) {
     with(|host| {
         assert!(
-            host.phase == Phase::Apply,
+            host.phase.changes_state(),
             "timers are set only while a command is applied or a timer fires"
         );
         let earliest = host.position.time_ms.saturating_add(TIMER_DELAY_MS_MIN);
@@ -167,7 +212,7 @@ pub(crate) fn set_timer(id: u64, at_ms: u64) {
 pub(crate) fn cancel_timer(id: u64) {
     with(|host| {
         assert!(
-            host.phase == Phase::Apply,
+            host.phase.changes_state(),
             "timers are cancelled only while a command is applied or a timer fires"
         );
         host.timers.remove(&id);
@@ -180,7 +225,7 @@ pub(crate) fn store_get(key: &[u8]) -> Option<Vec<u8>> {
 
 fn writing(act: impl FnOnce(&mut Pairs)) {
     with(|host| {
-        assert!(host.phase == Phase::Apply, "the store is written only while a command is applied");
+        assert!(host.phase.changes_state(), "the store is written only while a command is applied");
         act(&mut host.pairs);
     });
 }
@@ -230,14 +275,20 @@ fn page<'pairs>(pairs: impl Iterator<Item = (&'pairs Vec<u8>, &'pairs Vec<u8>)>,
 
 pub(crate) fn snapshot_write(chunk: &[u8]) {
     with(|host| {
-        assert!(host.phase == Phase::Save, "a snapshot is written only while the state is saved");
+        assert!(
+            matches!(host.phase, Phase::Save | Phase::Release),
+            "a snapshot is written only while the state is saved"
+        );
         host.snapshot.extend_from_slice(chunk);
     });
 }
 
 pub(crate) fn snapshot_read(limit: usize) -> Vec<u8> {
     with(|host| {
-        assert!(host.phase == Phase::Load, "a snapshot is read only while the state is loaded");
+        assert!(
+            matches!(host.phase, Phase::Load | Phase::Adopt),
+            "a snapshot is read only while the state is loaded"
+        );
         let rest = &host.snapshot[host.snapshot_read..];
         let chunk = rest[..rest.len().min(limit)].to_vec();
         host.snapshot_read += chunk.len();

@@ -1,9 +1,10 @@
 use super::harness::{Harness, common_methods};
 use super::host::{MemoryHost, Phase, lend};
+use super::resharding::{Slice, resharding_methods};
 use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migrated};
 use crate::{
-    Context, Group, Host, Lifecycle, MemoryMachine, MemoryTimers, MemoryUpgrade, Position, Rejection, Reply,
-    SnapshotReader, SnapshotWriter,
+    Context, Group, Host, Lifecycle, MemoryMachine, MemoryResharding, MemoryTimers, MemoryUpgrade, Position,
+    Rejection, Reply, SnapshotReader, SnapshotWriter,
 };
 use std::io;
 
@@ -133,6 +134,42 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     {
         let harness = &mut self.harness;
         harness.leads = lifecycle::tell(&self.machine, &mut harness.host, harness.leads, event);
+    }
+}
+
+impl<Machine: MemoryResharding> MemoryHarness<Machine> {
+    /// Releases about `bytes` of state at or above the position `floor`, and narrows the bounds.
+    ///
+    /// # Errors
+    /// Fails if the machine fails or returns an invalid border. The state is then unchanged.
+    ///
+    /// # Panics
+    /// Panics if `floor` is outside the range.
+    pub fn release(&mut self, floor: impl AsRef<[u8]>, bytes: u32) -> Result<Slice, String> {
+        let before = self.save();
+        let slice = self
+            .harness
+            .release(floor.as_ref(), bytes, |context, release| self.machine.release(context, release));
+        slice.inspect_err(|_| self.restore(before))
+    }
+
+    /// Adopts a slice, and widens the bounds. A new harness takes the bounds of the slice.
+    ///
+    /// # Errors
+    /// Returns the machine's error or panic message. The state is then unchanged.
+    ///
+    /// # Panics
+    /// Panics if the slice is not adjacent to the range.
+    pub fn adopt(&mut self, slice: &Slice) -> Result<(), String> {
+        let before = self.save();
+        let adopted = self.harness.adopt(slice, |context, slice| self.machine.adopt(context, slice));
+        adopted.inspect_err(|_| self.restore(before))
+    }
+
+    resharding_methods!();
+
+    fn restore(&mut self, snapshot: Vec<u8>) {
+        self.machine = load(&mut self.harness.host, snapshot).expect("a machine loads what it saved");
     }
 }
 

@@ -1,9 +1,10 @@
 use super::harness::{Harness, common_methods};
 use super::host::{MemoryHost, Phase, lend};
+use super::resharding::{Slice, resharding_methods};
 use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migrated};
 use crate::{
-    Context, Group, Host, Lifecycle, Pair, Position, Rejection, Reply, Store, StoreMachine, StoreTimers,
-    StoreUpgrade, StoreView,
+    Context, Group, Host, Lifecycle, Pair, Position, Rejection, Reply, Store, StoreMachine, StoreResharding,
+    StoreTimers, StoreUpgrade, StoreView,
 };
 use std::marker::PhantomData;
 
@@ -100,6 +101,35 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         let harness = &mut self.harness;
         harness.leads = lifecycle::tell(&Machine::default(), &mut harness.host, harness.leads, event);
     }
+}
+
+impl<Machine: StoreResharding> StoreHarness<Machine> {
+    /// Releases about `bytes` of state at or above the position `floor`, and narrows the bounds.
+    ///
+    /// # Errors
+    /// Fails if the machine fails or returns an invalid border. The state is then unchanged.
+    ///
+    /// # Panics
+    /// Panics if `floor` is outside the range.
+    pub fn release(&mut self, floor: impl AsRef<[u8]>, bytes: u32) -> Result<Slice, String> {
+        self.harness.release(floor.as_ref(), bytes, |context, release| {
+            Machine::default().release(context, &mut Store::new(), release)
+        })
+    }
+
+    /// Adopts a slice, and widens the bounds. A new harness takes the bounds of the slice.
+    ///
+    /// # Errors
+    /// Returns the machine's error or panic message. The state is then unchanged.
+    ///
+    /// # Panics
+    /// Panics if the slice is not adjacent to the range.
+    pub fn adopt(&mut self, slice: &Slice) -> Result<(), String> {
+        self.harness
+            .adopt(slice, |context, slice| Machine::default().adopt(context, &mut Store::new(), slice))
+    }
+
+    resharding_methods!();
 }
 
 /// Makes one call of an entry, and drops what it did unless it replied.

@@ -1,6 +1,7 @@
 //! The harnesses, by machines made to misbehave.
 
 mod caller;
+mod resharding;
 mod timers;
 
 use super::*;

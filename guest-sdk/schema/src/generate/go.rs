@@ -25,7 +25,10 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         File { description: &description, client, names, imports: ["context"].into(), body: String::new() };
 
     file.methods();
-    let definitions = file.events() + &file.rejections();
+    let mut definitions = file.events() + &file.rejections();
+    for (method, field) in description.routing_keys() {
+        definitions += &format!("\ttyped.DefineRoutingKey(g, {}, {})\n", quoted(method), quoted(field));
+    }
     for (index, record) in description.records.iter().enumerate() {
         file.record(record, index >= first_tuple);
     }

@@ -60,6 +60,10 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         Class { description: &description, names, definitions: String::new(), body: String::new() };
 
     class.methods();
+    for (method, field) in description.routing_keys() {
+        class.definitions +=
+            &format!("        this.group.defineRoutingKey({}, {});\n", quoted(method), quoted(field));
+    }
     description.events.iter().for_each(|event| class.event(event));
     description.rejections.iter().for_each(|rejection| class.rejection(rejection));
     for (index, record) in description.records.iter().enumerate() {

@@ -158,6 +158,12 @@ impl Module {
             if is_async { ("Async", "async def", "await ", "asyncio") } else { ("", "def", "", "blocking") };
         let mut body = wrapped("    ", "_events = [", &self.events, "]");
         body += &wrapped("    ", "_rejections = [", &self.rejections, "]");
+        let keys = self.description.routing_keys().into_iter();
+        let keys: Vec<_> =
+            keys.map(|(method, field)| format!("{}: {}", quoted(method), quoted(field))).collect();
+        if !keys.is_empty() {
+            body += &wrapped("    ", "_routing_keys = {", &keys, "}");
+        }
         for ((method, name), follower) in
             self.description.methods.iter().zip(&self.methods).zip(&self.followers)
         {

@@ -33,6 +33,12 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let rejections = writer.variants(&rejection, rejections);
     let types: String =
         records.iter().map(|record| writer.record(record)).chain(enums.iter().map(choice)).collect();
+    let keys: String = description.routing_keys().iter().map(|key| format!("        {key:?},\n")).collect();
+    let keys = if keys.is_empty() {
+        keys
+    } else {
+        format!("    const ROUTING_KEYS: &[(&str, &str)] = &[\n{keys}    ];\n")
+    };
     Ok(format!(
         "// {HEADER}
 
@@ -71,7 +77,7 @@ impl {name} {{
 impl typed::Plugin for {name} {{
     type Event = {event};
     type Rejection = {rejection};
-}}
+{keys}}}
 
 /// The plugin's events.
 {events}

@@ -158,7 +158,10 @@ impl File {
             });
             format!("{}: {{ fields: [{fields}] }},", record.name)
         });
+        let keys = self.0.routing_keys();
+        let entries = keys.iter().map(|(method, field)| format!("{method}: {},", quoted(field)));
         block([
+            if keys.is_empty() { String::new() } else { format!("keys: {},", block(entries)) },
             format!("results: {},", block(results)),
             format!("events: {},", block(events)),
             format!("rejections: {},", block(rejections)),

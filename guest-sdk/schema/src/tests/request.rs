@@ -1,5 +1,7 @@
 use super::*;
-use crate::request::{find_method, from_json, from_pairs};
+use crate::request::{find_method, from_json, from_pairs, routing_key};
+
+const PROBE: &[u8] = include_bytes!("../../../../tests/typed/probe.json");
 
 fn build(line: &str) -> Result<String, String> {
     let description = Description::parse(AWKWARD).unwrap();
@@ -44,4 +46,17 @@ fn mistakes_are_explained() {
     let method = &Description::parse(AWKWARD).unwrap().methods[0];
     assert!(from_json(method, "[]").unwrap_err().contains("must be a JSON object"));
     assert!(from_json(method, r#"{},"method":"a""#).unwrap_err().contains("not valid JSON"));
+}
+
+#[test]
+fn the_routing_key_comes_from_the_declared_argument() {
+    let key = |description: &[u8], method: &str, args: &str| {
+        let description = Description::parse(description).unwrap();
+        let method = find_method(&description, method).unwrap();
+        routing_key(&description, method, from_json(method, args).unwrap().as_bytes())
+    };
+    assert_eq!(key(PROBE, "get", r#"{"route": "zo\u00eb"}"#).unwrap(), "zoë");
+    assert_eq!(key(PROBE, "get", r#"{"route": 7}"#).unwrap(), "");
+    assert_eq!(key(PROBE, "add", r#"{"route": "a"}"#).unwrap(), "");
+    assert_eq!(key(AWKWARD, "type", "{}"), None);
 }

@@ -62,3 +62,18 @@ fn what_makes_no_sense_is_refused_with_its_place() {
     assert!(step("{ }").unwrap_err().starts_with("case \"c\", step 1: "));
     assert!(matches!(Script::parse(""), Err(ScriptError::Empty)));
 }
+
+#[test]
+fn only_a_request_has_a_routing_key() {
+    let parse = |step: &str| {
+        Script::parse(&format!("[[case]]\nname = 'a'\nsteps = [{{ apply = 'a' }}, {{ {step} }}]"))
+    };
+    assert_eq!(parse("query = 'q', key = ''").unwrap().cases[0].keys, [(1, Bytes::new())].into());
+    for (step, expected) in [
+        ("pass-ms = 1, key = 'k'", "`key` is only for"),
+        ("load = '', query = 'q', key = 'k'", "`key` is only for"),
+        ("apply = 'a', key = { repeat = 'k', times = 4097 }", "at most 4096 bytes"),
+    ] {
+        assert!(parse(step).unwrap_err().to_string().contains(expected), "{step}");
+    }
+}

@@ -37,10 +37,10 @@ fn a_function_in_c_or_go_that_is_not_exported_is_named_with_what_exports_it() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/plugins");
     let machine = module(r#"(module (func (export "quorate:machine/machine@0.1.0#apply")))"#);
     for (file, parts) in [
-        ("c/balance/balance.c", &c::PARTS),
-        ("c/dictionary/dictionary.c", &c::PARTS),
-        ("go/balance/machine.go", &go::PARTS),
-        ("go/dictionary/machine.go", &go::PARTS),
+        ("c/balance/balance.c", &c::PARTS[..]),
+        ("c/dictionary/dictionary.c", &c::PARTS[..]),
+        ("go/balance/machine.go", &go::PARTS[..]),
+        ("go/dictionary/machine.go", &go::PARTS[..]),
     ] {
         let functions = defined(&examples.join(file), parts);
         assert_eq!(functions.len(), 2, "{file}");

@@ -68,7 +68,7 @@ fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
     for (folder, kind, has_lifecycle, has_timers) in [
         ("plugins/counter", MachineKind::Memory, true, false),
         ("tests/plugins/faulty", MachineKind::Memory, true, true),
-        ("plugins/kv", MachineKind::Store, true, false),
+        ("plugins/kv", MachineKind::Store, true, true),
         ("plugins/lock", MachineKind::Store, false, true),
         ("plugins/queue", MachineKind::Store, false, true),
         ("examples/plugins/greeter", MachineKind::Store, false, false),
@@ -86,12 +86,17 @@ fn each_plugin_comes_out_as_the_kind_that_its_macro_says() {
 fn plugins_are_small_and_name_no_folder_of_this_machine() {
     let home = env::var("HOME").unwrap();
     let repository = repository().canonicalize().unwrap();
-    let plugins = ["counter", "kv", "lock", "queue"].map(|name| format!("plugins/{name}"));
-    for folder in
-        plugins.iter().map(String::as_str).chain(["tests/plugins/faulty", "examples/plugins/greeter"])
-    {
+    for (folder, bytes_max) in [
+        ("plugins/counter", 100_000),
+        ("tests/plugins/faulty", 100_000),
+        ("examples/plugins/greeter", 100_000),
+        // These include the code for resharding.
+        ("plugins/kv", 175_000),
+        ("plugins/lock", 175_000),
+        ("plugins/queue", 175_000),
+    ] {
         let bytes = plugin(folder).bytes;
-        assert!(bytes.len() < 100_000, "{folder} has {} bytes", bytes.len());
+        assert!(bytes.len() < bytes_max, "{folder} has {} bytes", bytes.len());
         let text = String::from_utf8_lossy(&bytes);
         for path in [home.as_str(), repository.to_str().unwrap()] {
             assert!(!text.contains(path), "{folder} names {path}");

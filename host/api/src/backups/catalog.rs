@@ -1,10 +1,11 @@
 //! Builds the parts of a catalog export.
 
+use super::messages::membership;
 use crate::{access::is_of, convert, tenancy};
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Phase, Token};
 use quorate_proto::v1::{self, ExportCatalogRequest, ExportCatalogResponse};
-use quorate_runtime::{NodeHandle, backups::Parts};
+use quorate_runtime::{GroupView, NodeHandle, backups::Parts};
 use quorate_types::TenantName;
 use std::{iter, sync::Arc};
 
@@ -48,7 +49,7 @@ fn records(
                 .map(|tenant| tenancy::tenant(tenant, (0, 0), None))
                 .collect(),
             plugins: plugins.by_ref().take(RECORDS_MAX).map(convert::plugin).collect(),
-            groups: groups.iter().map(convert::group).collect(),
+            groups: groups.iter().map(|group| exported_group(state, group)).collect(),
             paused_groups: paused.map(|group| group.id.0).collect(),
             tokens: tokens.by_ref().take(RECORDS_MAX).map(exported_token).collect(),
             audit: audit.by_ref().take(RECORDS_MAX).map(tenancy::audit_record).collect(),
@@ -56,6 +57,11 @@ fn records(
         }
     });
     parts.take_while(|part| *part != ExportCatalogResponse::default()).collect()
+}
+
+fn exported_group(state: &CatalogState, group: &GroupView) -> v1::Group {
+    let sharded = state.group(group.id).and_then(|record| state.sharded_of(record));
+    v1::Group { range: sharded.map(|sharded| membership(sharded, group.id)), ..convert::group(group) }
 }
 
 fn exported_token(token: &Token) -> v1::ExportedToken {

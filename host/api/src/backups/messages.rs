@@ -1,7 +1,8 @@
 //! Validates the requests of backup clients, and converts the responses.
 
-use crate::{ApiError, convert, validate};
+use crate::{ApiError, convert, ranges, validate};
 use bytes::Bytes;
+use quorate_catalog::{Goal, ShardedGroup};
 use quorate_proto::v1;
 use quorate_runtime::backups::{
     Cursor, EntryBatch, ExportDescription, ExportPart, FollowCursor, FollowPart, Gap, LogPosition,
@@ -68,13 +69,38 @@ pub(super) fn follow_response((group, part): (GroupId, FollowPart)) -> v1::Follo
     v1::FollowResponse { group: group.0, part: Some(part), is_current, is_leader }
 }
 
+pub(super) fn membership(sharded: &ShardedGroup, range: GroupId) -> v1::RangeMembership {
+    let own = sharded.policy;
+    // The effective thresholds would turn the defaults into explicit settings of a restored group.
+    let policy = v1::ShardingPolicy {
+        fixed: Some(own.is_fixed),
+        split_bytes: Some(own.split_bytes),
+        split_millicores: Some(own.split_load / 1000),
+        split_after_ms: Some(own.split_after_ms),
+        merge_after_ms: Some(own.merge_after_ms),
+    };
+    let split = sharded.resharding_of(range).filter(|resharding| resharding.goal != Goal::Merge);
+    v1::RangeMembership {
+        sharded: sharded.record.id.0,
+        partitioning: ranges::messages::sharding(sharded).partitioning,
+        policy: Some(policy),
+        manual: sharded
+            .range(range)
+            .map_or(split.is_some_and(|split| split.is_manual), |range| range.is_manual),
+    }
+}
+
 fn description(export: ExportDescription) -> v1::ExportDescription {
     v1::ExportDescription {
         cluster: export.cluster.to_string(),
         level: export.level.0,
         engine: export.engine,
         // The catalog learns of a recovery later than the replica.
-        group: Some(v1::Group { epoch: export.state.cursor.epoch, ..convert::group(&export.group) }),
+        group: Some(v1::Group {
+            epoch: export.state.cursor.epoch,
+            range: export.sharded.map(|sharded| membership(&sharded, export.group.id)),
+            ..convert::group(&export.group)
+        }),
         initial_plugin: Bytes::copy_from_slice(export.initial_plugin.as_bytes()),
         initial_execution: export.initial_settings.execution.number(),
         initial_limits: Some((&export.initial_settings.limits).into()),

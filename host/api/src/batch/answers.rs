@@ -4,6 +4,7 @@ use quorate_proto::{
     v1::{self, batched_answer::Result as Answer, outcome},
 };
 use quorate_runtime::{Queried, Submitted};
+use quorate_types::GroupId;
 use std::mem;
 
 /// The size of an answer, beside the plugin's bytes.
@@ -15,8 +16,11 @@ pub(super) fn submitted(sequence: u64, outcome: Result<Submitted, ApiError>) -> 
     answer(sequence, outcome.map(|submitted| Answer::Applied(convert::submitted(submitted))))
 }
 
-pub(super) fn queried(sequence: u64, outcome: Result<Queried, ApiError>) -> v1::BatchedAnswer {
-    answer(sequence, outcome.map(|queried| Answer::Queried(convert::queried(queried))))
+pub(super) fn queried(
+    sequence: u64,
+    outcome: Result<(Queried, Option<GroupId>), ApiError>,
+) -> v1::BatchedAnswer {
+    answer(sequence, outcome.map(|(queried, range)| Answer::Queried(convert::queried(queried, range))))
 }
 
 pub(super) fn failed(sequence: u64, error: &ApiError) -> v1::BatchedAnswer {

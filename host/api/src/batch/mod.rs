@@ -22,7 +22,7 @@ use quorate_proto::{
 use quorate_runtime::{
     BatchedCommand, Batches, Deadline, NodeHandle, RequestError, Span, in_trace, on_behalf_of,
 };
-use quorate_types::{GroupName, TraceContext};
+use quorate_types::{GroupName, Route, TraceContext};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -139,10 +139,19 @@ impl BatchStream {
         let mut batches = BTreeMap::<u32, Vec<BatchedCommand>>::new();
         for command in commands {
             let span = self.begin(Act::Submit, &command.traceparent, &command.tracestate);
-            let v1::BatchedCommand { sequence, group, command, ticket, timeout_ms, idempotency_key, .. } =
-                command;
+            let v1::BatchedCommand {
+                sequence,
+                group,
+                command,
+                ticket,
+                timeout_ms,
+                idempotency_key,
+                route,
+                ..
+            } = command;
             let bytes = command.len();
-            match room.take(bytes).and_then(|()| validate::command(command, ticket, &idempotency_key)) {
+            match room.take(bytes).and_then(|()| validate::command(command, ticket, &idempotency_key, route))
+            {
                 Ok(command) => {
                     let deadline = now + self.allowed(timeout_ms);
                     let command = BatchedCommand { sequence, command, deadline, span };
@@ -156,16 +165,19 @@ impl BatchStream {
         }
         let mut alike = BTreeMap::<_, Vec<v1::BatchedQuery>>::new();
         for query in queries {
-            if let Err(error) = room.take(query.request.len()) {
+            let key = query.route.as_ref().map_or(&[][..], |route| &route.key);
+            if let Err(error) =
+                validate::routing_key("the routing key", key).and_then(|()| room.take(query.request.len()))
+            {
                 self.answers.push(failed(query.sequence, &error));
             } else if let Some(span) = self.begin(Act::Query, &query.traceparent, &query.tracestate) {
-                self.query(&[query], Some(span));
+                self.query(&mut [query], Some(span));
             } else {
                 let v1::BatchedQuery { group, consistency, max_staleness_ms, timeout_ms, .. } = query;
                 alike.entry((group, consistency, max_staleness_ms, timeout_ms)).or_default().push(query);
             }
         }
-        for together in alike.values().flat_map(|alike| alike.chunks(QUERIES_TOGETHER_MAX)) {
+        for together in alike.values_mut().flat_map(|alike| alike.chunks_mut(QUERIES_TOGETHER_MAX)) {
             self.query(together, None);
         }
     }
@@ -199,16 +211,19 @@ impl BatchStream {
             batched.command.set_caller(caller.clone());
         }
         // By its name every time: the group may have been deleted, and another created.
-        let known = self.node.groups.known(&name);
+        let known = self.node.routing.known(&name);
         let alone = commands
             .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
         let alone: Vec<_> = alone.map(|command| self.submit_alone(name.clone(), command)).collect();
         self.others_unanswered += alone.len();
         self.others.extend(alone);
         let Some(known) = known else { return };
-        let refused = self.batches.submit(known, commands).into_iter();
-        self.answers
-            .extend(refused.map(|(sequence, refused)| submitted(sequence, refused.map_err(ApiError::from))));
+        for (group, run) in self.node.routing.runs(&known, commands) {
+            let refused = self.batches.submit_run(group, run).into_iter();
+            self.answers.extend(
+                refused.map(|(sequence, refused)| submitted(sequence, refused.map_err(ApiError::from))),
+            );
+        }
     }
 
     /// Submits a command after refreshing the catalog, which may have its group or a higher level by now.
@@ -221,17 +236,17 @@ impl BatchStream {
         let BatchedCommand { sequence, command, deadline, span } = command;
         let work = async move {
             let deadline = Deadline::after(deadline.saturating_duration_since(Instant::now()));
-            let outcome = match node.groups.resolve(&name, deadline).await {
-                Ok(group) => node.requests.submit(group, command, deadline).await,
-                Err(error) => Err(error),
-            };
+            let outcome = node.routing.submit(&name, command, deadline).await;
             submitted(sequence, outcome.map_err(ApiError::from)).into()
         };
         of_span(span, on_behalf_of(self.asker.caller(), work))
     }
 
-    /// Asks queries that differ in nothing but their requests.
-    fn query(&mut self, alike: &[v1::BatchedQuery], span: Option<Span>) {
+    /// Asks queries that differ in nothing but their requests and routes.
+    fn query(&mut self, alike: &mut [v1::BatchedQuery], span: Option<Span>) {
+        let routes = alike.iter_mut().map(|query| query.route.take());
+        let routes =
+            routes.map(|route| route.map(|v1::Route { key, before }| Route { key, before })).collect();
         let Some(first) = alike.first() else { return };
         let queries =
             validate::consistency(first.consistency, first.max_staleness_ms).and_then(|consistency| {
@@ -242,6 +257,7 @@ impl BatchStream {
                     deadline: Deadline::after(self.allowed(first.timeout_ms)),
                     sequences: alike.iter().map(|query| query.sequence).collect(),
                     requests: alike.iter().map(|query| query.request.clone()).collect(),
+                    routes,
                 })
             });
         match queries {

@@ -7,8 +7,8 @@ use crate::ApiError;
 use bytes::Bytes;
 use quorate_catalog::Allowed;
 use quorate_proto::v1;
-use quorate_runtime::{Consistency, Deadline, NodeHandle, RequestError};
-use quorate_types::{Caller, GroupName};
+use quorate_runtime::{Consistency, Deadline, Destination, NodeHandle, RequestError};
+use quorate_types::{Caller, GroupName, Route};
 
 /// More are asked side by side, so that several threads can answer them.
 pub(super) const QUERIES_TOGETHER_MAX: usize = 64;
@@ -22,6 +22,7 @@ pub(super) struct Queries {
     /// What the client calls each of the requests.
     pub(super) sequences: Vec<u64>,
     pub(super) requests: Vec<Bytes>,
+    pub(super) routes: Vec<Option<Route>>,
 }
 
 /// What came of something that a stream waits for.
@@ -40,19 +41,30 @@ impl From<v1::BatchedAnswer> for Answered {
 impl Queries {
     /// Has the first of them answered, and as many behind it as take no more than a moment.
     pub(super) async fn ask(mut self, node: NodeHandle) -> Answered {
-        let answered = match node.groups.resolve(&self.group, self.deadline).await {
-            Ok(group) => {
+        let answered = match node.routing.resolve(&self.group, self.deadline).await {
+            Ok(Destination::Sharded(_)) => return Box::pin(self.ask_ranges(&node)).await,
+            Ok(Destination::Group(group)) => {
                 node.requests
-                    .queries(group, &self.requests, self.caller.as_ref(), self.consistency, self.deadline)
+                    .queries(
+                        group,
+                        &self.requests,
+                        &self.routes,
+                        self.caller.as_ref(),
+                        self.consistency,
+                        self.deadline,
+                    )
                     .await
             }
             Err(error) => Err(error),
         };
         let sequences = self.sequences.iter().copied();
         let answers: Vec<_> = match answered {
-            Ok(answers) => {
-                sequences.zip(answers).map(|(sequence, answer)| queried(sequence, Ok(answer))).collect()
-            }
+            Ok(answers) => sequences
+                .zip(answers)
+                .map(|(sequence, answer)| {
+                    queried(sequence, answer.map(|answer| (answer, None)).map_err(ApiError::from))
+                })
+                .collect(),
             Err(error) => {
                 let concerned =
                     if matches!(error, RequestError::RequestTooLarge { .. }) { 1 } else { usize::MAX };
@@ -69,8 +81,21 @@ impl Queries {
         }
     }
 
+    /// Routes each query by itself, so that a key that is moving delays no other.
+    async fn ask_ranges(mut self, node: &NodeHandle) -> Answered {
+        if self.requests.len() > 1 {
+            let rest = (0..self.requests.len()).rev().map(|place| self.split_off(place)).collect();
+            return Answered { answers: Vec::new(), rest };
+        }
+        let (request, route, caller) = (self.requests.remove(0), self.routes.remove(0), self.caller.as_ref());
+        let outcome =
+            node.routing.query(&self.group, request, route, caller, self.consistency, self.deadline).await;
+        queried(self.sequences[0], outcome.map_err(ApiError::from)).into()
+    }
+
     fn split_off(&mut self, place: usize) -> Self {
         let (sequences, requests) = (self.sequences.split_off(place), self.requests.split_off(place));
-        Self { group: self.group.clone(), caller: self.caller.clone(), sequences, requests, ..*self }
+        let routes = self.routes.split_off(place);
+        Self { group: self.group.clone(), caller: self.caller.clone(), sequences, requests, routes, ..*self }
     }
 }

@@ -17,7 +17,7 @@ use tonic::codegen::http::{
 /// What a page may do that is let in, and read of an answer, for how many seconds it need not ask again.
 const METHODS: &str = "GET, POST, PUT, DELETE";
 const READABLE: &str = "quorate-outcome, quorate-trap, quorate-index, quorate-ordinal, quorate-time-ms, \
-    quorate-repeated, quorate-reason, retry-after";
+    quorate-repeated, quorate-range, quorate-reason, retry-after";
 const ASKED_AGAIN: &str = "600";
 
 /// The name by which a client calls this node, with the port.
@@ -38,7 +38,10 @@ impl Http {
         let called = called(uri, headers);
         if let Some(origin) = headers.get(ORIGIN) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
-            if !self.lets_in(&origin) && !is_same(&origin, called) {
+            // Behind a proxy that rewrites `Host`, only the browser can tell. A page cannot set this header.
+            let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin")
+                && origin.split_once("://").is_some_and(|(_, authority)| self.is_own(authority));
+            if !self.lets_in(&origin) && !is_same(&origin, called) && !is_same_origin {
                 return refuse(format!("origin {origin}"));
             }
         }
@@ -85,6 +88,6 @@ impl Http {
         let headers = answer.headers_mut();
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(READABLE));
-        headers.insert(VARY, HeaderValue::from_static("origin"));
+        headers.append(VARY, HeaderValue::from_static("origin"));
     }
 }

@@ -8,6 +8,7 @@ use super::{
     leaders::Repeat,
     query_string,
     refused::Refused,
+    route::{self, route},
 };
 use crate::{ApiError, idempotency};
 use bytes::Bytes;
@@ -36,6 +37,8 @@ const OUTCOME: &str = "quorate-outcome";
 const TRAP: &str = "quorate-trap";
 /// The entry of the log in which the command stands, or up to which the state was applied that a query saw.
 const INDEX: &str = "quorate-index";
+/// The ID of the range that answered a query of a sharded group.
+const RANGE: &str = "quorate-range";
 /// The command's position within that entry.
 const ORDINAL: &str = "quorate-ordinal";
 /// The time of that entry, in milliseconds since the Unix epoch.
@@ -125,6 +128,11 @@ impl Http {
 
     pub(super) async fn submit(&self, group: String, parts: &Parts, body: Body) -> Result<Answer, Refused> {
         let (caller, ticket) = (self.caller(parts)?, ticket(&parts.headers)?);
+        if query_string(parts).iter().any(|(name, _)| !route::PARAMETERS.contains(&name.as_str())) {
+            let why = "the supported parameters are `key`, `key_hex` and `before`";
+            return Err(Refused::request(StatusCode::BAD_REQUEST, "the query string", why));
+        }
+        let route = route(parts)?;
         let idempotency_key = idempotency::key(&parts.headers, "")?;
         let repeat = if ticket.is_some() || !idempotency_key.is_empty() {
             Repeat::Deduplicated
@@ -132,7 +140,7 @@ impl Http {
             Repeat::Never
         };
         let command = body::read_message(body, false, caller.deadline).await?;
-        let message = v1::SubmitRequest { group, command, ticket, idempotency_key }.encode_to_vec();
+        let message = v1::SubmitRequest { group, command, ticket, idempotency_key, route }.encode_to_vec();
         let path = method("/quorate.v1.Commands/Submit");
         let answered = match self.ask(&caller, repeat, &path, message.into()).await {
             // With a ticket or a key it may be sent again, so that `curl --retry` does.
@@ -169,21 +177,28 @@ impl Http {
                     Ok(milliseconds) => max_staleness_ms = milliseconds,
                     Err(_) => return wrong("max_staleness_ms", "must be a number of milliseconds"),
                 },
+                name if route::PARAMETERS.contains(&name) => {}
                 _ => {
                     return wrong(
                         "the query string",
-                        "the supported parameters are `consistency` and `max_staleness_ms`",
+                        "the supported parameters are `consistency`, `max_staleness_ms`, `key`, `key_hex` and `before`",
                     );
                 }
             }
         }
+        let route = route(parts)?;
         let request = body::read_message(body, true, caller.deadline).await?;
         let consistency = consistency.into();
-        let message = v1::QueryRequest { group, request, consistency, max_staleness_ms }.encode_to_vec();
+        let message =
+            v1::QueryRequest { group, request, consistency, max_staleness_ms, route }.encode_to_vec();
         let path = method("/quorate.v1.Commands/Query");
         let answered = self.ask(&caller, Repeat::Harmless, &path, message.into()).await?;
         let queried: v1::QueryResponse = decode(answered)?;
-        Ok(of_outcome(queried.outcome, queried.applied))
+        let mut answer = of_outcome(queried.outcome, queried.applied);
+        if let Some(range) = queried.range {
+            answer.headers_mut().insert(RANGE, range.into());
+        }
+        Ok(answer)
     }
 
     /// Opens a session and gives its id, with which tickets begin.

@@ -19,7 +19,7 @@ use tonic_types::StatusExt;
 
 /// The services of gRPC.
 #[derive(Clone)]
-pub(super) struct Counted {
+pub(crate) struct Counted {
     routes: Routes,
     node: NodeHandle,
 }

@@ -1,7 +1,7 @@
 //! Calls that only another node can answer are made there, in the caller's name.
 
 use super::{Http, caller::Caller, raw::Callee, refused::Refused};
-use crate::{ApiError, asker::CALLED_FROM};
+use crate::{ApiError, api::Api, asker::CALLED_FROM};
 use bytes::Bytes;
 use quorate_client::never_processed;
 use quorate_proto::reason;
@@ -47,7 +47,7 @@ pub(super) enum Repeat {
 
 /// Connections to other nodes, by their addresses.
 #[derive(Default)]
-pub(super) struct Leaders(Mutex<BTreeMap<Leader, Channel>>);
+pub(crate) struct Leaders(Mutex<BTreeMap<Leader, Channel>>);
 
 /// A node that leads a group, and where it is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +80,15 @@ impl Leaders {
         }
         channels.insert(leader.clone(), channel.clone());
         Ok(channel)
+    }
+}
+
+impl Api {
+    /// The shared connection to another node's API; `None` if the address is invalid.
+    pub(crate) fn channel_to(&self, node: NodeId, address: &str) -> Option<Channel> {
+        self.leaders
+            .channel(&Leader { node, address: address.to_owned() }, self.node.certificates.as_ref())
+            .ok()
     }
 }
 
@@ -214,8 +223,8 @@ impl Http {
     fn callee(&self, leader: Option<Leader>) -> (Callee, Option<NodeId>) {
         let leader = leader.filter(|leader| leader.node != self.node.config.current().node);
         let found = leader.and_then(|leader| {
-            let channel = self.leaders.channel(&leader, self.node.certificates.as_ref());
-            Some((Callee::There(channel.ok()?), Some(leader.node)))
+            let channel = self.api.channel_to(leader.node, &leader.address);
+            Some((Callee::There(channel?), Some(leader.node)))
         });
         found.unwrap_or_else(|| (Callee::Here(self.grpc.clone()), None))
     }

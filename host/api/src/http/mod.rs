@@ -7,6 +7,7 @@ mod body;
 mod browsers;
 mod caller;
 mod commands;
+mod console;
 mod counted;
 mod door;
 mod encrypted;
@@ -22,10 +23,13 @@ mod raw;
 mod refused;
 mod remainder;
 mod resource;
+mod route;
 mod uploads;
 mod watch;
 
 pub(super) use door::Door;
+pub(super) use leaders::Leaders;
+pub(super) use raw::Callee;
 
 use super::{
     api::Api,
@@ -38,7 +42,6 @@ use answer::{Answer, JSON, answer, text};
 use bytes::Bytes;
 use caller::Caller;
 use counted::Counted;
-use leaders::Leaders;
 use methods::METHODS;
 use percent_encoding::percent_decode_str;
 use quorate_catalog::Act;
@@ -48,7 +51,6 @@ use refused::Refused;
 use remainder::Remainder;
 use resource::Resource;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::Mutex;
 use tonic::{
     body::Body,
     codegen::http::{
@@ -67,29 +69,17 @@ pub(super) struct Http {
     node: NodeHandle,
     api: Api,
     grpc: Counted,
-    leaders: Leaders,
     /// The description of all this, once somebody has asked for it: of a cluster that does without tokens,
     /// and of one that asks for them.
     documents: [OnceLock<Bytes>; 2],
     health: Health,
     connections: Arc<Connections>,
-    /// Held while metrics are put together, so that no number of scrapers takes more than one processor.
-    scraping: Mutex<()>,
 }
 
 impl Http {
     pub(super) fn new(api: Api, routes: Routes, health: Health, connections: Arc<Connections>) -> Self {
         let grpc = Counted::new(routes, api.node.clone());
-        Self {
-            node: api.node.clone(),
-            api,
-            grpc,
-            leaders: Leaders::default(),
-            documents: Default::default(),
-            health,
-            connections,
-            scraping: Mutex::default(),
-        }
+        Self { node: api.node.clone(), api, grpc, documents: Default::default(), health, connections }
     }
 
     fn asks_for_tokens(&self) -> bool {
@@ -188,6 +178,8 @@ impl Http {
                     query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
                 Ok(told(self.health.is_ready() && !(must_catch_up && self.node.nodes.catches_up().is_some())))
             }
+            Resource::Console { file: None } => Ok(console::redirect()),
+            Resource::Console { file: Some(name) } => console::file(&name, &parts.headers),
             Resource::Metrics => Box::pin(self.scrape(parts)).await,
             Resource::Description => {
                 let asks_for_tokens = self.asks_for_tokens();

@@ -68,7 +68,7 @@ impl Decoder for Raw {
 
 /// The node that answers a call.
 #[derive(Clone)]
-pub(super) enum Callee {
+pub(crate) enum Callee {
     /// This one, without a connection.
     Here(Counted),
     /// Another one.
@@ -77,7 +77,7 @@ pub(super) enum Callee {
 
 impl Callee {
     /// One message there, one back.
-    pub(super) async fn ask(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
+    pub(crate) async fn ask(self, request: Request<Bytes>, path: PathAndQuery) -> Result<Bytes, Status> {
         match self {
             Self::Here(service) => ask(service, request, path).await,
             Self::There(channel) => Box::pin(ask(channel, request, path)).await,

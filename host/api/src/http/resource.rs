@@ -13,6 +13,7 @@ pub(super) enum Resource {
     Ready,
     Metrics,
     Description,
+    Console { file: Option<String> },
     Commands { group: String },
     Queries { group: String },
     Events { group: String },
@@ -37,6 +38,8 @@ impl Resource {
             ["readyz"] => Self::Ready,
             ["metrics"] => Self::Metrics,
             ["openapi.json"] => Self::Description,
+            ["console"] => Self::Console { file: None },
+            ["console", file] => Self::Console { file: Some(file.to_owned()) },
             ["v1", "audit"] => Self::Audit,
             ["v1", "groups", tenant, name, what] => {
                 let group = format!("{tenant}/{name}");
@@ -63,6 +66,7 @@ impl Resource {
             | Self::Ready
             | Self::Metrics
             | Self::Description
+            | Self::Console { .. }
             | Self::Events { .. }
             | Self::Audit => Method::GET,
             Self::Commands { .. } | Self::Queries { .. } | Self::Sessions { .. } | Self::Method(_) => {
@@ -83,6 +87,7 @@ impl Resource {
             Self::Commands { .. } => "/v1/groups/{tenant}/{group}/commands",
             Self::Queries { .. } => "/v1/groups/{tenant}/{group}/queries",
             Self::Events { .. } => "/v1/groups/{tenant}/{group}/events",
+            Self::Console { .. } => "/console/{file}",
             Self::Audit => "/v1/audit",
             Self::Sessions { .. } => "/v1/groups/{tenant}/{group}/sessions",
             Self::Session { .. } => "/v1/groups/{tenant}/{group}/sessions/{session}",
@@ -97,7 +102,7 @@ impl Resource {
     /// What is done by asking for it; none: anybody may, or it asks who they are itself.
     pub(super) fn act(&self) -> Option<Act> {
         match self {
-            Self::Alive | Self::Ready | Self::Metrics | Self::Description => None,
+            Self::Alive | Self::Ready | Self::Metrics | Self::Description | Self::Console { .. } => None,
             Self::Commands { .. } => Some(Act::Submit),
             Self::Queries { .. } => Some(Act::Query),
             Self::Events { .. } => Some(Act::Watch),

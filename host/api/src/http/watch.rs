@@ -15,7 +15,7 @@ use crate::{ApiError, validate, watch::LAST_EVENT_ID};
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_proto::v1::{self, watch_request::Start, watch_response::Message};
-use quorate_runtime::{EventId, WatchCursor};
+use quorate_runtime::{EventId, WatchStart};
 use quorate_types::{Level, Position};
 use tonic::{
     Request,
@@ -112,25 +112,25 @@ impl Http {
     pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<Answer, Refused> {
         let caller = Caller::of(parts, &self.node.config, None)?;
         let mut request = request(group, parts)?;
-        let header = last_seen(&parts.headers, |id| id.parse::<WatchCursor>().ok())?;
-        if let (Some(last), Some(start)) = (header, &mut request.start) {
+        let header = last_seen(&parts.headers, |id| WatchStart::after(id).is_ok().then(|| id.to_owned()))?;
+        if let (Some(last), Some(start)) = (&header, &mut request.start) {
             // An `EventSource` reconnects with its original URL.
-            *start = Start::After(last.to_string());
+            *start = Start::After(last.clone());
         }
         let last = match &request.start {
-            Some(Start::After(cursor)) => Some(validate::parse("after", cursor)?),
-            _ => header,
+            Some(Start::After(cursor)) => Some(crate::watch::after(cursor).map(|_| cursor.clone())?),
+            _ => header.clone(),
         };
         let watch = |callee: Callee, mut request: Request<Bytes>| {
             // A node of an earlier release reads only the metadata.
-            if let Some(id) = last.and_then(|last| last.to_string().parse().ok()) {
+            if let Some(id) = last.as_ref().and_then(|last| last.parse().ok()) {
                 request.metadata_mut().insert(LAST_EVENT_ID, id);
             }
             callee.watch(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
         };
         let messages = self.follow(&caller, Repeat::Harmless, request.encode_to_vec().into(), watch).await?;
         let mut renderer = Renderer {
-            previous: if let Some(WatchCursor::Live(id)) = last { Some(id) } else { None },
+            previous: last.and_then(|last| last.parse().ok()),
             needs_first_id: comes_back(parts) && header.is_none(),
             has_progress: request.progress,
             has_times: self.node.nodes.level() >= Level::SAFEGUARDS,

@@ -3,7 +3,9 @@
 use quorate_catalog::CatalogState;
 use quorate_proto::v1;
 use quorate_runtime::placement::Problem;
-use quorate_types::{GroupId, GroupPlacement, Labels, PlacementAction, PlacementDecision, PlacementMode};
+use quorate_types::{
+    GroupId, GroupName, GroupPlacement, Labels, PlacementAction, PlacementDecision, PlacementMode,
+};
 use std::{collections::HashMap, fmt::Display, time::UNIX_EPOCH};
 
 pub(crate) fn status(catalog: &CatalogState) -> v1::PlacementStatus {
@@ -56,6 +58,10 @@ pub(super) fn decision(decision: &PlacementDecision, group: String) -> v1::Place
     use v1::PlacementAction as Action;
     let (action, from_node, to_node, voters) = match &decision.action {
         PlacementAction::Move { from, to } => (Action::Move, from.0, to.0, Vec::new()),
+        PlacementAction::Split { voters, .. } => {
+            (Action::Split, 0, 0, voters.iter().map(|node| node.0).collect())
+        }
+        PlacementAction::Merge { .. } => (Action::Merge, 0, 0, Vec::new()),
         PlacementAction::CancelMove => (Action::CancelMove, 0, 0, Vec::new()),
         PlacementAction::TransferLeader { from, to } => (Action::TransferLeader, from.0, to.0, Vec::new()),
         PlacementAction::SetCatalogVoters(voters) => {
@@ -69,11 +75,16 @@ pub(super) fn decision(decision: &PlacementDecision, group: String) -> v1::Place
 /// The last `count` decisions, oldest first.
 pub(super) fn history(
     catalog: &CatalogState,
-    group: Option<GroupId>,
+    group: Option<&(GroupId, GroupName)>,
     count: usize,
 ) -> Vec<v1::PlacementDecision> {
-    let records =
-        catalog.placement_history().filter(|record| group.is_none_or(|id| id == record.decision.group));
+    let records = catalog.placement_history().filter(|record| {
+        group.is_none_or(|(id, name)| match catalog.sharded_named(name) {
+            // Ranges with lower IDs belonged to an earlier group of that name.
+            Some(_) => record.decision.group >= *id && record.name.logical() == name.logical(),
+            None => record.decision.group == *id,
+        })
+    });
     let newest = records.rev().take(count).map(|record| v1::PlacementDecision {
         time_ms: record.time_ms,
         ..decision(&record.decision, record.name.to_string())

@@ -45,8 +45,8 @@ impl v1::placement_server::Placement for Api {
             let name = validate::name("name", &request.name)?;
             let group = self.node.placement.find_group(&name, deadline).await?;
             // The name may belong to a re-created tenant by now.
-            asker.may(name)?;
-            let explain = move |inspection: &Inspection| plans::explanation(inspection, group);
+            asker.may(name.clone())?;
+            let explain = move |inspection: &Inspection| plans::explanation(inspection, group, &name);
             let explanation = self.node.placement.inspect(deadline, explain).await?;
             Ok(explanation.ok_or(RequestError::GroupNotFound { name: request.name })?)
         })
@@ -63,10 +63,11 @@ impl v1::placement_server::Placement for Api {
             let group = match request.group.as_str() {
                 "" => None,
                 name => {
-                    Some(self.node.placement.find_group(&validate::name("group", name)?, deadline).await?)
+                    let name = validate::name("group", name)?;
+                    Some((self.node.placement.find_group(&name, deadline).await?, name))
                 }
             };
-            Ok(v1::PlacementHistoryResponse { decisions: messages::history(&catalog, group, count) })
+            Ok(v1::PlacementHistoryResponse { decisions: messages::history(&catalog, group.as_ref(), count) })
         })
         .await
     }

@@ -8,7 +8,7 @@ use quorate_runtime::placement::{
     DrainMove, DrainStep, DriverWait, GroupExplanation, Inspection, MoveInFlight, NodeHealth, NodeIntent,
     NodeOverview, Problem, Rebalance,
 };
-use quorate_types::{GroupId, NodeId, PlacementDecision};
+use quorate_types::{GroupId, GroupName, NodeId, PlacementDecision};
 use std::collections::BTreeMap;
 
 /// The number of past decisions in an explanation.
@@ -89,8 +89,16 @@ pub fn rebalance_plan(
 }
 
 /// Returns `None` if the group does not exist.
-pub(super) fn explanation(inspection: &Inspection, group: GroupId) -> Option<v1::ExplainPlacementResponse> {
-    let explained = inspection.explain(group)?;
+pub(super) fn explanation(
+    inspection: &Inspection,
+    group: GroupId,
+    name: &GroupName,
+) -> Option<v1::ExplainPlacementResponse> {
+    let explained = match inspection.catalog.sharded_named(name).filter(|sharded| sharded.record.id == group)
+    {
+        Some(sharded) => inspection.explain_sharded(sharded),
+        None => inspection.explain(group),
+    }?;
     let GroupExplanation { facts, explanation, .. } = &explained;
     let nodes: BTreeMap<_, _> = inspection.facts.nodes.iter().map(|node| (node.id, node)).collect();
     let verdicts = explanation.nodes.iter().map(|verdict| {
@@ -115,7 +123,11 @@ pub(super) fn explanation(inspection: &Inspection, group: GroupId) -> Option<v1:
         waits: waits(&explained.waits),
         replacing_node: node_or_zero(explanation.replacing),
         nodes: verdicts.collect(),
-        history: messages::history(&inspection.catalog, Some(group), EXPLAINED_DECISIONS_MAX),
+        history: messages::history(
+            &inspection.catalog,
+            Some(&(group, name.clone())),
+            EXPLAINED_DECISIONS_MAX,
+        ),
     })
 }
 

@@ -25,6 +25,7 @@ fn add(key: &str) -> v1::SubmitRequest {
         command: "add".into(),
         ticket: None,
         idempotency_key: key.into(),
+        route: None,
     }
 }
 

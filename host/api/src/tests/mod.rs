@@ -1,6 +1,7 @@
 mod backups;
 mod batches;
 mod browsers;
+mod console;
 pub(super) mod encrypted;
 mod fast_writers;
 mod http;

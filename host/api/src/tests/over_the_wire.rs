@@ -133,6 +133,7 @@ async fn groups_are_listed_by_tenant_and_page() {
             page_size: 2,
             page_token,
             include_detached: false,
+            expand_ranges: false,
         };
         let page = client.list(request).await.expect("a page").into_inner();
         names.extend(page.groups.into_iter().map(|group| group.name));

@@ -234,7 +234,7 @@ async fn a_lookup_that_refreshes_the_catalog_notices_that_its_tenant_was_deleted
         .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })
         .await
         .expect("deleted");
-    let resolved = on_behalf_of(caller, node.groups.resolve(&allowed, deadline)).await;
+    let resolved = on_behalf_of(caller, node.routing.resolve(&allowed, deadline)).await.map(drop);
     assert_eq!(resolved.map_err(|error| error.reason()), Err(reason::TOKEN_INVALID));
 }
 

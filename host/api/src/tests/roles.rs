@@ -40,7 +40,8 @@ const OF_HTTP: [(&str, &str, Act); 7] = [
 const OF_HTTP_ALONE: [&str; 4] = ["/metrics", "/healthz", "/readyz", "/openapi.json"];
 
 /// What the backup role permits beyond any other token. Repeated here, so that widening the role fails a test.
-const FOR_BACKUPS: [Act; 8] = [
+const FOR_BACKUPS: [Act; 17] = [
+    Act::ListRanges,
     Act::ExportGroup,
     Act::FollowLogs,
     Act::ExportCatalog,
@@ -49,6 +50,14 @@ const FOR_BACKUPS: [Act; 8] = [
     Act::DescribeGroup,
     Act::ListPlugins,
     Act::ListTenants,
+    Act::ListProblems,
+    Act::SearchGroups,
+    Act::ListReplicas,
+    Act::ListBackups,
+    Act::RecordBackup,
+    Act::SearchPlugins,
+    Act::SearchTenants,
+    Act::NodeReport,
 ];
 
 /// Sends a message without any field, and takes whatever comes.
@@ -188,13 +197,17 @@ impl<'a> Tokens<'a> {
                 Needs::Operator | Needs::ClusterAdmin => false,
             };
             // An empty name of a tenant stands for the cluster, of which they make no tokens.
-            let may = may && act != Act::CreateToken;
+            let may = may && !matches!(act, Act::CreateToken | Act::RecordBackup);
             all.push((role.to_string(), token.as_str(), refused(may)));
         }
         let may = !matches!(needs, Needs::Role(_) | Needs::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(may)));
         let may = matches!(needs, Needs::Nothing | Needs::Token) || FOR_BACKUPS.contains(&act);
-        all.push(("backup of a tenant".to_owned(), self.tenant_backup.as_str(), refused(may)));
+        all.push((
+            "backup of a tenant".to_owned(),
+            self.tenant_backup.as_str(),
+            refused(may && act != Act::RecordBackup),
+        ));
         all.push(("backup of the cluster".to_owned(), self.cluster_backup.as_str(), refused(may)));
         all.push(("admin of the cluster".to_owned(), self.secured.admin.as_str(), None));
         all
@@ -236,6 +249,23 @@ async fn what_only_http_has_lets_in_whom_the_table_says_and_nobody_else() {
     for (_, first, act) in OF_HTTP {
         for (who, token, refused) in tokens.verdicts(act) {
             assert_eq!(secured.denied_over_http(first, token).await.as_deref(), refused, "{first} as {who}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_listed_permissions_match_each_tokens_role() {
+    let secured = Secured::start(&[]).await;
+    let Tokens { of_tenant, operator, tenant_backup, .. } = Tokens::of(&secured).await;
+    let others =
+        [("operator", operator), ("backup", tenant_backup), ("cluster-admin", secured.admin.clone())];
+    let of_tenant = of_tenant.into_iter().map(|(role, token)| (role.to_string(), token));
+    let mut client = v1::monitor_client::MonitorClient::new(secured.served.channel.clone());
+    for (role, token) in of_tenant.chain(others.map(|(role, token)| (role.to_owned(), token))) {
+        let response = client.permissions(with_token(v1::GetPermissionsRequest {}, &token)).await.unwrap();
+        assert_eq!(response.get_ref().methods.len(), Act::ALL.len());
+        for method in response.into_inner().methods {
+            assert_eq!(method.allowed, method.roles.contains(&role), "{role}: {method:?}");
         }
     }
 }

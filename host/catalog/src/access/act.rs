@@ -116,6 +116,12 @@ acts! {
     SetCheckpoints = "quorate.v1.Groups/SetCheckpoints", Needs::Role(Publish);
     ReconfigureGroup = "quorate.v1.Groups/Reconfigure", Needs::RoleOrOperator(Publish);
     SetGroupPlacement = "quorate.v1.Groups/SetPlacement", Needs::RoleOrOperator(Publish);
+    ListRanges = "quorate.v1.Groups/Ranges", Needs::RoleOrOperator(Read);
+    ShardGroup = "quorate.v1.Groups/Shard", Needs::Role(Publish);
+    SplitGroup = "quorate.v1.Groups/Split", Needs::RoleOrOperator(Publish);
+    MergeGroup = "quorate.v1.Groups/Merge", Needs::RoleOrOperator(Publish);
+    StopResharding = "quorate.v1.Groups/StopResharding", Needs::RoleOrOperator(Publish);
+    ReplaceRange = "quorate.v1.Groups/ReplaceRange", Needs::Operator;
 
     UploadPlugin = "quorate.v1.Plugins/Upload", Needs::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Needs::Role(Read);
@@ -127,9 +133,29 @@ acts! {
     DownloadPlugin = "quorate.v1.Backups/DownloadPlugin", Needs::Role(Publish);
 
     BeginImport = "quorate.v1.Imports/Begin", Needs::Role(Publish);
+    BeginShardedImport = "quorate.v1.Imports/BeginSharded", Needs::Role(Publish);
     UploadState = "quorate.v1.Imports/Upload", Needs::Role(Publish);
     FinishImport = "quorate.v1.Imports/Finish", Needs::Role(Publish);
     ImportTokens = "quorate.v1.Imports/ImportTokens", Needs::ClusterAdmin;
+
+    ForkGroup = "quorate.v1.Forks/Fork", Needs::Role(Publish);
+
+    ListProblems = "quorate.v1.Monitor/Problems", Needs::RoleOrOperator(Read);
+    MonitorNodes = "quorate.v1.Monitor/Nodes", Needs::RoleOrOperator(Read);
+    SearchGroups = "quorate.v1.Monitor/Groups", Needs::RoleOrOperator(Read);
+    ListReplicas = "quorate.v1.Monitor/Replicas", Needs::RoleOrOperator(Read);
+    GetMetrics = "quorate.v1.Monitor/Metrics", Needs::Operator;
+    GetGroupMetrics = "quorate.v1.Monitor/GroupMetrics", Needs::RoleOrOperator(Read);
+    GetGroupLogs = "quorate.v1.Monitor/Logs", Needs::Role(Read);
+    SearchConsumers = "quorate.v1.Monitor/Consumers", Needs::RoleOrOperator(Read);
+    ListBackups = "quorate.v1.Monitor/Backups", Needs::RoleOrOperator(Read);
+    RecordBackup = "quorate.v1.Monitor/RecordBackup", Needs::Role(Publish);
+    SearchPlugins = "quorate.v1.Monitor/Plugins", Needs::Role(Read);
+    SearchTenants = "quorate.v1.Monitor/Tenants", Needs::RoleOrOperator(Read);
+    SearchTokens = "quorate.v1.Monitor/Tokens", Needs::Role(Admin);
+    SearchAudit = "quorate.v1.Monitor/Audit", Needs::Role(Admin);
+    GetPermissions = "quorate.v1.Monitor/Permissions", Needs::Token;
+    NodeReport = "quorate.v1.Monitor/Report", Needs::RoleOrOperator(Read);
 
     ListNodes = "quorate.v1.Nodes/List", Needs::Token;
     NodeStatus = "quorate.v1.Nodes/Status", Needs::RoleOrOperator(Read);
@@ -193,13 +219,29 @@ impl Act {
             | Self::UploadPlugin => None,
             // A flood from a leaked token must not delay its revocation.
             Self::RevokeToken => None,
+            // These wait for other calls, which are paced. Holding a permit meanwhile could deadlock.
+            Self::ForkGroup
+            | Self::ListProblems
+            | Self::MonitorNodes
+            | Self::SearchGroups
+            | Self::ListReplicas
+            | Self::GetGroupMetrics
+            | Self::GetGroupLogs
+            | Self::SearchConsumers
+            | Self::ListBackups
+            | Self::SearchPlugins
+            | Self::SearchTenants
+            | Self::SearchTokens
+            | Self::SearchAudit => None,
             Self::ListGroups
+            | Self::ListRanges
             | Self::DescribeGroup
             | Self::ListPlugins
             | Self::ExportGroup
             | Self::ExportCatalog
             | Self::DownloadPlugin
             | Self::NodeStatus
+            | Self::NodeReport
             | Self::ListTenants
             | Self::ListTokens
             | Self::ListAudit
@@ -220,10 +262,34 @@ impl Act {
                 | Self::ExportCatalog
                 | Self::DownloadPlugin
                 | Self::ListGroups
+                | Self::ListRanges
                 | Self::DescribeGroup
                 | Self::ListPlugins
                 | Self::ListTenants
+                | Self::ListProblems
+                | Self::SearchGroups
+                | Self::ListReplicas
+                | Self::ListBackups
+                | Self::RecordBackup
+                | Self::SearchPlugins
+                | Self::SearchTenants
+                | Self::NodeReport
         )
+    }
+
+    /// The names of the roles that permit it. `admin` is a tenant's, and `cluster-admin` the cluster's.
+    pub fn roles(self) -> impl Iterator<Item = &'static str> {
+        let (least, operator, backup) = match self.needs() {
+            Needs::Nothing | Needs::Token => (Some(Read), true, true),
+            Needs::Role(role) => (Some(role), false, self.is_for_backups()),
+            Needs::RoleOrOperator(role) => (Some(role), true, self.is_for_backups()),
+            Needs::Operator => (None, true, false),
+            Needs::ClusterAdmin => (None, false, false),
+        };
+        let of_tenant =
+            [Read, Write, Publish, Admin].into_iter().skip_while(move |role| Some(*role) != least);
+        let others = [backup.then_some("backup"), operator.then_some("operator"), Some("cluster-admin")];
+        of_tenant.map(TenantRole::name).chain(others.into_iter().flatten())
     }
 
     /// Whether a group that is paused refuses it. Its sessions live on.

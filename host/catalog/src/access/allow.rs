@@ -207,11 +207,12 @@ impl CatalogState {
     #[must_use]
     pub fn is_paused(&self, name: &GroupName) -> bool {
         let access = self.access();
-        let is_alone = || {
-            // Few are: the group is looked up only then.
-            !access.paused_groups.is_empty()
-                && self.group_named(name).is_some_and(|group| access.paused_groups.contains(&group.id))
-        };
+        // The ranges of a sharded group are paused together.
+        let first_range = || self.sharded_named(name).map(|sharded| sharded.ranges[0].group);
+        let id = || self.group_named(name).map(|group| group.id).or_else(first_range);
+        // Few are: the group is looked up only then.
+        let is_alone =
+            || !access.paused_groups.is_empty() && id().is_some_and(|id| access.paused_groups.contains(&id));
         access.tenant(name.tenant()).is_some_and(|tenant| tenant.paused)
             || is_alone()
             || name.detached_id().is_some()

@@ -1,8 +1,11 @@
 //! Changes that another node passes on. The node that leads the catalog decides once more, by the right of
 //! whoever asked, and not by that of the node: that one may lag behind.
 
-use super::{AccessChange, Act, At, Caller, Denied, Grant, Of, Requester, Who};
-use crate::{CatalogCommand, CatalogState, Change, LifecycleChange, NewGroup, PlacementChange};
+use super::{AccessChange, Act, At, Caller, Denied, Grant, Named, Of, Requester, Who};
+use crate::{
+    CatalogCommand, CatalogState, Change, Goal, LifecycleChange, NewGroup, NewRange, NewSharded,
+    PlacementChange, RangeChange,
+};
 use quorate_types::{GroupName, TokenId};
 
 /// Where a grant holds.
@@ -20,6 +23,7 @@ fn act_of_lifecycle(change: &LifecycleChange) -> Option<(Act, Of<'_>)> {
             (Act::UploadState, Of::Group(name))
         }
         LifecycleChange::FinishImport(name) => (Act::FinishImport, Of::Group(name)),
+        LifecycleChange::RecordBackup(record) => (Act::RecordBackup, record.scope.of()),
         LifecycleChange::Expire | LifecycleChange::Evict(_) => return None,
     })
 }
@@ -42,6 +46,23 @@ fn act_of_placement(change: &PlacementChange) -> Option<(Act, Of<'_>)> {
     })
 }
 
+fn act_of_ranges(change: &RangeChange) -> Option<(Act, Of<'_>)> {
+    // The catalog refuses a group without ranges, or with ranges of different names.
+    fn of_new(new: &NewSharded) -> Of<'_> {
+        new.ranges.first().map_or(Of::Cluster, |range| Of::Group(&range.group.name))
+    }
+    Some(match change {
+        RangeChange::Create(new) => (Act::CreateGroup, of_new(new)),
+        RangeChange::BeginImport(new) => (Act::BeginImport, of_new(&new.sharded)),
+        RangeChange::Shard { name, .. } => (Act::ShardGroup, Of::Group(name)),
+        RangeChange::Begin { range, goal: Goal::Merge, .. } => (Act::MergeGroup, Of::Group(range)),
+        RangeChange::Begin { range, .. } => (Act::SplitGroup, Of::Group(range)),
+        RangeChange::Stop(name) => (Act::StopResharding, Of::Group(name)),
+        RangeChange::Replace { range, .. } => (Act::ReplaceRange, Of::Group(range)),
+        RangeChange::Finish(_) | RangeChange::RestoreBorder { .. } | RangeChange::Remove(_) => return None,
+    })
+}
+
 impl CatalogState {
     /// Whether whoever asks for a change may have it made.
     pub fn allow_change(&self, command: &CatalogCommand, at: &At) -> Result<(), Denied> {
@@ -59,7 +80,12 @@ impl CatalogState {
         let Some((act, of)) = asked else { return Ok(()) };
         let caller = Caller { who, from: None };
         self.check(&caller, act, of, at)?;
+        let allow_range = |range: &NewRange| self.allow_plugin(&caller, &range.group.plugin, at);
         match &command.change {
+            Change::Ranges(RangeChange::Create(new)) => new.ranges.iter().try_for_each(allow_range),
+            Change::Ranges(RangeChange::BeginImport(new)) => {
+                new.sharded.ranges.iter().try_for_each(allow_range)
+            }
             Change::Lifecycle(LifecycleChange::BeginImport(new)) => {
                 self.allow_plugin(&caller, &new.group.plugin, at)
             }
@@ -79,6 +105,7 @@ impl CatalogState {
             Change::CreateGroup(new) => (Act::CreateGroup, Of::Group(&new.name)),
             Change::Lifecycle(change) => return act_of_lifecycle(change),
             Change::Placement(change) => return act_of_placement(change),
+            Change::Ranges(change) => return act_of_ranges(change),
             Change::SetCheckpoints { name, .. } => (Act::SetCheckpoints, Of::Group(name)),
             Change::UpgradeGroup { name, .. } => (Act::UpgradeGroup, Of::Group(name)),
             Change::ReconfigureGroup { name, .. } => (Act::ReconfigureGroup, Of::Group(name)),

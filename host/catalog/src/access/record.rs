@@ -41,7 +41,7 @@ pub enum Grant {
 }
 
 impl TenantRole {
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Write => "write",

@@ -162,17 +162,18 @@ impl CatalogState {
     }
 
     fn pause_group(&mut self, name: &GroupName, paused: bool) -> Changed {
-        let id = self.known_group_named(name)?.id;
+        let id = self.known_whole(name)?.id;
+        let ids = self.sharded_named(name).map_or_else(|| vec![id], |sharded| sharded.groups().collect());
         let done = CatalogReply::GroupPaused(name.clone());
-        if self.access.paused_groups.contains(&id) == paused {
+        if ids.iter().all(|id| self.access.paused_groups.contains(id) == paused) {
             return Ok((done, None));
         }
         let groups = &mut Arc::make_mut(&mut self.access).paused_groups;
         let what = if paused {
-            groups.insert(id);
+            groups.extend(ids);
             "paused"
         } else {
-            groups.remove(&id);
+            ids.iter().for_each(|id| _ = groups.remove(id));
             "resumed"
         };
         Ok((done, Some(format!("group {name} {what}"))))
@@ -286,15 +287,25 @@ impl CatalogState {
         replaced: usize,
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
-        if let Some(max) = tenant.quotas.groups_max {
-            check_quota(tenant, "groups", count(self.groups.live_count(name.tenant()) - replaced) + 1, max)?;
-        }
+        self.check_group_count(name.tenant(), 1, replaced)?;
         // The size of retained events is checked when retention is enabled.
         let applies = |name: &str| name != RETENTION_BYTES || limits.event_retention_ms > 0;
         for (name, max) in tenant.quotas.limits_max.iter().filter(|(name, _)| applies(name)) {
             check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;
         }
         Ok(())
+    }
+
+    /// Whether a tenant may have `added` more groups or ranges, in place of `replaced` others.
+    pub(super) fn check_group_count(
+        &self,
+        name: &str,
+        added: usize,
+        replaced: usize,
+    ) -> Result<(), CatalogError> {
+        let Some(tenant) = self.access.tenant(name) else { return Ok(()) };
+        let groups = count(self.groups.live_count(name) - replaced + added);
+        tenant.quotas.groups_max.map_or(Ok(()), |max| check_quota(tenant, "groups", groups, max))
     }
 
     /// Checks new values of limits against the quotas of the group's tenant.

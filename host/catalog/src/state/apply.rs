@@ -66,8 +66,16 @@ impl CatalogState {
                 self.raise_level(*level, *cluster, readers, *is_new, *placement_mode)
             }
             Change::Placement(change) => self.change_placement(change, &command.actor, position),
+            Change::Ranges(change) => self.change_ranges(change, position.time_ms),
             Change::Access(change) => self.change_access(change, &command.actor, position),
         }?;
+        if let (
+            Change::NotePrepared { .. } | Change::NoteActivation { .. } | Change::CancelUpgrade { .. },
+            CatalogReply::Group(group),
+        ) = (&command.change, &reply)
+        {
+            self.advance_rollout_of(group.id, position.time_ms);
+        }
         // A number is given out once: whoever had it may have left something on a disk.
         let is_kept = self.last_group >= given.0 && self.last_replica >= given.1;
         assert!(is_kept, "numbers up to {given:?} were given out, and would be again");
@@ -83,6 +91,7 @@ impl CatalogState {
             LifecycleChange::Undelete(name) => self.undelete(name),
             LifecycleChange::SetRetention { retention_ms } => self.set_retention(*retention_ms),
             LifecycleChange::Expire => self.expire(time_ms),
+            LifecycleChange::RecordBackup(record) => self.record_backup(record, time_ms),
             LifecycleChange::Evict(name) => self.evict(name, time_ms),
             LifecycleChange::BeginImport(new) => self.begin_import(new, time_ms),
             LifecycleChange::RenewImport(name) => self.renew_import(name, time_ms),
@@ -199,7 +208,8 @@ impl CatalogState {
 
     fn remove_plugin(&mut self, reference: &PluginReference) -> Changed {
         self.known_plugin(reference)?;
-        if let Some(group) = self.groups().find(|group| group.needs(reference)) {
+        let sharded = self.sharded_groups().map(|sharded| &sharded.record);
+        if let Some(group) = sharded.chain(self.groups()).find(|group| group.needs(reference)) {
             let group = group.name.clone();
             return Err(CatalogError::PluginInUse { reference: reference.clone(), group });
         }
@@ -209,13 +219,9 @@ impl CatalogState {
     }
 
     fn set_checkpoints(&mut self, name: &GroupName, checkpoints: CheckpointMode) -> Changed {
-        let before = self.known_group_named(name)?;
-        let change = (before.checkpoints != checkpoints)
-            .then(|| format!("checkpoints of group {name} are taken {checkpoints}"));
-        let group = Group { checkpoints, ..before.clone() };
-        if change.is_some() {
-            self.put_group(&group);
-        }
+        let (group, is_changed) =
+            self.edit_with_ranges(name, |group| Ok(Group { checkpoints, ..group.clone() }))?;
+        let change = is_changed.then(|| format!("checkpoints of group {name} are taken {checkpoints}"));
         Ok((CatalogReply::Group(group), change))
     }
 }

@@ -3,6 +3,7 @@
 use super::{
     CatalogState,
     apply::{Changed, check_room, next},
+    known::check_is_no_range,
     members::{check_voters, unfit},
     placement::invalid,
 };
@@ -23,7 +24,7 @@ impl CatalogState {
     }
 
     pub(super) fn check_name_is_free(&self, name: &GroupName) -> Result<(), CatalogError> {
-        let holder = self.names.get(name).copied();
+        let holder = self.record_named(name).map(|group| group.id);
         match holder.or_else(|| (*name == catalog_group().name).then_some(GroupId::CATALOG)) {
             Some(id) => Err(CatalogError::NameTaken { name: name.clone(), id }),
             None => Ok(()),
@@ -43,6 +44,7 @@ impl CatalogState {
                 cause: "the name of a new group must not contain '~'".into(),
             });
         }
+        check_is_no_range(name)?;
         let published = self.known_plugin(&new.plugin)?;
         limits.validate()?;
         // Earlier releases ignore the field, and all replicas must reach the same state.
@@ -89,6 +91,7 @@ impl CatalogState {
             origin: None,
             placement,
             moved_ms: 0,
+            range: None,
         })
     }
 
@@ -101,8 +104,11 @@ impl CatalogState {
         self.bind_name(group);
     }
 
-    /// Moves a group to another phase, and renames it accordingly.
+    /// Moves a group and its ranges to another phase, and renames them accordingly.
     pub(super) fn enter_phase(&mut self, mut group: Group, phase: Phase) -> Group {
+        for range in self.ranges_of(&group) {
+            self.enter_phase(range, phase.clone());
+        }
         self.names.remove_mut(&group.name);
         group.name = if phase == Phase::Active { group.name.base() } else { group.name.detached(group.id) };
         group.phase = phase;
@@ -111,8 +117,10 @@ impl CatalogState {
         group
     }
 
-    fn bind_name(&mut self, group: &Group) {
-        self.names.insert_mut(group.name.clone(), group.id);
+    pub(super) fn bind_name(&mut self, group: &Group) {
+        if !group.is_sharded() {
+            self.names.insert_mut(group.name.clone(), group.id);
+        }
         if group.phase == Phase::Active
             && let Some(mut deleted) = self.undeletable(&group.name).cloned()
             && let Phase::Deleted { is_superseded, .. } = &mut deleted.phase
@@ -124,9 +132,11 @@ impl CatalogState {
 
     /// The deleted groups and the imports of a name.
     pub(super) fn detached_from(&self, name: &GroupName) -> impl Iterator<Item = &Group> + use<'_> {
-        let base = name.base();
-        let names = self.names.range(name.detached(GroupId(0))..);
-        names.take_while(move |(name, _)| name.base() == base).filter_map(|(_, id)| self.group(*id))
+        let (base, first) = (name.base(), name.detached(GroupId(0)));
+        let has_name = move |group: &&Group| group.name.base() == base;
+        let plain = self.names.range(first.clone()..).filter_map(|(_, id)| self.group(*id));
+        let sharded = self.sharded.by_name.range(first..).map(|(_, sharded)| &sharded.record);
+        plain.take_while(has_name.clone()).chain(sharded.take_while(has_name))
     }
 
     /// The engine of the first of these nodes, if they can hold a group on this execution version together.

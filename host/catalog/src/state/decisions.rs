@@ -8,8 +8,11 @@ use super::{
     apply::{Changed, cut},
 };
 use crate::{
-    AuditRecord, CatalogError, CatalogReply, DrivenMove, Group, MembersEdit, PlacementRecord, catalog_group,
-    limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
+    AuditRecord, CatalogError, CatalogReply, DrivenMove, Goal, Group, MembersEdit, PlacementRecord,
+    RangeNodes, catalog_group,
+    limits::{
+        DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, DRIVEN_RESHARDINGS_MAX, PLACEMENT_HISTORY_MAX,
+    },
 };
 use quorate_types::{
     GroupName, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, Position,
@@ -61,8 +64,40 @@ impl CatalogState {
                 (can_lead && is_due).then(|| format!("transfer the leadership from node {from} to node {to}"))
             }
             PlacementAction::SetCatalogVoters(_) => None,
+            PlacementAction::Split { generation, ref at, bytes, ref voters, ref witnesses } => {
+                let nodes = RangeNodes { voters: voters.clone(), witnesses: witnesses.clone() };
+                let goal = at.clone().map_or(Goal::Bytes(bytes), Goal::At);
+                self.start_resharding(&group, generation, &goal, &nodes, time_ms)
+            }
+            PlacementAction::Merge { generation, target } => {
+                self.sharded_of(&group)?
+                    .above(group.id)
+                    .filter(|above| above.group == target && !above.is_manual)?;
+                self.start_resharding(&group, generation, &Goal::Merge, &RangeNodes::default(), time_ms)
+            }
         }?;
         Some((group.name, action))
+    }
+
+    /// The number of further splits and merges that the driver may start.
+    #[must_use]
+    pub fn free_resharding_slots(&self) -> usize {
+        let all = self.sharded_groups().flat_map(|sharded| &sharded.reshardings);
+        DRIVEN_RESHARDINGS_MAX.saturating_sub(all.filter(|one| !one.is_manual && !one.is_stopping).count())
+    }
+
+    fn start_resharding(
+        &mut self,
+        source: &Group,
+        generation: u64,
+        goal: &Goal,
+        nodes: &RangeNodes,
+        time_ms: u64,
+    ) -> Option<String> {
+        if self.sharded_of(source)?.policy.is_fixed || self.free_resharding_slots() == 0 {
+            return None;
+        }
+        self.begin_resharding(source, generation, goal, nodes, false, time_ms).ok()?.1
     }
 
     fn start_move(&mut self, group: &Group, driven: DrivenMove, time_ms: u64) -> Option<String> {

@@ -1,11 +1,12 @@
 //! Deleting groups, retaining their data for a while, and undeleting them.
 
-use super::{CatalogState, apply::Changed};
+use super::{CatalogState, apply::Changed, known::check_is_no_range};
 use crate::{
     CatalogError, CatalogReply, Group, Phase, Tombstone,
     limits::{DELETE_RETENTION_MS_MAX, TENANT_DELETED_GROUPS_MAX, TOMBSTONES_MAX},
 };
 use quorate_types::{GroupId, GroupName};
+use std::collections::BTreeSet;
 
 /// The number of removed groups that one audit record names.
 const NAMES_IN_RECORD_MAX: usize = 10;
@@ -27,7 +28,14 @@ impl CatalogState {
     #[must_use]
     pub fn deleted_groups(&self, tenant: &str) -> Vec<GroupName> {
         let deleted = self.groups.detached_of(tenant).filter(|group| group.phase.is_deleted());
-        deleted.map(|group| group.name.clone()).collect()
+        self.whole_names(deleted)
+    }
+
+    /// The groups' names in their order, with the name of each sharded group once in place of its ranges.
+    pub(super) fn whole_names<'a>(&'a self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupName> {
+        let mut seen = BTreeSet::new();
+        let wholes = groups.map(|group| self.whole_of(group)).filter(|whole| seen.insert(whole.id));
+        wholes.map(|whole| whole.name.clone()).collect()
     }
 
     pub(super) fn set_retention(&mut self, retention_ms: u64) -> Changed {
@@ -48,6 +56,7 @@ impl CatalogState {
 
     /// Purges the group of this name, or else the deleted group that had it last.
     pub(super) fn delete_group(&mut self, name: &GroupName, time_ms: u64) -> Changed {
+        check_is_no_range(name)?;
         let retained = self.undeletable(name).filter(|_| name.detached_id().is_none());
         let name = &retained.map_or(name, |group| &group.name).clone();
         let tombstone =
@@ -57,11 +66,14 @@ impl CatalogState {
     }
 
     pub(super) fn soft_delete(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let group = self.known_group_named(name)?.clone();
+        let group = self.known_whole(name)?.clone();
         if self.delete_retention_ms == 0 || group.phase != Phase::Active {
             return self.delete_group(name, time_ms);
         }
         let evicted = self.keep_deleted_at_most(name.tenant(), TENANT_DELETED_GROUPS_MAX - 1, time_ms);
+        if group.is_sharded() {
+            self.stop_reshardings(name)?;
+        }
         let expires_ms = time_ms.saturating_add(self.delete_retention_ms);
         let group = self.enter_phase(group, Phase::Deleted { expires_ms, is_superseded: false });
         let change = format!("group {name}, number {}, deleted and retained{evicted}", group.id);
@@ -75,6 +87,7 @@ impl CatalogState {
     }
 
     pub(super) fn undelete(&mut self, name: &GroupName) -> Changed {
+        check_is_no_range(name)?;
         let is_meant =
             |group: &&Group| group.phase.is_deleted() && name.detached_id().is_none_or(|id| id == group.id);
         let Some(group) = self.undeletable(name).filter(is_meant) else {
@@ -92,6 +105,7 @@ impl CatalogState {
                 digest: published.digest,
             });
         }
+        self.check_group_count(name.tenant(), self.weight(group), 0)?;
         self.check_group_quotas(name, &group.limits, 0)?;
         let group = self.enter_phase(group.clone(), Phase::Active);
         let change = format!("group {}, number {}, undeleted", group.name, group.id);
@@ -100,7 +114,7 @@ impl CatalogState {
 
     pub(super) fn expire(&mut self, time_ms: u64) -> Changed {
         let expired = self.groups().filter(|group| group.phase.expires_ms().is_some_and(|at| at <= time_ms));
-        let expired: Vec<_> = expired.map(|group| group.name.clone()).collect();
+        let expired = self.whole_names(expired);
         let purged = self.purge_all(&expired, time_ms);
         Ok((
             CatalogReply::Acknowledged,
@@ -109,7 +123,7 @@ impl CatalogState {
     }
 
     pub(super) fn evict(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let is_deleted = self.group_named(name).is_some_and(|group| group.phase.is_deleted());
+        let is_deleted = self.known_whole(name).is_ok_and(|group| group.phase.is_deleted());
         let purged = is_deleted.then(|| self.purge(name, time_ms));
         Ok((
             CatalogReply::Acknowledged,
@@ -124,7 +138,11 @@ impl CatalogState {
         };
         let unused =
             usize::try_from(max).unwrap_or(usize::MAX).saturating_sub(self.groups.live_count(tenant));
-        self.keep_deleted_at_most(tenant, unused, time_ms)
+        let deleted = self.deleted_groups(tenant);
+        let newest_first = deleted.iter().rev().filter_map(|name| self.record_named(name));
+        let fitting = newest_first
+            .scan(unused, |left, group| left.checked_sub(self.weight(group)).map(|rest| *left = rest));
+        self.keep_deleted_at_most(tenant, fitting.count(), time_ms)
     }
 
     pub(super) fn keep_deleted_at_most(&mut self, tenant: &str, kept: usize, time_ms: u64) -> String {
@@ -146,13 +164,20 @@ impl CatalogState {
     }
 
     /// Removes a group from the catalog, so that the nodes destroy its replicas.
-    fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
-        let group = self.group_named(name)?;
+    pub(super) fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
+        let group = self.record_named(name)?;
         let tombstone =
             Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, lead_ms: group.lead_ms() };
-        self.groups.remove(tombstone.id);
-        self.names.remove_mut(name);
-        self.forget_pause(tombstone.id);
+        if group.is_sharded() {
+            for range in self.ranges_of(group) {
+                self.purge(&range.name, time_ms);
+            }
+            self.sharded.remove(tombstone.id);
+        } else {
+            self.groups.remove(tombstone.id);
+            self.names.remove_mut(name);
+            self.forget_pause(tombstone.id);
+        }
         self.tombstones.push_bounded(tombstone.clone(), TOMBSTONES_MAX);
         Some(tombstone)
     }

@@ -6,56 +6,116 @@
 use super::{
     CatalogState,
     apply::{Changed, check_room, check_text},
+    known::check_is_no_range,
 };
 use crate::{
-    CatalogError, CatalogReply, Group, Import, MembersEdit, NewImport, Origin, Phase, Source, Token,
+    CatalogError, CatalogReply, Group, Import, MembersEdit, NewGroup, NewImport, NewShardedImport, Origin,
+    Phase, Source, Token,
     limits::{
         ACTOR_BYTES_MAX, IMPORT_STALL_MS_MAX, SOURCE_AHEAD_MS_MAX, SOURCE_CLUSTER_BYTES_MAX,
         TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX,
     },
 };
-use quorate_types::{GroupName, MemberRole, Position};
+use quorate_types::{GroupId, GroupName, MemberRole, Position};
 use std::sync::Arc;
 
 /// No group commits more entries per millisecond, on average over its life.
 const INDEXES_PER_MS: u64 = 1_000;
 
-impl CatalogState {
-    pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> Changed {
-        let (name, source) = (&new.group.name, &new.source);
-        check_text("the source's cluster ID", &source.cluster, SOURCE_CLUSTER_BYTES_MAX)?;
-        let replaces = self.group_named(name).filter(|_| new.replace).map(|group| group.id);
-        if replaces.is_none() {
-            self.check_name_is_free(name)?;
-        }
-        // Two imports could finish in the wrong order, and so make the name's indexes go backwards.
-        let aborted: Vec<_> =
-            self.detached_from(name).filter(is_import).map(|group| group.name.clone()).collect();
-        let imports = self.groups.detached_of(name.tenant()).filter(is_import).count() - aborted.len();
-        check_room("unfinished imports of this tenant", imports, TENANT_IMPORTS_MAX)?;
-        let start_ms = self.start_ms(name, source, time_ms)?;
-        let mut group =
-            self.plan_group(&new.group, aborted.len() + usize::from(replaces.is_some()), time_ms)?;
+/// The other ranges of an import are renewed only once their expiry lags by this much, to keep a renewal cheap.
+const RENEWAL_LAG_MS_MAX: u64 = 60_000;
 
-        group.name = name.detached(group.id);
+/// The terms on which an import may begin.
+struct Admission {
+    replaces: Option<GroupId>,
+    /// Earlier imports to the same name.
+    aborted: Vec<GroupName>,
+    /// The number of groups in the tenant's quota whose place the import takes.
+    replaced: usize,
+    /// See [`CatalogState::start_ms`].
+    start_ms: u64,
+    time_ms: u64,
+}
+
+impl Admission {
+    /// Turns the record of a new group into one that waits for its state.
+    fn detach(&self, group: &mut Group, new: &NewGroup, source: &Source) {
+        group.name = group.name.detached(group.id);
         group.members.truncate(1);
         group.founders.truncate(1);
         // Terms need the same headroom as indexes, because a recovery from quorum loss skips 2^24 of them.
-        let index = start_ms.saturating_mul(INDEXES_PER_MS);
+        let index = self.start_ms.saturating_mul(INDEXES_PER_MS);
         group.origin = Some(Arc::new(Origin {
             source: source.clone(),
             index,
             term: index,
-            lead_ms: start_ms - time_ms,
-            replaces,
+            lead_ms: self.start_ms - self.time_ms,
+            replaces: self.replaces,
         }));
         group.phase = Phase::Importing(Arc::new(Import {
-            expires_ms: time_ms.saturating_add(IMPORT_STALL_MS_MAX),
+            expires_ms: self.time_ms.saturating_add(IMPORT_STALL_MS_MAX),
             has_state: false,
-            nodes: new.group.nodes.clone(),
-            witnesses: new.group.witnesses.clone(),
+            nodes: new.nodes.clone(),
+            witnesses: new.witnesses.clone(),
         }));
-        let purged = self.purge_all(&aborted, time_ms);
+    }
+}
+
+impl CatalogState {
+    fn admit_import(
+        &self,
+        name: &GroupName,
+        sources: &[Source],
+        replace: bool,
+        time_ms: u64,
+    ) -> Result<Admission, CatalogError> {
+        for source in sources {
+            check_text("the source's cluster ID", &source.cluster, SOURCE_CLUSTER_BYTES_MAX)?;
+        }
+        let replaces = self.record_named(name).filter(|_| replace);
+        if replaces.is_none() {
+            self.check_name_is_free(name)?;
+        }
+        // Two imports could finish in the wrong order, and so make the name's indexes go backwards.
+        let aborted: Vec<_> = self.detached_from(name).filter(is_import).collect();
+        let imports = self.whole_names(self.groups.detached_of(name.tenant()).filter(is_import)).len();
+        check_room("unfinished imports of this tenant", imports - aborted.len(), TENANT_IMPORTS_MAX)?;
+        Ok(Admission {
+            replaces: replaces.map(|group| group.id),
+            aborted: aborted.iter().map(|group| group.name.clone()).collect(),
+            replaced: aborted.into_iter().chain(replaces).map(|group| self.weight(group)).sum(),
+            start_ms: self.start_ms(name, sources, time_ms)?,
+            time_ms,
+        })
+    }
+
+    pub(super) fn begin_sharded_import(&mut self, new: &NewShardedImport, time_ms: u64) -> Changed {
+        let (name, ranges) = (new.sharded.validate()?, &new.sharded.ranges);
+        if new.sources.len() != ranges.len() {
+            return Err(CatalogError::Malformed { cause: "each imported range needs a source".into() });
+        }
+        let admission = self.admit_import(name, &new.sources, new.replace, time_ms)?;
+        let record = self.add_sharded(&new.sharded, admission.replaced, time_ms, |place, group| {
+            admission.detach(group, &ranges[place].group, &new.sources[place]);
+        })?;
+        let purged = self.purge_all(&admission.aborted, time_ms);
+        if new.paused {
+            let ranges = self.ranges_of(&record);
+            Arc::make_mut(&mut self.access).paused_groups.extend(ranges.iter().map(|range| range.id));
+        }
+        let (name, source) = (&record.name, new.sources[0].name.logical());
+        let change =
+            format!("import of group {name} started from {} ranges of {source}{purged}", ranges.len());
+        Ok((CatalogReply::Group(record), Some(change)))
+    }
+
+    pub(super) fn begin_import(&mut self, new: &NewImport, time_ms: u64) -> Changed {
+        let source = &new.source;
+        let admission =
+            self.admit_import(&new.group.name, std::slice::from_ref(source), new.replace, time_ms)?;
+        let mut group = self.plan_group(&new.group, admission.replaced, time_ms)?;
+        admission.detach(&mut group, &new.group, source);
+        let purged = self.purge_all(&admission.aborted, time_ms);
         self.add_group(&group);
         if new.paused {
             Arc::make_mut(&mut self.access).paused_groups.insert(group.id);
@@ -71,13 +131,14 @@ impl CatalogState {
     ///
     /// Clients may have seen entries that no backup has, so the source's position is not enough. A clock outruns every
     /// history, also a lost one. It is the catalog's, unless the source or an earlier import of the name is ahead.
-    fn start_ms(&self, name: &GroupName, source: &Source, time_ms: u64) -> Result<u64, CatalogError> {
-        let of_source = source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
+    fn start_ms(&self, name: &GroupName, sources: &[Source], time_ms: u64) -> Result<u64, CatalogError> {
+        let clock = |source: &Source| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
+        let of_source = sources.iter().map(clock).fold(0, u64::max);
         if of_source > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
             let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();
             return Err(CatalogError::Malformed { cause });
         }
-        let existing = self.detached_from(name).chain(self.group_named(name)).map(Group::lead_ms);
+        let existing = self.detached_from(name).chain(self.record_named(name)).map(Group::lead_ms);
         let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.lead_ms);
         let lead_ms = existing.chain(purged).max().unwrap_or(0);
         Ok(time_ms.saturating_add(lead_ms).max(of_source).saturating_add(1))
@@ -100,14 +161,14 @@ impl CatalogState {
     }
 
     pub(super) fn finish_import(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let (group, import) = self.known_import(name)?;
-        let voters = group.members.iter().filter(|member| member.role.votes()).count();
-        if !import.has_state || group.change.is_some() || voters < import.nodes.len() + import.witnesses.len()
-        {
+        check_is_no_range(name)?;
+        let (group, _) = self.known_import(name)?;
+        let ranges = self.ranges_of(&group);
+        if !ranges.iter().chain([&group]).all(|part| part.is_sharded() || is_complete(part)) {
             return Err(CatalogError::ImportIncomplete { name: name.clone() });
         }
         let (base, replaces) = (name.base(), group.origin.as_ref().and_then(|origin| origin.replaces));
-        let is_replacing = replaces.is_some() && self.names.get(&base).copied() == replaces;
+        let is_replacing = replaces.is_some() && self.record_named(&base).map(|holder| holder.id) == replaces;
         if !is_replacing {
             self.check_name_is_free(&base)?;
         }
@@ -118,6 +179,9 @@ impl CatalogState {
             change = format!("{change}; {deleted}");
         }
         // A restore to an earlier time must select the group that had the name until now.
+        for range in ranges {
+            self.put_group(&Group { created_ms: time_ms, ..range });
+        }
         let group = Group { created_ms: time_ms, ..group };
         Ok((CatalogReply::Group(self.enter_phase(group, Phase::Active)), Some(change)))
     }
@@ -131,7 +195,7 @@ impl CatalogState {
     }
 
     fn known_import(&self, name: &GroupName) -> Result<(Group, Import), CatalogError> {
-        let group = self.known_group_named(name)?;
+        let group = self.known_record(name)?;
         match &group.phase {
             Phase::Importing(import) => Ok((group.clone(), Import::clone(import))),
             _ => Err(CatalogError::GroupUnknown { name: name.clone() }),
@@ -140,6 +204,19 @@ impl CatalogState {
 
     fn put_import(&mut self, mut group: Group, import: Import, time_ms: u64) -> Group {
         let expires_ms = time_ms.saturating_add(IMPORT_STALL_MS_MAX);
+        let whole = self.whole_of(&group);
+        let lags = whole
+            .phase
+            .expires_ms()
+            .is_some_and(|at_ms| at_ms.saturating_add(RENEWAL_LAG_MS_MAX) < expires_ms);
+        if group.is_sharded() || (whole.is_sharded() && lags) {
+            for mut part in self.ranges_of(whole).into_iter().chain([whole.clone()]) {
+                if let Phase::Importing(import) = &mut part.phase {
+                    Arc::make_mut(import).expires_ms = expires_ms;
+                }
+                self.put_group(&part);
+            }
+        }
         group.phase = Phase::Importing(Arc::new(Import { expires_ms, ..import }));
         self.put_group(&group);
         group
@@ -166,6 +243,13 @@ impl CatalogState {
         self.access = Arc::new(access);
         Ok((CatalogReply::Acknowledged, (added > 0).then(|| format!("tokens imported: {added}"))))
     }
+}
+
+/// Whether an import has its state and all its voters.
+fn is_complete(group: &Group) -> bool {
+    let Phase::Importing(import) = &group.phase else { return false };
+    let voters = group.members.iter().filter(|member| member.role.votes()).count();
+    import.has_state && group.change.is_none() && voters >= import.nodes.len() + import.witnesses.len()
 }
 
 fn is_import(group: &&Group) -> bool {

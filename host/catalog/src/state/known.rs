@@ -24,10 +24,30 @@ impl CatalogState {
     }
 
     pub(super) fn known_group_named(&self, name: &GroupName) -> Result<&Group, CatalogError> {
-        self.group_named(name).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })
+        let group = Some(self.known_record(name)?).filter(|record| !record.is_sharded());
+        group.ok_or_else(|| CatalogError::RangeRequired { name: name.clone() })
+    }
+
+    /// A group, a range, or the record of a sharded group.
+    pub(super) fn known_record(&self, name: &GroupName) -> Result<&Group, CatalogError> {
+        self.record_named(name).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })
+    }
+
+    /// An unsharded group, or the record of a sharded one.
+    pub(super) fn known_whole(&self, name: &GroupName) -> Result<&Group, CatalogError> {
+        check_is_no_range(name)?;
+        self.known_record(name)
     }
 
     pub(super) fn known_plugin(&self, reference: &PluginReference) -> Result<&PublishedPlugin, CatalogError> {
         self.plugin(reference).ok_or_else(|| CatalogError::PluginUnknown { reference: reference.clone() })
     }
+}
+
+pub(super) fn check_is_no_range(name: &GroupName) -> Result<(), CatalogError> {
+    if name.range_id().is_some() {
+        let cause = format!("{name} is the name of a range: use that of the whole group, {}", name.logical());
+        return Err(CatalogError::Malformed { cause });
+    }
+    Ok(())
 }

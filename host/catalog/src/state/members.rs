@@ -5,10 +5,10 @@ use super::{
     apply::{Changed, next},
 };
 use crate::{
-    CatalogError, CatalogReply, Group, MembersChange, MembersEdit,
+    CatalogError, CatalogReply, Group, MembersChange, MembersEdit, ShardedGroup,
     limits::{GROUP_LEARNERS_MAX, GROUP_REPLICAS_MAX},
 };
-use quorate_types::{GroupId, GroupName, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{GroupId, GroupName, Level, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeMap, fmt::Write};
 
 /// Numbers of groups and replicas that are not given out when the catalog was recovered: more than can have
@@ -152,6 +152,9 @@ impl CatalogState {
         }
         self.last_group = self.last_group.saturating_add(RECOVERY_NUMBERS_SKIPPED);
         self.last_replica = self.last_replica.saturating_add(RECOVERY_NUMBERS_SKIPPED);
+        if self.level >= Level::RANGES {
+            self.sharded.last_resharding = self.last_resharding().saturating_add(RECOVERY_NUMBERS_SKIPPED);
+        }
         self.epoch = epoch;
         self.keep_own_survivors(survivors);
         let text = format!("the catalog is recovered in epoch {epoch}, with {}", members_text(survivors));
@@ -193,7 +196,12 @@ impl CatalogState {
     }
 
     pub(super) fn put_group(&mut self, group: &Group) {
-        self.groups.insert(group.clone());
+        if !group.is_sharded() {
+            self.groups.insert(group.clone());
+        } else if let Some(sharded) = self.sharded(group.id) {
+            let sharded = ShardedGroup { record: group.clone(), ..ShardedGroup::clone(sharded) };
+            self.sharded.insert(sharded);
+        }
     }
 }
 

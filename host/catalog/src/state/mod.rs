@@ -2,6 +2,7 @@
 
 mod access;
 mod apply;
+mod backups;
 mod broken;
 mod creation;
 mod decisions;
@@ -16,8 +17,13 @@ mod own_members;
 mod placement;
 mod reconfiguration;
 mod removed_nodes;
+mod resharding;
+mod rollout;
+mod sharded;
 mod snapshot;
 mod upgrades;
+
+pub use backups::{BackupRecord, BackupScope};
 
 use crate::{Access, AuditRecord, Group, Node, OwnMembers, PublishedPlugin, Tombstone};
 use groups::GroupTable;
@@ -25,6 +31,7 @@ use journal::Journal;
 use placement::PlacementState;
 use quorate_types::{ClusterId, GroupId, GroupName, Level, NodeId, PluginDigest, PluginReference, ReplicaId};
 use rpds::RedBlackTreeMapSync;
+use sharded::ShardedTable;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -55,6 +62,8 @@ pub struct CatalogState {
     own_audit: Journal<AuditRecord>,
     access: Arc<Access>,
     placement: PlacementState,
+    backups: Arc<BTreeMap<BackupScope, BackupRecord>>,
+    sharded: ShardedTable,
 }
 
 impl CatalogState {

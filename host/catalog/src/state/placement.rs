@@ -130,14 +130,10 @@ impl CatalogState {
     }
 
     fn edit_group_placement(&mut self, name: &GroupName, edit: &GroupPlacementEdit) -> Changed {
-        let before = self.known_group_named(name)?;
-        let group =
-            Group { placement: edit.applied_to(&before.placement).map_err(invalid)?, ..before.clone() };
-        let text = (group.placement != before.placement)
-            .then(|| format!("placement of group {name} changed: {edit}"));
-        if text.is_some() {
-            self.put_group(&group);
-        }
+        let (group, is_changed) = self.edit_with_ranges(name, |group| {
+            Ok(Group { placement: edit.applied_to(&group.placement).map_err(invalid)?, ..group.clone() })
+        })?;
+        let text = is_changed.then(|| format!("placement of group {name} changed: {edit}"));
         Ok((CatalogReply::Group(group), text))
     }
 

@@ -14,9 +14,12 @@ impl CatalogState {
         actor: &str,
         time_ms: u64,
     ) -> Changed {
+        if let Some(sharded) = self.sharded_named(name).cloned() {
+            return self.reconfigure_sharded(&sharded, edit, actor, time_ms);
+        }
         let group = self.known_group_named(name)?;
-        let current = group.settings();
-        let edit = edit.relative_to(&current);
+        self.check_no_rollout(group)?;
+        let edit = edit.relative_to(&group.settings());
         match group.upgrade() {
             Some(pending) if pending.edit.as_ref() == Some(&edit) => return unchanged(group),
             // It may already be on its way into the group's log, so a later request cannot safely replace it.
@@ -26,6 +29,18 @@ impl CatalogState {
             _ if edit.is_empty() => return unchanged(group),
             _ => {}
         }
+        self.check_edit(group, &edit)?;
+        let mut group = group.clone();
+        let change = format!("reconfiguration of group {name} requested: {edit}");
+        let upgrade = Upgrade { edit: Some(edit), ..Upgrade::next(&group, actor, time_ms) };
+        request(&mut group, upgrade);
+        self.put_group(&group);
+        Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    /// Checks the edited settings against their valid ranges, the tenant's quotas and the nodes' engines.
+    pub(super) fn check_edit(&self, group: &Group, edit: &SettingsEdit) -> Result<(), CatalogError> {
+        let (name, current) = (&group.name, group.settings());
         let limits = edit.applied_to(&current).limits;
         limits.validate()?;
         if current.limits.event_retention_ms == 0 && limits.event_retention_ms > 0 {
@@ -37,12 +52,7 @@ impl CatalogState {
         if edit.execution().is_some_and(ExecutionVersion::depends_on_engine) {
             self.check_engines(group)?;
         }
-        let mut group = group.clone();
-        let change = format!("reconfiguration of group {name} requested: {edit}");
-        let upgrade = Upgrade { edit: Some(edit), ..Upgrade::next(&group, actor, time_ms) };
-        request(&mut group, upgrade);
-        self.put_group(&group);
-        Ok((CatalogReply::Group(group), Some(change)))
+        Ok(())
     }
 
     /// Checks that all replicas with data are on the engine that the group needs for execution version 1.

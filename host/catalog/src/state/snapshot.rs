@@ -15,6 +15,7 @@ impl CatalogState {
             last_replica: self.last_replica,
             epoch: self.epoch,
             delete_retention_ms: self.delete_retention_ms,
+            backups: self.backups.values().map(Into::into).collect(),
             own_members: Some(self.own_members().into()),
             nodes: self.nodes().map(Into::into).collect(),
             plugins: self.plugins().map(Into::into).collect(),
@@ -28,6 +29,8 @@ impl CatalogState {
             placement_settings: self
                 .has_placement()
                 .then(|| wire::placement::wire_settings(self.placement.settings.into())),
+            sharded_groups: self.sharded_groups().map(|sharded| sharded.as_ref().into()).collect(),
+            last_resharding: self.sharded.last_resharding,
             placement_paused_until_ms: self.placement.paused_until_ms,
             placement_history: self.placement_history().map(Into::into).collect(),
         }
@@ -50,6 +53,10 @@ impl CatalogState {
             access: Arc::new(state.access.map(Access::try_from).transpose()?.unwrap_or_default()),
             ..Self::default()
         };
+        for record in state.backups {
+            let record = crate::BackupRecord::try_from(record)?;
+            Arc::make_mut(&mut read.backups).insert(record.scope.clone(), record);
+        }
         let nodes = Arc::make_mut(&mut read.nodes);
         for node in state.nodes {
             let node = crate::Node::try_from(node)?;
@@ -65,6 +72,10 @@ impl CatalogState {
             read.names.insert_mut(group.name.clone(), group.id);
             read.groups.insert(group);
         }
+        for sharded in state.sharded_groups {
+            read.sharded.insert(sharded.try_into()?);
+        }
+        read.sharded.last_resharding = state.last_resharding;
         for tombstone in state.tombstones {
             read.tombstones.push(tombstone.try_into()?);
         }

@@ -6,7 +6,7 @@ use super::{
     reconfiguration::adopt_settings,
 };
 use crate::{
-    CatalogError, CatalogReply, Group, Upgrade, UpgradeOutcome,
+    CatalogError, CatalogReply, Group, PublishedPlugin, Upgrade, UpgradeOutcome,
     limits::{FAILURE_BYTES_MAX, RECONFIGURATIONS_MAX, UPGRADES_MAX},
 };
 use quorate_replica::ports::ActivationRecord;
@@ -25,16 +25,17 @@ impl CatalogState {
         actor: &str,
         time_ms: u64,
     ) -> Changed {
+        if let Some(sharded) = self.sharded_named(name).cloned() {
+            return self.upgrade_sharded(&sharded, plugin, actor, time_ms);
+        }
         let group = self.known_group_named(name)?;
+        self.check_no_rollout(group)?;
         let is_rollback = plugin.is_none();
         let to = match plugin {
             Some(plugin) => plugin,
             None => group.before().ok_or_else(|| CatalogError::NothingBefore { name: name.clone() })?,
         };
-        let published = self.known_plugin(to)?;
-        if published.kind != group.kind {
-            return Err(CatalogError::KindChanged { group: name.clone(), reference: to.clone() });
-        }
+        let published = self.plugin_for(group, to)?;
         let wanted = group.upgrade().map_or(&group.plugin, |upgrade| &upgrade.to);
         if wanted == to {
             return Ok((CatalogReply::Group(group.clone()), None));
@@ -52,6 +53,19 @@ impl CatalogState {
         request(&mut group, upgrade);
         self.put_group(&group);
         Ok((CatalogReply::Group(group), Some(change)))
+    }
+
+    /// A published plugin that can take over the group's state.
+    pub(super) fn plugin_for(
+        &self,
+        group: &Group,
+        reference: &PluginReference,
+    ) -> Result<&PublishedPlugin, CatalogError> {
+        let published = Some(self.known_plugin(reference)?).filter(|published| published.kind == group.kind);
+        published.ok_or_else(|| CatalogError::KindChanged {
+            group: group.name.clone(),
+            reference: reference.clone(),
+        })
     }
 
     pub(super) fn note_prepared(
@@ -82,7 +96,7 @@ impl CatalogState {
     }
 
     pub(super) fn cancel_upgrade(&mut self, name: &GroupName, time_ms: u64) -> Changed {
-        let group = self.known_group_named(name)?;
+        let group = self.known_record(name)?;
         let mut group = group.clone();
         let under_way = group.upgrades.last_mut().filter(|upgrade| upgrade.outcome.is_none());
         let upgrade = under_way.ok_or_else(|| CatalogError::NoUpgrade { name: name.clone() })?;
@@ -91,6 +105,9 @@ impl CatalogState {
             Some(edit) => format!("reconfiguration of group {name} cancelled: {edit}"),
             None => format!("group {name} is not to run {} any more", upgrade.to),
         };
+        for range in self.ranges_of(&group).iter().filter(|range| range.upgrade().is_some()) {
+            self.cancel_upgrade(&range.name, time_ms)?;
+        }
         self.put_group(&group);
         Ok((CatalogReply::Group(group), Some(change)))
     }
@@ -106,7 +123,9 @@ impl CatalogState {
         let group = self.known_group(id)?;
         let mut group = group.clone();
         let activated_at = |upgrade: &Upgrade| upgrade.outcome.as_ref()?.index;
-        let newest = group.upgrades.iter().filter_map(activated_at).max();
+        // A recovery may have rewound a range's log below the indexes of its earlier upgrades.
+        let may_be_newer = |upgrade: &&Upgrade| group.range.is_none() || upgrade.number > record.number;
+        let newest = group.upgrades.iter().filter(may_be_newer).filter_map(activated_at).max();
         let is_late = newest.is_some_and(|newest| newest > record.index);
         let known = group.upgrades.iter_mut().find(|upgrade| upgrade.number == record.number);
         if known.as_deref().and_then(activated_at).is_some_and(|index| index >= record.index) {
@@ -178,7 +197,7 @@ impl CatalogState {
 }
 
 /// Ends an upgrade that is under way, without it.
-fn give_up(upgrade: &mut Upgrade, why: &str, time_ms: u64) {
+pub(super) fn give_up(upgrade: &mut Upgrade, why: &str, time_ms: u64) {
     let failure = Some(cut(why, FAILURE_BYTES_MAX));
     upgrade.outcome.get_or_insert(UpgradeOutcome { index: None, time_ms, failure });
 }

@@ -3,7 +3,7 @@ use super::fixtures::{
     set_members, voters,
 };
 use crate::{
-    AccessChange, CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Grant,
+    AccessChange, BackupRecord, CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Grant,
     LifecycleChange::{
         self, BeginImport, Evict, Expire, FinishImport, RenewImport, SoftDelete, StateUploaded, Undelete,
     },
@@ -13,9 +13,9 @@ use crate::{
 use quorate_replica::ports::StateDigest;
 use quorate_types::{GroupId, GroupName, Level, PlacementMode, Position, SecretDigest, TenantName, TokenId};
 
-const NOW_MS: u64 = 1_800_000_000_000;
+pub(super) const NOW_MS: u64 = 1_800_000_000_000;
 
-fn name(text: &str) -> GroupName {
+pub(super) fn name(text: &str) -> GroupName {
     text.parse().expect("a name")
 }
 
@@ -23,12 +23,12 @@ fn acme() -> TenantName {
     "acme".parse().expect("a name")
 }
 
-fn names(state: &CatalogState) -> Vec<String> {
+pub(super) fn names(state: &CatalogState) -> Vec<String> {
     state.groups().map(|group| group.name.to_string()).collect()
 }
 
 /// A new cluster with the group `acme/a`.
-fn new_cluster() -> CatalogState {
+pub(super) fn new_cluster() -> CatalogState {
     let mut state = furnished();
     let raise = Change::RaiseLevel {
         level: Level::READ,
@@ -43,7 +43,7 @@ fn new_cluster() -> CatalogState {
 }
 
 /// Applies a change, and checks that everything survives encoding, and that a refusal changes nothing.
-fn apply(state: &mut CatalogState, time_ms: u64, change: Change) -> Result<(), CatalogError> {
+pub(super) fn apply(state: &mut CatalogState, time_ms: u64, change: Change) -> Result<(), CatalogError> {
     let (before, command) = (state.clone(), CatalogCommand { actor: "ada".into(), change, requester: None });
     assert_eq!(CatalogCommand::decode(&command.encode()).as_ref(), Ok(&command));
     let result = state.apply(Position { index: 9, ordinal: 1, time_ms }, &command);
@@ -65,7 +65,7 @@ fn steps(state: &mut CatalogState, after_ms: u64, changes: impl IntoIterator<Ite
     }
 }
 
-fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
+pub(super) fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> LifecycleChange {
     let Change::CreateGroup(group) = create(target, "acme/kv@1", nodes) else { unreachable!() };
     let source = Source {
         cluster: "old".into(),
@@ -83,7 +83,7 @@ fn finish(import: &str) -> [LifecycleChange; 2] {
     [StateUploaded(name(import)), FinishImport(name(import))]
 }
 
-fn groups_max(max: u64) -> Change {
+pub(super) fn groups_max(max: u64) -> Change {
     let quotas = Some(Quotas { groups_max: Some(max), ..Quotas::default() });
     Change::Access(AccessChange::ChangeTenant { name: acme(), shares_plugins: None, paused: None, quotas })
 }
@@ -246,4 +246,23 @@ fn importing_tokens_is_repeatable_but_revives_and_overwrites_none() {
     assert_eq!(apply(&mut state, 0, import(2)), conflict);
     must(&mut state, [Change::Access(AccessChange::RevokeToken { token: TokenId(7) })]);
     assert_eq!(apply(&mut state, 0, import(1)), conflict);
+}
+
+#[test]
+fn a_backup_record_never_goes_back_and_ends_with_its_group() {
+    let mut state = new_cluster();
+    let record = |archived_until_ms| {
+        let scope = "acme/a".parse().expect("a scope");
+        let record = BackupRecord { scope, archived_until_ms, overdue_after_ms: 10, is_continuous: false };
+        Change::Lifecycle(LifecycleChange::RecordBackup(record))
+    };
+    for archived_until_ms in [u64::MAX, NOW_MS - 5] {
+        apply(&mut state, NOW_MS, record(archived_until_ms)).expect("recorded");
+    }
+    let scope = &state.backups().next().expect("a record").scope;
+    assert_eq!([10, 11].map(|age| state.is_backup_overdue(scope, NOW_MS + age)), [false, true]);
+    for change in [delete("acme/a"), create("acme/a", "acme/kv@1", &[1])] {
+        apply(&mut state, NOW_MS + 1, change).expect("applied");
+    }
+    assert_eq!(state.backups().count(), 0);
 }

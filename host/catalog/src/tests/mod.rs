@@ -8,6 +8,7 @@ mod lifecycle;
 mod machine;
 mod members;
 mod placement;
+mod ranges;
 mod reconcile;
 mod reconfiguration;
 mod removed_nodes;

@@ -60,6 +60,10 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::ImportIncomplete { name } => Reason::ImportIncomplete(name.to_string()),
             CatalogError::TokenConflict { token } => Reason::TokenConflict(token.0),
             CatalogError::InvalidPlacement { cause } => Reason::InvalidPlacement(cause),
+            CatalogError::ReshardingRefused { name, cause } => {
+                Reason::ReshardingRefused(v1::ReshardingRefused { name: name.to_string(), cause })
+            }
+            CatalogError::RangeRequired { name } => Reason::RangeRequired(name.to_string()),
             CatalogError::Full { what, max } => Reason::Full(v1::Full { what, max }),
         };
         Self { reason: Some(reason) }
@@ -117,6 +121,10 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::ImportIncomplete(name) => Self::ImportIncomplete { name: parse(&name)? },
             Reason::TokenConflict(token) => Self::TokenConflict { token: TokenId(token) },
             Reason::InvalidPlacement(cause) => Self::InvalidPlacement { cause },
+            Reason::ReshardingRefused(refused) => {
+                Self::ReshardingRefused { name: parse(&refused.name)?, cause: refused.cause }
+            }
+            Reason::RangeRequired(name) => Self::RangeRequired { name: parse(&name)? },
             Reason::Full(full) => Self::Full { what: full.what, max: full.max },
         })
     }

@@ -136,6 +136,7 @@ impl From<&LifecycleChange> for v1::ChangeLifecycle {
             LifecycleChange::Undelete(name) => Wire::Undelete(name.to_string()),
             LifecycleChange::SetRetention { retention_ms } => Wire::SetRetentionMs(*retention_ms),
             LifecycleChange::Expire => Wire::Expire(true),
+            LifecycleChange::RecordBackup(record) => Wire::RecordBackup(record.into()),
             LifecycleChange::Evict(name) => Wire::Evict(name.to_string()),
             LifecycleChange::BeginImport(new) => Wire::BeginImport(v1::BeginImport {
                 group: Some((&new.group).into()),
@@ -160,6 +161,7 @@ impl TryFrom<v1::ChangeLifecycle> for LifecycleChange {
             Wire::Undelete(name) => Self::Undelete(parse(&name)?),
             Wire::SetRetentionMs(retention_ms) => Self::SetRetention { retention_ms },
             Wire::Expire(_) => Self::Expire,
+            Wire::RecordBackup(record) => Self::RecordBackup(record.try_into()?),
             Wire::Evict(name) => Self::Evict(parse(&name)?),
             Wire::BeginImport(new) => Self::BeginImport(Box::new(NewImport {
                 group: new.group.unwrap_or_default().try_into()?,

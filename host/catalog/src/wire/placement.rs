@@ -91,6 +91,18 @@ fn wire_decision(decision: &PlacementDecision) -> v1::PlacementDecision {
     let action = match &decision.action {
         PlacementAction::Move { from, to } => Action::MoveReplica(v1::NodePair { from: from.0, to: to.0 }),
         PlacementAction::CancelMove => Action::CancelMove(true),
+        PlacementAction::Split { generation, at, bytes, voters, witnesses } => {
+            Action::Split(v1::SplitDecision {
+                generation: *generation,
+                at: at.clone(),
+                bytes: *bytes,
+                voters: numbers(voters),
+                witnesses: numbers(witnesses),
+            })
+        }
+        PlacementAction::Merge { generation, target } => {
+            Action::Merge(v1::MergeDecision { generation: *generation, target: target.0 })
+        }
         PlacementAction::TransferLeader { from, to } => {
             Action::TransferLeader(v1::NodePair { from: from.0, to: to.0 })
         }
@@ -111,6 +123,18 @@ fn decision(wire: v1::PlacementDecision) -> Result<PlacementDecision, CatalogErr
     let action = match wire.action.ok_or_else(|| malformed("a placement decision has no action"))? {
         Action::MoveReplica(pair) => PlacementAction::Move { from: NodeId(pair.from), to: NodeId(pair.to) },
         Action::CancelMove(_) => PlacementAction::CancelMove,
+        Action::Split(v1::SplitDecision { generation, at, bytes, voters, witnesses }) => {
+            PlacementAction::Split {
+                generation,
+                at,
+                bytes,
+                voters: nodes(voters),
+                witnesses: nodes(witnesses),
+            }
+        }
+        Action::Merge(v1::MergeDecision { generation, target }) => {
+            PlacementAction::Merge { generation, target: GroupId(target) }
+        }
         Action::TransferLeader(pair) => {
             PlacementAction::TransferLeader { from: NodeId(pair.from), to: NodeId(pair.to) }
         }

@@ -11,7 +11,7 @@
 //! millisecond early.
 
 use super::Replica;
-use crate::{Effect, clock_reading::ClockReading, peers::Peers};
+use crate::{Effect, EntryBody, clock_reading::ClockReading, peers::Peers};
 use quorate_types::ReplicaId;
 use raft::eraftpb::MessageType;
 use std::time::Duration;
@@ -108,7 +108,10 @@ impl GroupTime {
 impl Replica {
     /// The stamp of an entry that this leader appends now.
     pub(super) fn stamp_ms(&mut self, peers: &Peers) -> u64 {
-        let last_ms = self.raw.store().time_ms();
+        // The adoption of a slice can be stamped ahead of the group's time, and may not have reached the store yet.
+        let unstable = self.raw.raft.raft_log.unstable_entries().iter();
+        let unstable_ms = unstable.rev().find_map(|entry| EntryBody::peek_time_ms(&entry.data));
+        let last_ms = self.raw.store().time_ms().max(unstable_ms.unwrap_or(0));
         self.time.note_stamp(last_ms, self.now);
         if self.time.known.is_none() {
             let wall = self.wall_clocks(peers);

@@ -175,6 +175,9 @@ impl Proposals {
             return Some(Packed { body: body.stamped(time_ms), requests: Vec::new(), bytes: 0 });
         }
         if let Some((request, order)) = self.orders.pop_front() {
+            // A key's time must rise when it changes ranges, however far their clocks are apart.
+            let time_ms =
+                order.slice_part().map_or(time_ms, |part| time_ms.max(part.slice.time_ms.saturating_add(1)));
             let body = EntryBody::Order { time_ms, order };
             return Some(Packed { body, requests: vec![request], bytes: 0 });
         }

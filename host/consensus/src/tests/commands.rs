@@ -29,7 +29,7 @@ fn packed(effects: &[Effect]) -> Vec<usize> {
 fn propose_once(request: u64, bytes: usize) -> Input {
     let session = SessionId { term: 2, number: 1 };
     let ticket = Ticket { session, sequence: request, answered_below: 0 };
-    let command = Command::Apply { bytes: vec![7; bytes].into(), ticket: Some(ticket), caller: None };
+    let command = Command::ticketed(vec![7; bytes], Some(ticket));
     Input::command(GROUP, RequestId(request), command)
 }
 
@@ -71,6 +71,19 @@ fn one_command_is_one_entry_at_once() {
     let mut lone = leader(|_| {});
     let effects = lone.step(vec![propose(1, 10)]);
     assert_eq!(packed(&effects), [1]);
+}
+
+#[test]
+fn an_adoption_advances_the_time_of_the_commands_in_the_same_step() {
+    use quorate_proto::{entry::RangeOrder, log::v1 as wire};
+    let released_ms = 1 << 50;
+    let slice = Some(wire::Slice { time_ms: released_ms, ..Default::default() });
+    let adopt = RangeOrder::Adopt(wire::SlicePart { slice, ..Default::default() }.into());
+    let order = Input::request(GROUP, RequestId(1), Request::ProposeOrder(adopt.into()));
+    let effects = leader(|_| {}).step(vec![order, propose(2, 10)]);
+    let entries = persists(&effects).flat_map(|persist| &persist.entries);
+    let stamps: Vec<_> = entries.filter_map(|entry| EntryBody::peek_time_ms(&entry.data)).collect();
+    assert_eq!(stamps, [released_ms + 1; 2]);
 }
 
 #[test]

@@ -63,6 +63,23 @@ pub(crate) const UPGRADE: Interface = Interface {
     ],
 };
 
+pub(crate) const RESHARDING: Interface = Interface {
+    name: "resharding",
+    functions: &[
+        ("release", "func(time-ms: u64, floor: list<u8>, bytes: u32) -> result<list<u8>, string>"),
+        ("adopt", "func(time-ms: u64) -> result<_, string>"),
+    ],
+};
+
+pub(crate) const RANGE: Interface = Interface {
+    name: "range",
+    functions: &[
+        ("key", "func() -> option<list<u8>>"),
+        ("position", "func(key: list<u8>) -> list<u8>"),
+        ("bounds", "func() -> tuple<list<u8>, option<list<u8>>>"),
+    ],
+};
+
 pub(crate) const HOST: Interface = Interface {
     name: "host",
     functions: &[
@@ -101,7 +118,7 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 };
 
 /// What the host offers.
-pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, STORE, SNAPSHOT_STREAM];
+pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, RANGE, STORE, SNAPSHOT_STREAM];
 
 /// What a plugin may export; other exports mean nothing to the host.
-pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE];
+pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE, RESHARDING];

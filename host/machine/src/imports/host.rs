@@ -154,7 +154,7 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
 /// The replica, which knows the timers that are pending, holds them to the group's limit once the call has
 /// ended.
 fn change_timer(mut context: Context<'_>, what: &str, id: u64, at_ms: Option<u64>) -> Result<()> {
-    if context.data().phase != Phase::Apply {
+    if !matches!(context.data().phase, Phase::Apply | Phase::Release | Phase::Adopt) {
         return Err(context.data_mut().not_allowed(what, "only in apply and when a timer fires"));
     }
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT)?;

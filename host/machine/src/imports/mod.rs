@@ -2,6 +2,7 @@
 
 mod caller;
 mod host;
+mod range;
 mod snapshot_stream;
 mod store;
 pub(crate) mod wasi;
@@ -19,6 +20,7 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     let mut linker = Linker::new(engine);
     host::add(&mut linker)?;
     caller::add(&mut linker)?;
+    range::add(&mut linker)?;
     store::add(&mut linker)?;
     snapshot_stream::add(&mut linker)?;
     Ok(linker)

@@ -26,12 +26,15 @@ pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
 
 fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     let state = context.data_mut();
-    if state.phase != Phase::Save {
+    if !matches!(state.phase, Phase::Save | Phase::Release) {
         return Err(state.not_allowed("snapshot-stream.write", "only in save"));
     }
     state.at_most("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
     state.snapshot_bytes = state.snapshot_bytes.saturating_add(length(chunk.len()));
-    state.at_most("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
+    // The replica limits the size of a slice.
+    if state.phase == Phase::Save {
+        state.at_most("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
+    }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(chunk.len()))?;
     let Some(mut sink) = context.data_mut().sink.take() else {
         return Err(context.data_mut().fault(HostFault::because("no snapshot is open for writing")));
@@ -43,7 +46,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
 }
 
 fn read(mut context: Context<'_>, limit: u32) -> Result<(Vec<u8>,)> {
-    if !matches!(context.data().phase, Phase::Load | Phase::Migrate(MigratedState::Memory)) {
+    if !matches!(context.data().phase, Phase::Load | Phase::Adopt | Phase::Migrate(MigratedState::Memory)) {
         return Err(context.data_mut().not_allowed("snapshot-stream.read", "only in load and migrate"));
     }
     let limit = u64::from(limit.min(CHUNK_BYTES_MAX));

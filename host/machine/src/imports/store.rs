@@ -102,7 +102,10 @@ fn write(
     change: impl FnOnce(&mut Overlay) -> Result<(), StoreError>,
 ) -> Result<()> {
     let state = context.data_mut();
-    if !matches!(state.phase, Phase::Apply | Phase::Migrate(MigratedState::Store)) {
+    if !matches!(
+        state.phase,
+        Phase::Apply | Phase::Release | Phase::Adopt | Phase::Migrate(MigratedState::Store)
+    ) {
         return Err(state.not_allowed(what, "which cannot modify the store"));
     }
     let Some(store) = state.store.as_mut() else { return Err(no_store(&mut context, what)) };

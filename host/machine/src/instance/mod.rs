@@ -1,4 +1,5 @@
 mod lifecycle;
+mod resharding;
 mod timers;
 mod trapped_on_start;
 mod upgrade;
@@ -20,7 +21,7 @@ use quorate_replica::{
         Outcome, StoreView, Trap, TrapKind,
     },
 };
-use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
 use std::{
     io::{Read, Write},
     mem,
@@ -302,6 +303,16 @@ impl Instance for WasmInstance {
         self.store.data_mut().next_caller = caller.filter(|_| self.plugin.checked.imports_caller).cloned();
     }
 
+    fn set_route(&mut self, route: &Route) {
+        if self.plugin.checked.imports_range {
+            self.store.data_mut().next_routing_key = Some(route.key.clone());
+        }
+    }
+
+    fn set_range(&mut self, range: &Arc<RangeState>) {
+        self.store.data_mut().range = Some(range.clone());
+    }
+
     fn apply(
         &mut self,
         position: Position,
@@ -329,6 +340,26 @@ impl Instance for WasmInstance {
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.fire(position, id, store)
+    }
+
+    fn release(
+        &mut self,
+        position: Position,
+        floor: &[u8],
+        bytes: u32,
+        sink: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.release_slice(position, floor, bytes, sink, store)
+    }
+
+    fn adopt(
+        &mut self,
+        position: Position,
+        source: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.adopt_slice(position, source, store)
     }
 
     fn query(&mut self, at: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {

@@ -40,6 +40,26 @@ impl Instance for TrappedOnStart {
         Ok((self.call(), store))
     }
 
+    fn release(
+        &mut self,
+        _: Position,
+        _: &[u8],
+        _: u32,
+        _: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        Ok((self.call(), store))
+    }
+
+    fn adopt(
+        &mut self,
+        _: Position,
+        _: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        Ok((self.call(), store))
+    }
+
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {
         Ok(self.call())
     }

@@ -12,6 +12,7 @@ mod instance_pool;
 pub(crate) mod kit;
 mod lifecycle;
 mod memory;
+mod resharding;
 mod slots;
 mod snapshots;
 mod store;

@@ -8,7 +8,7 @@ use quorate_replica::{
         Call, Event, LogLine, Outcome, RetentionAnswer, RetentionRefusal, SessionAnswer, SessionRefusal,
     },
 };
-use quorate_types::Position;
+use quorate_types::{Position, RangeRefusal};
 
 /// A command that was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub enum Answer {
     SessionRefused(SessionRefusal),
     /// The command had no effect, because of retained events, a consumer or its idempotency key.
     RetentionRefused(RetentionRefusal),
+    /// The command was not applied: the range does not serve its routing key.
+    RangeRefused(RangeRefusal),
     /// The order was carried out.
     Ordered,
     /// These are the members now.
@@ -70,7 +72,7 @@ impl AppliedEntry {
     /// What each request is answered, after the plugin's output was handed over, command by command.
     pub fn into_answers(self, mut output: impl FnMut(PluginOutput)) -> Vec<(RequestId, Answer)> {
         let Self { entry, requests, result } = self;
-        let EntryResult { index, commands, configuration, checkpoint: _, activation: _ } = result;
+        let EntryResult { index, commands, configuration, checkpoint: _, activation: _, range: _ } = result;
         if let Some(configuration) = configuration {
             return all(requests, &Answer::Configured(configuration));
         }
@@ -93,6 +95,7 @@ impl AppliedEntry {
                 Outcome::Full => Answer::Full,
                 Outcome::Session(SessionAnswer::Refused(refusal)) => Answer::SessionRefused(refusal),
                 Outcome::Retention(RetentionAnswer::Refused(refusal)) => Answer::RetentionRefused(refusal),
+                Outcome::Range(refusal) => Answer::RangeRefused(refusal),
                 outcome => Answer::Submitted(Submitted {
                     position: repeats.unwrap_or(position),
                     outcome,

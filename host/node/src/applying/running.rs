@@ -114,6 +114,9 @@ impl<W> RunningReplica<W> {
             ApplyInput::StateMeasured(outcome) => {
                 self.snapshots.syncing.measured(outcome, &mut self.replica, effects)?;
                 self.snapshots.review(&mut self.replica, leads, effects)?;
+                if self.replica.is_resized() {
+                    self.snapshots.take_if(true, &mut self.replica, leads, effects)?;
+                }
             }
             ApplyInput::SnapshotWanted { index_min } => {
                 self.snapshots.want(index_min, &mut self.replica, leads, effects)?;
@@ -121,6 +124,9 @@ impl<W> RunningReplica<W> {
             ApplyInput::StateAsked(who) => give_state(who, &self.replica, effects)?,
             ApplyInput::SnapshotWritten(written) => {
                 self.snapshots.written(written, &mut self.replica, leads, effects)?;
+                if self.replica.is_resized() {
+                    self.snapshots.take_if(true, &mut self.replica, leads, effects)?;
+                }
             }
             ApplyInput::SnapshotUnused { index } => effects.push(ApplyEffect::RemoveSnapshot { index }),
             ApplyInput::CheckpointMode(mode) => self.snapshots.propose_by(mode),

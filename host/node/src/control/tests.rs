@@ -1,9 +1,11 @@
 //! What a node decides, from what it finds.
 
 use super::*;
-use quorate_catalog::{CatalogCommand, CatalogState, Change, MembersEdit, NewGroup, PluginToPublish};
+use quorate_catalog::{
+    CatalogCommand, CatalogState, Change, MembersEdit, NewGroup, PluginToPublish, RangeChange,
+};
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
-use quorate_replica::ports::{AppliedPoint, GroupLimits};
+use quorate_replica::ports::{ActivationRecord, AppliedPoint, GroupLimits};
 use quorate_types::{
     CheckpointMode, ClusterId, CodeId, ExecutionVersion, FolderId, GroupPlacement, Labels, Level,
     MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
@@ -402,6 +404,38 @@ fn a_version_is_activated_while_a_witness_votes_in_the_place_of_a_replica_that_i
         node.now += ControlPolicy::default().absent_patience;
     };
     assert!(activates(&[1], is_gone));
+}
+
+#[test]
+fn a_recovered_range_repeats_an_upgrade_that_it_lost() {
+    let mut node = Node::new(1);
+    let (name, next) = (node.catalog.group(GROUP).unwrap().name.clone(), plugin(2));
+    node.change(crate::finalization::raise_level(
+        &node.catalog,
+        Level::READ,
+        None,
+        "test",
+        PlacementMode::Advise,
+    ));
+    node.change(Change::Ranges(RangeChange::Shard { name: name.clone(), edit: Default::default() }));
+    node.change(Change::UpgradeGroup { name, plugin: Some(next.reference) });
+    let record = ActivationRecord {
+        number: 1,
+        plugin: next.digest,
+        edit: None,
+        index: 2_000,
+        time_ms: 0,
+        failure: None,
+    };
+    node.change(Change::NoteActivation { group: GROUP, record, settings: None });
+    node.change(Change::NoteRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
+    node.leads(&[(voter(1), 1_000)]);
+    let order = Order::ActivateWhole(quorate_consensus::Activation { number: 1, plugin: next.digest });
+    let effects = node.decide(true);
+    assert!(
+        effects.contains(&ControlEffect::Request { group: GROUP, request: Request::ProposeOrder(order) }),
+        "{effects:?}"
+    );
 }
 
 fn opens(effects: &[ControlEffect]) -> bool {

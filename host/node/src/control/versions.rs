@@ -143,7 +143,9 @@ fn is_known(group: &Group, record: &ActivationRecord) -> bool {
 /// The upgrade that is wanted of a group, and is not in its log yet.
 fn pending_upgrade<'a>(group: &'a Group, replica: &LeadingReplica) -> Option<&'a Upgrade> {
     let last = replica.applied.activation.as_ref().map_or(0, |record| record.number);
-    group.upgrade().filter(|upgrade| upgrade.number > last)
+    // A recovery can undo an upgrade. A range repeats it, so that it runs the same version as its neighbors.
+    let may_be_lost = |upgrade: &&Upgrade| group.range.is_some() && group.epoch > 0 && upgrade.is_done();
+    group.upgrades.iter().filter(may_be_lost).chain(group.upgrade()).find(|upgrade| upgrade.number > last)
 }
 
 /// The nodes that have yet to compile the plugin, as far as it is worth waiting for them.
@@ -152,7 +154,8 @@ fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Optio
     // Witnesses run no plugin.
     let with_data = group.placed().filter(|member| !member.role.is_witness());
     let waiting: Vec<NodeId> = with_data.map(|member| member.node).filter(|node| !is_ready(*node)).collect();
-    if waiting.is_empty() || planted!(ActivateUnprepared) {
+    // No node prepares an upgrade that is repeated. A replica compiles the plugin when it reaches the entry.
+    if waiting.is_empty() || upgrade.is_done() || planted!(ActivateUnprepared) {
         return None;
     }
     let voters = || group.members.iter().filter(|member| member.role.votes());

@@ -1,9 +1,12 @@
 //! The facts for placing a new group, which any node can build without asking the driver.
 
 use super::facts::registered_facts;
-use quorate_catalog::{CatalogState, Node};
-use quorate_placement::{Candidate, DiskFacts, NodeFacts, NodeHealth};
-use quorate_types::NodeId;
+use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
+use quorate_placement::{
+    Candidate, DiskFacts, NodeFacts, NodeHealth, PlacementError, Wanted, place, place_witnesses,
+    prevailing_engine,
+};
+use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
 
 /// Surveys say only which disks have reached the fill limit, not how large they are.
@@ -30,4 +33,40 @@ pub fn creation_facts(
         }
     };
     catalog.nodes().map(candidate).collect()
+}
+
+/// The nodes for a new range of about `bytes`, with the shape of `model`. A pinned model's own nodes come first.
+///
+/// # Errors
+/// If too few nodes are eligible.
+pub fn range_nodes(
+    candidates: &[Candidate],
+    model: &Group,
+    bytes: u64,
+    disk_fill_percent: u32,
+) -> Result<RangeNodes, PlacementError> {
+    let engine_fingerprint =
+        model.required_engine().or_else(|| prevailing_engine(candidates)).unwrap_or_default();
+    let choose = |role: MemberRole, taken: &[NodeId]| {
+        let own: Vec<NodeId> =
+            model.wanted().iter().filter(|member| member.role == role).map(|member| member.node).collect();
+        let wanted = Wanted {
+            replicas: own.len(),
+            engine_fingerprint,
+            placement: &model.placement,
+            bytes,
+            disk_fill_percent,
+        };
+        let among = |nodes: &[Candidate]| {
+            if role.is_witness() {
+                place_witnesses(nodes, taken, wanted)
+            } else {
+                place(nodes, taken, wanted)
+            }
+        };
+        let pinned = candidates.iter().filter(|one| model.placement.is_pinned && own.contains(&one.node.id));
+        among(&pinned.cloned().collect::<Vec<_>>()).or_else(|_| among(candidates))
+    };
+    let voters = choose(MemberRole::Voter, &[])?;
+    Ok(RangeNodes { witnesses: choose(MemberRole::Witness, &voters)?, voters })
 }

@@ -3,6 +3,7 @@
 use super::{
     DriverEffect, DriverInput, DriverMetrics, DriverPolicy, DriverView, Inspection,
     facts::Observations,
+    ranges::{RangePlan, Streaks, plan_ranges},
     schedule::{Horizon, Schedule, Staleness},
     surveys::Surveys,
 };
@@ -33,6 +34,7 @@ pub struct Driver {
     surveys: Surveys,
     observed: Observations,
     schedule: Schedule,
+    streaks: Streaks,
     next_round_at: Duration,
     /// When the driver started, or resumed after a stall. It does not plan on older reports.
     running_since: Duration,
@@ -54,6 +56,7 @@ impl Driver {
             surveys: Surveys::default(),
             observed: Observations::default(),
             schedule: Schedule::default(),
+            streaks: Streaks::new(),
             next_round_at: now,
             running_since: now,
             proposal: None,
@@ -109,8 +112,19 @@ impl Driver {
     /// A snapshot for operators' questions. Its cost is linear in the number of groups.
     pub fn inspect(&mut self, now: Duration, view: &DriverView<'_>) -> Inspection {
         self.follow(now, view);
-        let facts = self.facts(view, &mut Horizon::new(now, view.wall_ms));
-        Inspection::new(self.node, view, facts, &self.observed.liveness, self.is_informed())
+        let mut horizon = Horizon::new(now, view.wall_ms);
+        let facts = self.facts(view, &mut horizon);
+        let mut ranges = RangePlan::default();
+        if view.catalog.sharded_groups().next().is_some() {
+            let moves = plan(&facts, PlanOptions::all(&facts.settings));
+            ranges = plan_ranges(
+                (view.catalog, &facts, &moves),
+                &self.observed.figures,
+                &mut self.streaks.clone(),
+                &mut horizon,
+            );
+        }
+        Inspection::new(self.node, view, ranges, facts, &self.observed.liveness, self.is_informed())
     }
 
     /// The current metrics. This does not plan.
@@ -198,7 +212,14 @@ impl Driver {
         let facts = self.facts(view, &mut horizon);
         let transfers_max =
             self.observed.transfers.budget(facts.settings.transfers_per_second_max, &mut horizon);
-        let full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
+        let mut full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
+        let ranges = plan_ranges(
+            (view.catalog, &facts, &full),
+            &self.observed.figures,
+            &mut self.streaks,
+            &mut horizon,
+        );
+        full.decisions.extend(ranges.decisions);
         self.metrics.plans += 1;
         self.metrics.groups = full.counts;
         self.metrics.planned_decisions = full.decisions.len();

@@ -44,14 +44,19 @@ impl Observations {
         if planted!(NoMargin) {
             (settings.tolerance_percent, settings.cooldown_ms) = (0, 0);
         }
+        let groups = view.catalog.groups().map(|group| {
+            let mut facts = self.group_facts(group, &settings, policy, horizon);
+            // Its size is changing, so balancing would move it by a wrong figure.
+            facts.is_cooling_down |= view
+                .catalog
+                .sharded_of(group)
+                .is_some_and(|sharded| sharded.resharding_of(group.id).is_some());
+            facts
+        });
         ClusterFacts {
             settings,
             nodes: view.catalog.nodes().map(|node| self.node_facts(node, &settings)).collect(),
-            groups: view
-                .catalog
-                .groups()
-                .map(|group| self.group_facts(group, &settings, policy, horizon))
-                .collect(),
+            groups: groups.collect(),
             catalog: catalog_facts(driver, view),
         }
     }

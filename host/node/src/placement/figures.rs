@@ -59,7 +59,11 @@ impl Reported {
 
     fn claim(&mut self, now: Duration, node: NodeId, report: &GroupReport, liveness: &Liveness) -> Staleness {
         let claim = (report.term, node);
-        let is_same = self.claims.contains(&claim) && self.latest.priorities == report.priorities;
+        // A range is measured only when that may lead to a split or a merge.
+        let size = |report: &GroupReport| report.range.as_ref().map(|range| range.bytes);
+        let is_same = self.claims.contains(&claim)
+            && self.latest.priorities == report.priorities
+            && size(&self.latest) == size(report);
         self.resign(node);
         self.claims.push(claim);
         if self.leader(liveness).is_none_or(|leader| leader <= claim) {

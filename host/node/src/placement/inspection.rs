@@ -2,11 +2,11 @@
 
 use super::{
     DriverView, DriverWait, GroupExplanation, NodeOverview, Overview, RebalancePlan, liveness::Liveness,
-    millis, moves::move_in_flight,
+    millis, moves::move_in_flight, ranges::RangePlan,
 };
-use quorate_catalog::CatalogState;
+use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_placement::{
-    ClusterFacts, DrainMove, GroupFacts, NodeHealth, PlanOptions, Wait, explain, plan, plan_drain,
+    ClusterFacts, DrainMove, GroupFacts, NodeHealth, PlanOptions, Problem, Wait, explain, plan, plan_drain,
     rebalance_leaders,
 };
 use quorate_types::{GroupId, Member, MemberRole, NodeId, PlacementMode, ReplicaId};
@@ -18,6 +18,7 @@ pub struct Inspection {
     /// The catalog that the facts were built from.
     pub catalog: CatalogState,
     driver: NodeId,
+    ranges: RangePlan,
     paused_until_ms: Option<u64>,
     is_informed: bool,
     /// In the order of `facts.nodes`, which is by ID.
@@ -36,6 +37,7 @@ impl Inspection {
     pub(super) fn new(
         driver: NodeId,
         view: &DriverView<'_>,
+        ranges: RangePlan,
         facts: ClusterFacts,
         liveness: &Liveness,
         is_informed: bool,
@@ -50,6 +52,7 @@ impl Inspection {
         Self {
             conditions: conditions.collect(),
             facts,
+            ranges,
             catalog: view.catalog.clone(),
             driver,
             paused_until_ms: view.catalog.placement_paused_until(view.wall_ms),
@@ -69,7 +72,7 @@ impl Inspection {
             driver: self.driver,
             settings: self.facts.settings,
             paused_until_ms: self.paused_until_ms,
-            decisions: plan.decisions,
+            decisions: [plan.decisions, self.ranges.decisions.clone()].concat(),
             waits: self.waits(&plan.waits),
             counts: plan.counts,
             nodes: nodes.collect(),
@@ -80,7 +83,15 @@ impl Inspection {
     /// Explains the placement of a group or of the catalog. Returns `None` for an unknown group.
     #[must_use]
     pub fn explain(&self, group: GroupId) -> Option<GroupExplanation> {
-        let explanation = explain(&self.facts, group)?;
+        let mut explanation = explain(&self.facts, group)?;
+        if let Some(sharded) = self.catalog.group(group).and_then(|range| self.catalog.sharded_of(range)) {
+            explanation
+                .problems
+                .retain(|problem| *problem != Problem::Cooldown || sharded.resharding_of(group).is_none());
+            explanation.problems.extend(self.range_problems(sharded, group));
+            let planned = self.ranges.decisions.iter().find(|decision| decision.group == group);
+            explanation.decision = explanation.decision.or_else(|| planned.cloned());
+        }
         let facts = self.facts.groups.iter().find(|facts| facts.id == group);
         Some(GroupExplanation {
             facts: facts.cloned().unwrap_or_else(|| self.catalog_as_group()),
@@ -88,6 +99,46 @@ impl Inspection {
             explanation,
             in_flight: self.catalog.group(group).and_then(move_in_flight),
         })
+    }
+
+    /// Explains a sharded group: the placement of its first range, and the splits and merges of all.
+    #[must_use]
+    pub fn explain_sharded(&self, sharded: &ShardedGroup) -> Option<GroupExplanation> {
+        let first = sharded.ranges.first()?.group;
+        let mut whole = self.explain(first)?;
+        whole.explanation.problems.insert(0, Problem::Sharded { ranges: sharded.ranges.len(), first });
+        for range in sharded.owners().skip(1) {
+            let facts =
+                &self.facts.groups[self.facts.groups.binary_search_by_key(&range, |facts| facts.id).ok()?];
+            whole.facts.bytes += facts.bytes;
+            whole.facts.command_load += facts.command_load;
+            whole.facts.query_load += facts.query_load;
+            let problems = facts
+                .leader
+                .is_none()
+                .then_some(Problem::NoLeader)
+                .into_iter()
+                .chain(self.range_problems(sharded, range));
+            whole
+                .explanation
+                .problems
+                .extend(problems.map(|problem| Problem::OfRange { range, problem: Box::new(problem) }));
+        }
+        let planned = self.ranges.decisions.iter().find(|decision| sharded.range(decision.group).is_some());
+        whole.explanation.decision = whole.explanation.decision.or_else(|| planned.cloned());
+        Some(whole)
+    }
+
+    fn range_problems(&self, sharded: &ShardedGroup, range: GroupId) -> Vec<Problem> {
+        if sharded.resharding_of(range).is_some() {
+            return vec![Problem::ReshardingInFlight];
+        }
+        let last = sharded.finished.iter().rfind(|finished| finished.resharding.source == range);
+        let failed = last
+            .and_then(|last| last.failure.clone())
+            .map(|failure| Problem::ReshardingFailed { why: failure.why });
+        let planned = self.ranges.problems.iter().filter(|(group, _)| *group == range);
+        planned.map(|(_, problem)| problem.clone()).chain(failed).collect()
     }
 
     /// Every step of a node's drain, whether or not one was requested.

@@ -13,16 +13,17 @@ mod liveness;
 mod messages;
 mod moves;
 mod policy;
+mod ranges;
 mod reporter;
 mod schedule;
 mod smoothing;
 mod surveys;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod transfers;
 mod views;
 
-pub use creation::creation_facts;
+pub use creation::{creation_facts, range_nodes};
 pub use driver::Driver;
 pub use inspection::Inspection;
 pub use messages::{DriverEffect, DriverInput, DriverView};

@@ -3,7 +3,8 @@
 use super::smoothing::{SmoothedLoad, differs};
 use quorate_consensus::Configuration;
 use quorate_types::{
-    GroupId, GroupReport, NodeId, NodeReport, NodeVitals, REPORT_CHANGES_MAX, ReportSequence, Survey,
+    GroupId, GroupReport, NodeId, NodeReport, NodeVitals, REPORT_CHANGES_MAX, RangeReport, ReportSequence,
+    Survey,
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -32,6 +33,8 @@ pub struct GroupSample {
     pub query_time: Duration,
     /// See [`priorities`].
     pub priorities: Vec<(NodeId, u32)>,
+    /// See [`GroupReport::range`].
+    pub range: Option<Box<RangeReport>>,
 }
 
 /// The election priorities of a group that differ from the default.
@@ -152,6 +155,12 @@ impl Reporter {
         });
     }
 
+    /// The reported load of a led group's commands and queries, in microseconds per second.
+    #[must_use]
+    pub fn load(&self, group: GroupId) -> Option<u64> {
+        self.led.get(&group).map(|led| led.figures.command_load.saturating_add(led.figures.query_load))
+    }
+
     /// The nodes whose disks have reached the fill limit. Empty if no driver has surveyed this node recently.
     #[must_use]
     pub fn full_nodes(&self, now: Duration) -> &[NodeId] {
@@ -221,11 +230,11 @@ fn advance(sequence: &mut ReportSequence) -> u64 {
 
 impl LedGroup {
     fn new(now: Duration, sample: GroupSample, number: u64, round: u64) -> Self {
-        let GroupSample { group, term, bytes, command_time, query_time, priorities } = sample;
+        let GroupSample { group, term, bytes, command_time, query_time, priorities, range } = sample;
         Self {
             number,
             round,
-            figures: GroupReport { group, term, bytes, command_load: 0, query_load: 0, priorities },
+            figures: GroupReport { group, term, bytes, command_load: 0, query_load: 0, priorities, range },
             commands: SmoothedLoad::new(now, command_time),
             queries: SmoothedLoad::new(now, query_time),
         }
@@ -233,7 +242,15 @@ impl LedGroup {
 
     /// Returns whether the figures changed enough to be reported.
     fn update(&mut self, now: Duration, sample: GroupSample) -> bool {
-        let GroupSample { group, term, bytes, command_time, query_time, priorities } = sample;
+        let GroupSample { group, term, bytes, command_time, query_time, priorities, range } = sample;
+        if range
+            .as_ref()
+            .is_some_and(|new| self.figures.range.as_ref().is_none_or(|old| old.bounds != new.bounds))
+        {
+            // The earlier load was that of other keys, and of moving them.
+            (self.commands, self.queries) =
+                (SmoothedLoad::new(now, command_time), SmoothedLoad::new(now, query_time));
+        }
         let figures = GroupReport {
             group,
             term,
@@ -245,6 +262,7 @@ impl LedGroup {
             command_load: self.commands.sample(now, command_time),
             query_load: self.queries.sample(now, query_time),
             priorities,
+            range,
         };
         let is_changed = figures != self.figures;
         self.figures = figures;

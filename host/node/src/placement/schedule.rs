@@ -27,7 +27,7 @@ impl Staleness {
 /// Compares the current time with deadlines, and remembers when the first answer will change.
 #[derive(Debug)]
 pub(super) struct Horizon {
-    now: Duration,
+    pub(super) now: Duration,
     wall_ms: u64,
     next: Option<Duration>,
 }

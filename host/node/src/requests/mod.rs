@@ -5,6 +5,7 @@ mod batches;
 mod freshness;
 mod pending;
 mod reads;
+mod routes;
 mod sessions;
 mod unanswered;
 
@@ -12,5 +13,6 @@ pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
 pub use pending::{Came, PendingRequests};
 pub use reads::{ReadAttempts, ReadCame, ReadStep, Unread};
+pub use routes::select_range;
 pub use sessions::open_session;
 pub use unanswered::Unanswered;

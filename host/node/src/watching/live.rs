@@ -49,7 +49,7 @@ impl LiveReader {
         self.topics.matches(&event.topic).then(|| {
             self.cursor = EventId::next(self.previous, event.position);
             self.previous = Some(self.cursor);
-            WatchMessage::Event { event, cursor: self.cursor.to_string() }
+            WatchMessage::Event { event, cursor: self.cursor.to_string(), range: None }
         })
     }
 

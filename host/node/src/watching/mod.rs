@@ -6,6 +6,7 @@
 mod live;
 mod recent;
 mod retained;
+mod sharded;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -13,8 +14,12 @@ mod tests;
 pub use live::LiveReader;
 pub use recent::{EventId, EventIdError, GroupEvent, RecentEvents};
 pub use retained::{EventPage, NextPage, RetainedReader};
+pub use sharded::{
+    FeedPage, FeedStart, Merge, MergeEffect, MergeRefusal, RangeCursor, RangeSet, ShardedCursor, is_unused,
+};
 pub use start::{Opening, WatchCursor, WatchCursorError, WatchSpec, WatchStart};
 
+use quorate_types::GroupId;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The topics that a watcher wants. The empty set matches every topic.
@@ -22,6 +27,11 @@ use std::{collections::BTreeSet, sync::Arc};
 pub struct Topics(Arc<BTreeSet<String>>);
 
 impl Topics {
+    /// The topics, in order.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
     /// Whether the watcher wants events of this topic.
     #[must_use]
     pub fn matches(&self, topic: &str) -> bool {
@@ -40,8 +50,8 @@ impl FromIterator<String> for Topics {
 pub enum WatchMessage {
     /// Always the first message.
     Started { cursor: String, retained: bool },
-    /// The next matching event.
-    Event { event: GroupEvent, cursor: String },
+    /// The next matching event. A watch of a sharded group names the range that emitted it.
+    Event { event: GroupEvent, cursor: String, range: Option<GroupId> },
     /// A gap of `count` events; 0 if the number is unknown.
     Missed { count: u64 },
     /// All matching events up to the cursor were sent.

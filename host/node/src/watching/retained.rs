@@ -91,7 +91,7 @@ impl RetainedReader {
             if !ends_with_skip {
                 bytes += topic.len() + payload.len();
                 let event = GroupEvent { position, topic, payload };
-                messages.push(WatchMessage::Event { event, cursor: cursor.to_string() });
+                messages.push(WatchMessage::Event { event, cursor: cursor.to_string(), range: None });
             }
             if scanned == PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX {
                 break;

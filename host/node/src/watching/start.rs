@@ -1,6 +1,6 @@
 //! Resolves the starting point of a watch against a replica's state.
 
-use super::{EventId, RetainedReader, Topics, WatchMessage};
+use super::{EventId, RetainedReader, ShardedCursor, Topics, WatchMessage};
 use crate::planted::planted;
 use quorate_replica::ports::{AppliedPoint, EventStream, RetentionRefusal};
 use quorate_types::{ConsumerName, Cursor};
@@ -48,6 +48,8 @@ pub enum WatchStart {
     Now,
     /// After an event that the watcher received.
     After(WatchCursor),
+    /// After an event that a watcher of a sharded group received.
+    AfterRanges(ShardedCursor),
     /// After all events up to this log index.
     AfterIndex(u64),
     /// With the oldest retained event.
@@ -57,6 +59,14 @@ pub enum WatchStart {
 }
 
 impl WatchStart {
+    /// The starting point after any cursor that a watch returned.
+    ///
+    /// # Errors
+    /// If the text is not a complete cursor.
+    pub fn after(cursor: &str) -> Result<Self, WatchCursorError> {
+        cursor.parse().map(Self::After).or_else(|_| cursor.parse().map(Self::AfterRanges))
+    }
+
     /// Whether only a group with retention can serve it.
     #[must_use]
     pub fn needs_retention(&self) -> bool {
@@ -99,7 +109,9 @@ impl WatchSpec {
             (Some(stream), _) => self.open_retained(stream, point.index),
             (None, WatchStart::Now) => Ok(Opening::Live { last: None }),
             (None, WatchStart::After(WatchCursor::Live(last))) => Ok(Opening::Live { last: Some(*last) }),
-            (None, WatchStart::After(WatchCursor::Retained(_))) => Err(RetentionRefusal::CursorUnknown),
+            (None, WatchStart::After(WatchCursor::Retained(_)) | WatchStart::AfterRanges(_)) => {
+                Err(RetentionRefusal::CursorUnknown)
+            }
             (None, _) => Err(RetentionRefusal::NotRetained),
         };
         let depends_on_lag = match (&opening, &self.start) {
@@ -135,6 +147,7 @@ impl WatchSpec {
         let cursor = match &self.start {
             WatchStart::Now => stream.newest(),
             WatchStart::Oldest => stream.oldest(),
+            WatchStart::AfterRanges(_) => return Err(RetentionRefusal::CursorUnknown),
             WatchStart::Consumer(name) => {
                 stream.consumer(name).ok_or(RetentionRefusal::ConsumerNotFound)?.cursor
             }

@@ -26,7 +26,9 @@ pub(crate) fn count_text(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-pub(crate) fn bytes_text(bytes: u64) -> String {
+/// A size as reasons state it.
+#[must_use]
+pub fn bytes_text(bytes: u64) -> String {
     let units = [("TiB", 1_u64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match units.into_iter().find(|(_, size)| bytes >= *size) {
         Some((unit, size)) => format!("{:.1} {unit}", bytes as f64 / size as f64),
@@ -34,7 +36,8 @@ pub(crate) fn bytes_text(bytes: u64) -> String {
     }
 }
 
-/// `load` is in microseconds per second.
-pub(crate) fn load_text(load: u64) -> String {
+/// A load, given in microseconds per second, as reasons state it.
+#[must_use]
+pub fn load_text(load: u64) -> String {
     format!("{:.3} cores", load as f64 / 1e6)
 }

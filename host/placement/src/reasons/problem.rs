@@ -1,7 +1,7 @@
 //! What a group lacks.
 
 use super::{Obstacle, count_text, nodes_text};
-use quorate_types::{Label, NodeId};
+use quorate_types::{GroupId, Label, NodeId};
 use std::fmt;
 
 /// What is missing in a group's placement, or what keeps a rule from changing it.
@@ -65,6 +65,24 @@ pub enum Problem {
     Cooldown,
     HeldLeader,
     RecentTransfer,
+    /// A range is due for a split.
+    CannotSplit {
+        why: String,
+    },
+    ReshardingInFlight,
+    ReshardingFailed {
+        why: String,
+    },
+    /// The rest of a sharded group's explanation is about its first range.
+    Sharded {
+        ranges: usize,
+        first: GroupId,
+    },
+    /// A problem of another range than the explained one.
+    OfRange {
+        range: GroupId,
+        problem: Box<Problem>,
+    },
 }
 
 impl Problem {
@@ -94,6 +112,11 @@ impl Problem {
             Self::Cooldown => "cooldown",
             Self::HeldLeader => "held-leader",
             Self::RecentTransfer => "recent-transfer",
+            Self::CannotSplit { .. } => "cannot-split",
+            Self::ReshardingInFlight => "resharding-in-flight",
+            Self::ReshardingFailed { .. } => "resharding-failed",
+            Self::Sharded { .. } => "sharded",
+            Self::OfRange { problem, .. } => problem.name(),
         }
     }
 
@@ -171,6 +194,15 @@ impl fmt::Display for Problem {
                 "replicas move only for repair or a drain until the group is healthy on {}",
                 nodes_text(nodes)
             ),
+            Self::CannotSplit { why } => write!(formatter, "the range should be split, but cannot be: {why}"),
+            Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
+            Self::ReshardingFailed { why } => write!(formatter, "the last split or merge failed: {why}"),
+            Self::Sharded { ranges, first } => write!(
+                formatter,
+                "the group has {}; the size and the loads are totals, and the nodes are those of range {first}",
+                count_text(*ranges as u64, "range")
+            ),
+            Self::OfRange { range, problem } => write!(formatter, "range {range}: {problem}"),
             Self::ChangeInFlight => formatter.write_str("a membership change is in flight"),
             Self::NotActive => formatter.write_str(
                 "the group is deleted or being imported, so its replicas move only for repair or a drain",

@@ -140,6 +140,9 @@ impl Cluster {
     fn execute(&mut self, decision: &PlacementDecision) {
         match decision.action {
             PlacementAction::SetCatalogVoters(ref voters) => self.facts.catalog.voters = voters.clone(),
+            PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
+                panic!("this planner only moves")
+            }
             PlacementAction::CancelMove => self.group(decision.group.0).change = None,
             PlacementAction::Move { from, to } => self.start_move(decision, from, to),
             PlacementAction::TransferLeader { from, to } => {

@@ -76,7 +76,7 @@ impl CheckedReplica {
         self.ballast.truncate(instances);
         let start = &self.memory.start;
         while self.ballast.len() < instances {
-            self.ballast.push(start.instance()?);
+            self.ballast.push(start.instance(None)?);
         }
         Ok(())
     }

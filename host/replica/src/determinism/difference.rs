@@ -92,6 +92,7 @@ fn outcome(call: &Call) -> String {
         Outcome::Frozen => "none (the group is frozen)".to_owned(),
         Outcome::Retention(answer) => format!("none ({answer:?})"),
         Outcome::Full => "none (the group is full)".to_owned(),
+        Outcome::Range(refusal) => format!("none ({refusal})"),
         Outcome::Session(_) => "none (a session operation)".to_owned(),
     }
 }

@@ -160,7 +160,11 @@ fn try_commands(
                 report.first_trap.get_or_insert_with(|| trap.to_string());
             }
             // The group of a check is never frozen or full, and has no sessions.
-            Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) => {}
+            Outcome::Frozen
+            | Outcome::Full
+            | Outcome::Session(_)
+            | Outcome::Retention(_)
+            | Outcome::Range(_) => {}
         }
         report.fuel = report.fuel.saturating_add(call.fuel);
     }

@@ -5,7 +5,7 @@ use crate::{
     ports::{Call, CallFailure, GroupLimits, HostFault, Instance, LogSink},
 };
 use bytes::Bytes;
-use quorate_types::{Caller, Position};
+use quorate_types::{Caller, Position, RangeState, Route};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -24,6 +24,30 @@ pub(crate) trait LogCalls {
 
     /// As [`Instance::fired`].
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault>;
+
+    /// As [`Instance::set_route`].
+    fn set_route(&mut self, route: &Route);
+
+    /// As [`Instance::set_range`].
+    fn set_range(&mut self, range: &Arc<RangeState>);
+
+    /// As [`Instance::release`].
+    fn release(
+        &mut self,
+        position: Position,
+        floor: &[u8],
+        bytes: u32,
+        sink: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault>;
+
+    /// As [`Instance::adopt`].
+    fn adopt(
+        &mut self,
+        position: Position,
+        source: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault>;
 }
 
 /// The instance of an observer, which follows the log as well.
@@ -42,6 +66,34 @@ impl LogCalls for Box<dyn Instance> {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         (**self).fired(position, id, store)
     }
+
+    fn set_route(&mut self, route: &Route) {
+        (**self).set_route(route);
+    }
+
+    fn set_range(&mut self, range: &Arc<RangeState>) {
+        (**self).set_range(range);
+    }
+
+    fn release(
+        &mut self,
+        position: Position,
+        floor: &[u8],
+        bytes: u32,
+        sink: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        (**self).release(position, floor, bytes, sink, store)
+    }
+
+    fn adopt(
+        &mut self,
+        position: Position,
+        source: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        (**self).adopt(position, source, store)
+    }
 }
 
 /// An instance that sees the log and checkpoints, nothing else: it has no way to be queried or called back.
@@ -56,8 +108,8 @@ pub(crate) struct ApplyInstance {
 
 impl ApplyInstance {
     /// Starts a fresh one.
-    pub(crate) fn start(start: &ReplicaStart) -> Result<Self, ReplicaFault> {
-        let (instance, log_sink) = (start.instance()?, start.log_sink.clone());
+    pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
+        let (instance, log_sink) = (start.instance(range)?, start.log_sink.clone());
         Ok(Self { instance, log_sink, last: Position::default() })
     }
 
@@ -161,5 +213,35 @@ impl LogCalls for ApplyInstance {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.advance(position)?;
         self.instance.fired(position, id, store)
+    }
+
+    fn set_route(&mut self, route: &Route) {
+        self.instance.set_route(route);
+    }
+
+    fn set_range(&mut self, range: &Arc<RangeState>) {
+        self.instance.set_range(range);
+    }
+
+    fn release(
+        &mut self,
+        position: Position,
+        floor: &[u8],
+        bytes: u32,
+        sink: Box<dyn Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.advance(position)?;
+        self.instance.release(position, floor, bytes, sink, store)
+    }
+
+    fn adopt(
+        &mut self,
+        position: Position,
+        source: Box<dyn Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.advance(position)?;
+        self.instance.adopt(position, source, store)
     }
 }

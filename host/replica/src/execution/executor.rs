@@ -72,7 +72,7 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
         // Checked first, so that a cached result is returned even if the group is now frozen.
-        if let Some(answered) = self.of_entry.answer(self.tables, &self.start.limits, task) {
+        if let Some(answered) = self.of_entry.answer(self.tables, &self.start.limits, task, position) {
             // A rebuild skips host tasks by itself.
             if !matches!(task, Task::Host(_)) {
                 self.machine.skip(position);
@@ -81,7 +81,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             return Admission::Answered;
         }
         let holds =
-            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || !self.of_entry.may_emit());
+            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || self.of_entry.holds_timers());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if holds => Call::of(Outcome::Full),

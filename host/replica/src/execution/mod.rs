@@ -14,12 +14,12 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use apply_instance::ApplyInstance;
+pub(crate) use apply_instance::{ApplyInstance, LogCalls};
 pub(crate) use executor::{EntryExecutor, EntryMachine};
 pub(crate) use replay::{Base, PAGE_BYTES_MAX, Replay, load_base, missing, rebuild};
 pub(crate) use skipped::Skipped;
 pub(crate) use tables::{EntryTables, refuse_events};
-pub(crate) use task::{EntryTasks, Task};
+pub(crate) use task::{EntryTasks, Task, check_call};
 
 use crate::{ReplicaFault, ports::PendingTimers};
 use quorate_types::Position;

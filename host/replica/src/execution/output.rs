@@ -30,7 +30,8 @@ impl EntryOutput {
             | Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)
-            | Outcome::Retention(_) => 0,
+            | Outcome::Retention(_)
+            | Outcome::Range(_) => 0,
         };
         let events = call.events.iter().map(|event| length(event.topic.len() + event.payload.len()));
         let logs = call.logs.iter().map(|line| length(line.message.len()));

@@ -7,10 +7,12 @@ use crate::{
     CommittedEntry, Overlay, ReplicaFault, ReplicaStart,
     digest::ReplayDigest,
     ports::{AppliedPoint, Call, CallFailure, HostFault, Outcome, PendingTimers},
+    range::{RangeChange, SliceCall, state_in_entry},
     snapshot_source::open_state,
     tail,
 };
-use quorate_types::Position;
+use quorate_types::{Position, RangeState};
+use std::sync::Arc;
 
 /// The most bytes of entries read from the log at once.
 pub(crate) const PAGE_BYTES_MAX: u64 = 4 << 20;
@@ -24,12 +26,18 @@ pub(crate) struct Base {
     pub(crate) has_snapshot: bool,
     /// The timers that are set as of there.
     pub(crate) timers: PendingTimers,
+    pub(crate) range: Option<Arc<RangeState>>,
 }
 
 impl Base {
     /// The snapshot at this point.
     pub(crate) fn of_snapshot(point: &AppliedPoint) -> Self {
-        Self { index: point.index, has_snapshot: true, timers: point.timers.clone() }
+        Self {
+            index: point.index,
+            has_snapshot: true,
+            timers: point.timers.clone(),
+            range: point.range.clone(),
+        }
     }
 }
 
@@ -38,7 +46,7 @@ pub(crate) fn load_base(
     start: &ReplicaStart,
     base: &Base,
 ) -> Result<Result<ApplyInstance, CallFailure>, ReplicaFault> {
-    let mut instance = ApplyInstance::start(start)?;
+    let mut instance = ApplyInstance::start(start, base.range.as_ref())?;
     if !base.has_snapshot {
         return Ok(Ok(instance));
     }
@@ -98,6 +106,9 @@ impl Replay<'_> {
         entry: &CommittedEntry,
         end: Option<u32>,
     ) -> Result<Result<(), UnexpectedTrap>, ReplicaFault> {
+        if let Some(change) = self.skipped.range_change(entry.index) {
+            return self.range_change(entry, change);
+        }
         let tasks = EntryTasks::of(entry, self.timers);
         let mut repeated = RepeatedEntry {
             start: self.start,
@@ -109,6 +120,32 @@ impl Replay<'_> {
         };
         execute(&tasks, self.timers, &mut repeated)?;
         Ok(if repeated.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
+    }
+
+    /// Repeats a range order. A call that fails, or that cuts at another border, counts as a trap.
+    fn range_change(
+        &mut self,
+        entry: &CommittedEntry,
+        change: &RangeChange,
+    ) -> Result<Result<(), UnexpectedTrap>, ReplicaFault> {
+        let in_entry = state_in_entry(entry).map(|state| SliceCall::Adopt { state });
+        if let Some((call, reply)) = &change.call {
+            let call = in_entry.as_ref().unwrap_or(call);
+            if matches!(call, SliceCall::Adopt { .. }) {
+                self.instance.set_range(&change.range);
+            }
+            let position = Position { index: entry.index, ordinal: 0, time_ms: change.time_ms };
+            let performed = call.perform(self.start, self.instance, position, Overlay::empty(), self.timers);
+            let (output, _) =
+                performed.map_err(ReplicaFault::while_doing("replaying the move of a slice"))?;
+            if output.call.outcome != Outcome::Reply(reply.clone()) {
+                return Ok(Err(UnexpectedTrap));
+            }
+            self.timers.change(&output.call.timers, position.time_ms, &self.start.limits);
+            (self.observe)(position, &output.call);
+        }
+        self.instance.set_range(&change.range);
+        Ok(Ok(()))
     }
 }
 

@@ -1,5 +1,9 @@
+use crate::range::RangeChange;
 use quorate_types::Position;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// What an instance that is made again from its base is not asked, of the entries since: the commands that
 /// trapped, those that their session had done before, and those that were refused because the group was
@@ -10,6 +14,8 @@ pub(crate) struct Skipped {
     calls: BTreeSet<(u64, u32)>,
     /// The ordinal from which on nothing of an entry was done, by the index of the entry.
     ends: BTreeMap<u64, u32>,
+    /// The range orders that changed the bounds, by index. All others are skipped.
+    range_changes: BTreeMap<u64, Arc<RangeChange>>,
 }
 
 impl Skipped {
@@ -34,7 +40,16 @@ impl Skipped {
         Self {
             calls: calls.into_iter().map(|ordinal| (index, ordinal)).collect(),
             ends: end.map(|ordinal| (index, ordinal)).into_iter().collect(),
+            range_changes: BTreeMap::new(),
         }
+    }
+
+    pub(crate) fn add_range_change(&mut self, index: u64, change: RangeChange) {
+        self.range_changes.insert(index, Arc::new(change));
+    }
+
+    pub(crate) fn range_change(&self, index: u64) -> Option<&RangeChange> {
+        self.range_changes.get(&index).map(Arc::as_ref)
     }
 
     pub(super) fn has(&self, position: Position) -> bool {

@@ -1,11 +1,11 @@
 //! The changes that one entry makes to sessions, retained events and idempotency keys.
 
 use super::Task;
-use crate::ReplicaStart;
 use crate::ports::{
     AppliedPoint, Call, EntryId, EventStream, GroupLimits, Kept, OpenPage, Outcome, RetentionAnswer,
     RetentionRefusal, SessionAnswer, SessionRefusal, TableRows, Tables, Turn,
 };
+use crate::{ReplicaStart, range::RangeGate};
 use bytes::Bytes;
 use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand};
 use quorate_types::{GroupId, Position};
@@ -13,6 +13,7 @@ use quorate_types::{GroupId, Position};
 /// Applies one entry to the tables of its point, and collects the changed rows.
 pub(crate) struct EntryTables {
     entry: EntryId,
+    gate: RangeGate,
     rows: TableRows,
     page: OpenPage,
     /// The free space in the event stream, not counting `page`.
@@ -43,7 +44,7 @@ impl EntryTables {
         } else if let Some(events) = events.take() {
             events.discard(&mut rows);
         }
-        Self { entry, rows, page: OpenPage::default(), free_bytes }
+        Self { entry, gate: RangeGate::at(point), rows, page: OpenPage::default(), free_bytes }
     }
 
     /// Whether the next call may emit events. Its events may exceed the limit, so that any command fits eventually.
@@ -51,26 +52,54 @@ impl EntryTables {
         self.page.bytes() < self.free_bytes
     }
 
+    /// Whether due timers stay pending.
+    pub(super) fn holds_timers(&self) -> bool {
+        !self.may_emit() || self.gate.is_fenced()
+    }
+
+    pub(crate) fn rows(&mut self) -> &mut TableRows {
+        &mut self.rows
+    }
+
     /// The result of a task that does not reach the plugin; none if the plugin is to run it.
-    pub(super) fn answer(&mut self, tables: &mut Tables, limits: &GroupLimits, task: &Task) -> Option<Call> {
-        let repeat = |kept: Kept| Call { repeats: Some(kept.position), ..Call::of(kept.outcome()) };
+    pub(super) fn answer(
+        &mut self,
+        tables: &mut Tables,
+        limits: &GroupLimits,
+        task: &Task,
+        position: Position,
+    ) -> Option<Call> {
+        let gate = &self.gate;
+        let out_of_range =
+            |routing| gate.refuse_command(routing).map(|refusal| Call::of(Outcome::Range(refusal)));
+        let repeat = |kept: Kept| Call { repeats: Some(kept.position), ..Call::of(kept.outcome(gate)) };
         let refuse = |refusal| Call::of(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
         match task {
-            Task::Command(..) | Task::Timer(_) => None,
+            Task::Timer(_) => None,
+            Task::Command(.., routing) => out_of_range(routing),
             Task::Host(command) => self.manage(tables, limits, command).map(Call::of),
-            Task::Once(ticket, command, caller) => {
+            // The session comes before the bounds: a command that was applied before its key left must not be
+            // sent on to the next owner.
+            Task::Once(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
-                    Turn::Apply => None,
+                    Turn::Apply => out_of_range(routing).inspect(|refused| {
+                        if let Some(kept) = Kept::of(position, fingerprint(command), &refused.outcome) {
+                            tables.sessions.answered(ticket, kept, &mut self.rows);
+                        }
+                    }),
                     Turn::Repeat(kept) if kept.is_visible_to(*caller) => Some(repeat(kept)),
                     Turn::Repeat(_) => Some(refuse(SessionRefusal::OtherCommand)),
                     Turn::Refused(refusal) => Some(refuse(refusal)),
                 }
             }
-            Task::Keyed(command) => match tables.keys.begin(command, time_ms, limits, &mut self.rows) {
-                Ok(kept) => kept.map(repeat),
-                Err(refusal) => Some(Call::of(refusal.into())),
-            },
+            // The bounds come first here, because a record moves with its routing key.
+            Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
+                match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
+                    Ok(kept) => kept.map(repeat),
+                    Err(refusal) => Some(Call::of(refusal.into())),
+                }
+            }),
         }
     }
 
@@ -122,13 +151,22 @@ impl EntryTables {
         // Other plugins answer all callers alike, so any token may retry their commands.
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
-            Task::Once(ticket, command, _) => {
+            Task::Once(ticket, command, ..) => {
                 if let Some(kept) = Kept::of(position, fingerprint(command), &call.outcome) {
                     tables.sessions.answered(ticket, kept.owned_by(owner), &mut self.rows);
                 }
             }
             Task::Keyed(command) => {
-                tables.keys.record(command, owner, position, &call.outcome, limits, &mut self.rows);
+                // A command that the host refused does not use up its key.
+                if let Some(kept) = Kept::of(position, 0, &call.outcome) {
+                    tables.keys.record(
+                        command,
+                        self.gate.partitioning(),
+                        kept.owned_by(owner),
+                        limits,
+                        &mut self.rows,
+                    );
+                }
             }
             Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }

@@ -3,19 +3,19 @@
 use super::apply_instance::LogCalls;
 use crate::{
     CommittedEntry, Overlay, ReplicaStart, bounds,
-    ports::{Call, HostFault, Outcome, PendingTimers, Trap, TrapKind},
+    ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind},
 };
 use bytes::Bytes;
-use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Ticket};
+use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Routing, Ticket};
 use quorate_types::{Caller, Position};
 
 /// Something an entry asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Task<'a> {
     /// A client's command.
-    Command(&'a Bytes, Option<&'a Caller>),
+    Command(&'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command that is of a session.
-    Once(&'a Ticket, &'a Bytes, Option<&'a Caller>),
+    Once(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
     /// An operation on a session or a consumer, which never reaches the plugin.
@@ -66,9 +66,11 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
 impl<'a> Task<'a> {
     pub(crate) fn of(command: &'a Command) -> Self {
         match command {
-            Command::Apply { bytes, ticket: None, caller } => Self::Command(bytes, caller.as_ref()),
-            Command::Apply { bytes, ticket: Some(ticket), caller } => {
-                Self::Once(ticket, bytes, caller.as_ref())
+            Command::Apply { bytes, ticket: None, caller, routing } => {
+                Self::Command(bytes, caller.as_ref(), routing)
+            }
+            Command::Apply { bytes, ticket: Some(ticket), caller, routing } => {
+                Self::Once(ticket, bytes, caller.as_ref(), routing)
             }
             Command::ApplyKeyed(keyed) => Self::Keyed(keyed),
             other => Self::Host(other),
@@ -77,8 +79,17 @@ impl<'a> Task<'a> {
 
     pub(super) fn caller(&self) -> Option<&'a Caller> {
         match *self {
-            Self::Command(_, caller) | Self::Once(_, _, caller) => caller,
+            Self::Command(_, caller, _) | Self::Once(_, _, caller, _) => caller,
             Self::Keyed(keyed) => keyed.caller.as_ref(),
+            Self::Host(_) | Self::Timer(_) => None,
+        }
+    }
+
+    /// None unless the task is a command for the plugin.
+    pub(super) fn routing(&self) -> Option<&'a Routing> {
+        match *self {
+            Self::Command(.., routing) | Self::Once(.., routing) => Some(routing),
+            Self::Keyed(keyed) => Some(&keyed.routing),
             Self::Host(_) | Self::Timer(_) => None,
         }
     }
@@ -110,8 +121,8 @@ impl<'a> Task<'a> {
     /// What is answered to a command that is too large to be handed over.
     pub(super) fn oversized(&self, start: &ReplicaStart) -> Option<Call> {
         match *self {
-            Self::Command(command, _)
-            | Self::Once(_, command, _)
+            Self::Command(command, ..)
+            | Self::Once(_, command, ..)
             | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
                 bounds::oversized(command, &start.limits, start.limits.fuel_per_command)
             }
@@ -128,10 +139,13 @@ impl<'a> Task<'a> {
         store: Overlay,
         timers: &PendingTimers,
     ) -> Result<(Call, Overlay), HostFault> {
-        let (mut call, store) = match *self {
-            Self::Command(command, _)
-            | Self::Once(_, command, _)
+        let (call, store) = match *self {
+            Self::Command(command, ..)
+            | Self::Once(_, command, ..)
             | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
+                if let Some(route) = self.routing().and_then(Routing::route) {
+                    instance.set_route(route);
+                }
                 instance.apply(position, command, self.caller(), store)?
             }
             Self::Host(_) => {
@@ -143,20 +157,31 @@ impl<'a> Task<'a> {
             // Set by the plugin that the group ran before.
             Self::Timer(_) => (Call::of(Outcome::Trapped(no_timers())), store),
         };
-        if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
-            // What the watchdog does depends on the node, so it is never what came of a command.
-            return Err(HostFault::because(format!("the watchdog interrupted a command: {message}")));
-        }
-        if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {
-            let trap = if start.plugin.has_timers() {
-                bounds::timers_trap(&call.timers, timers, &start.limits)
-            } else {
-                Some(no_timers())
-            };
-            call.outcome = trap.map_or(call.outcome, Outcome::Trapped);
-        }
-        Ok((bounds::enforce(call, &start.limits, start.limits.fuel_per_command), store))
+        Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
     }
+}
+
+/// Turns a call of the log into a trap if it exceeds `limits`. A trap is charged all of `budget`.
+pub(crate) fn check_call(
+    start: &ReplicaStart,
+    mut call: Call,
+    timers: &PendingTimers,
+    limits: &GroupLimits,
+    budget: u64,
+) -> Result<Call, HostFault> {
+    if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
+        // What the watchdog does depends on the node, so it is never what came of a command.
+        return Err(HostFault::because(format!("the watchdog interrupted a command: {message}")));
+    }
+    if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {
+        let trap = if start.plugin.has_timers() {
+            bounds::timers_trap(&call.timers, timers, limits)
+        } else {
+            Some(no_timers())
+        };
+        call.outcome = trap.map_or(call.outcome, Outcome::Trapped);
+    }
+    Ok(bounds::enforce(call, limits, budget))
 }
 
 fn no_timers() -> Trap {

@@ -22,7 +22,7 @@ fn at(index: u64, ordinal: u32) -> Position {
 
 #[test]
 fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
-    let mut instance = ApplyInstance::start(&start()).expect("it starts");
+    let mut instance = ApplyInstance::start(&start(), None).expect("it starts");
     let mut apply = |position| {
         let called = instance.apply(position, &Bytes::from_static(b"add a 1"), None, Overlay::empty());
         called.map(|(call, _)| call.outcome).map_err(|fault| fault.to_string())
@@ -41,6 +41,30 @@ fn an_instance_is_handed_each_place_of_the_log_once_and_in_order() {
 struct Endless;
 
 impl LogCalls for Endless {
+    fn set_route(&mut self, _: &quorate_types::Route) {}
+
+    fn set_range(&mut self, _: &Arc<quorate_types::RangeState>) {}
+
+    fn release(
+        &mut self,
+        at: Position,
+        _: &[u8],
+        _: u32,
+        _: Box<dyn std::io::Write + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.fired(at, 0, store)
+    }
+
+    fn adopt(
+        &mut self,
+        at: Position,
+        _: Box<dyn std::io::Read + Send>,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.fired(at, 0, store)
+    }
+
     fn apply(
         &mut self,
         _: Position,
@@ -59,7 +83,7 @@ impl LogCalls for Endless {
 
 #[test]
 fn what_the_watchdog_ended_is_a_fault_of_the_host_and_no_outcome() {
-    for task in [Task::Command(&Bytes::new(), None), Task::Timer(1)] {
+    for task in [Task::Command(&Bytes::new(), None, &crate::Routing::Unrouted), Task::Timer(1)] {
         let timers = PendingTimers::default();
         let performed = task.perform(&start(), &mut Endless, at(2, 0), Overlay::empty(), &timers);
         let fault = performed.expect_err("another node may be faster");

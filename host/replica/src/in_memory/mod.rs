@@ -18,7 +18,7 @@ use crate::{
     ports::{Call, Callback, GroupInfo, GroupLimits, LifecycleEvent, Plugin, SnapshotInfo, Snapshots},
 };
 use bytes::Bytes;
-use quorate_types::{Caller, GroupId, GroupName, PluginDigest};
+use quorate_types::{Caller, GroupId, GroupName, PluginDigest, Route};
 use std::sync::Arc;
 
 const GROUP: u64 = 7;
@@ -137,8 +137,22 @@ impl InMemoryReplica {
     /// # Errors
     /// When the host fails.
     pub fn query_as(&mut self, request: &Bytes, caller: Option<&Caller>) -> Result<Call, ReplicaFault> {
-        let point = self.replica.read_point()?;
-        self.observer.query_as(&point, request, caller)
+        self.query_routed(request, caller, None)
+    }
+
+    /// Like [`query_as`](Self::query_as), with a route.
+    ///
+    /// # Errors
+    /// When the host fails.
+    pub fn query_routed(
+        &mut self,
+        request: &Bytes,
+        caller: Option<&Caller>,
+        route: Option<&Route>,
+    ) -> Result<Call, ReplicaFault> {
+        let answered = self.observer.query_sharing(&self.replica.read_point()?, request, caller, route);
+        self.observer.end_sharing();
+        answered
     }
 
     /// Tells the plugin of its replica's life.

@@ -1,6 +1,6 @@
 use super::{RetentionAnswer, SessionAnswer, TimerChanges};
 use bytes::Bytes;
-use quorate_types::{Member, Position, ReplicaId};
+use quorate_types::{Member, Position, RangeRefusal, ReplicaId};
 use std::{fmt, sync::Arc};
 
 /// What one call into a plugin gave.
@@ -46,6 +46,8 @@ pub enum Outcome {
     Session(SessionAnswer),
     /// The host changed a consumer, or refused the command because of its events or its idempotency key.
     Retention(RetentionAnswer),
+    /// The plugin was not asked, because this range does not serve the routing key.
+    Range(RangeRefusal),
 }
 
 /// How a plugin broke.

@@ -1,20 +1,26 @@
 //! Idempotency keys: the first outcome of each keyed command, until it expires.
 
 use super::{
-    GroupLimits, HostFault, Kept, Outcome, RetentionRefusal, TableRows,
-    tables::{RowKind, damaged, put_part},
+    GroupLimits, HostFault, Kept, RetentionRefusal, TableRows,
+    tables::{RowKind, damaged},
 };
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::KeyedCommand;
-use quorate_types::{Caller, Position};
+use quorate_types::{Bounds, Partitioning};
 use ring::digest::{SHA256, digest};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use std::iter;
 
 /// The approximate memory that a record needs in addition to its key and outcome. Replicas must agree on it.
 const RECORD_OVERHEAD_BYTES: u64 = 256;
 /// Bounds the latency of the first entry after an idle period. Later entries remove the rest.
 const EXPIRED_PER_ENTRY_MAX: usize = 1_024;
+/// Starts the row key of every unrouted record.
+const UNROUTED_PREFIX: [u8; 4] = [0; 4];
+/// The first byte of a routed record's location: at or before a position, or above all positions.
+const AT_POSITION: u8 = 0;
+const LAST: u8 = 1;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,12 +60,29 @@ impl Record {
     }
 }
 
-/// The routing key comes first, so that the records of one part of the state are adjacent.
-fn row_key(command: &KeyedCommand) -> Bytes {
-    let mut suffix = Vec::new();
-    put_part(&mut suffix, &command.routing_key);
-    suffix.put_slice(command.key.as_str().as_bytes());
-    RowKind::IdempotencyKey.key(&suffix)
+fn row((key, record): (&Bytes, &Record)) -> (Bytes, Bytes) {
+    (key.clone(), record.encode())
+}
+
+/// The row key of a command without a routing key.
+fn unrouted_key(command: &KeyedCommand) -> Bytes {
+    RowKind::IdempotencyKey.key(&[&UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat())
+}
+
+/// Routed records are sorted by location, so that those of a slice are adjacent.
+fn row_key(command: &KeyedCommand, partitioning: Partitioning) -> Bytes {
+    let Some(route) = command.routing.route() else { return unrouted_key(command) };
+    let location = partitioning.locate(route);
+    let mut suffix =
+        if location.is_last() { vec![LAST] } else { sort_key(&location.position(), route.before) };
+    suffix.extend_from_slice(command.key.as_str().as_bytes());
+    RowKind::RoutedKey.key(&suffix)
+}
+
+/// Encodes a location so that its order survives any suffix: zero bytes are escaped, and a zero starts the terminator.
+fn sort_key(position: &[u8], before: bool) -> Vec<u8> {
+    let escaped = position.iter().flat_map(|&byte| iter::once(byte).chain((byte == 0).then_some(u8::MAX)));
+    iter::once(AT_POSITION).chain(escaped).chain([0, u8::from(!before)]).collect()
 }
 
 impl IdempotencyKeys {
@@ -81,19 +104,36 @@ impl IdempotencyKeys {
         self.records.values().any(|record| record.kept.owner.is_some())
     }
 
+    /// Whether any record has a routing key, which nodes before level 16 cannot read.
+    #[must_use]
+    pub fn has_routes(&self) -> bool {
+        self.records.range(RowKind::RoutedKey.key(&[])..).next().is_some()
+    }
+
     /// Returns the first outcome of a repeated command, or none if the plugin is to run it.
     pub(crate) fn begin(
         &mut self,
         command: &KeyedCommand,
+        partitioning: Partitioning,
         time_ms: u64,
         limits: &GroupLimits,
         rows: &mut TableRows,
     ) -> Result<Option<Kept>, RetentionRefusal> {
-        let key = row_key(command);
-        if let Some(record) = self.records.get(&key).filter(|record| time_ms <= record.expires_ms) {
+        let key = row_key(command, partitioning);
+        let live = |key: &Bytes| self.records.get(key).filter(|record| time_ms <= record.expires_ms);
+        let repeat = |record: &Record| {
             let is_same = record.command_sha256 == digest(&SHA256, &command.bytes).as_ref()
                 && record.kept.is_visible_to(command.caller.as_ref());
-            return if is_same { Ok(Some(record.kept.clone())) } else { Err(RetentionRefusal::KeyReused) };
+            is_same.then(|| record.kept.clone())
+        };
+        if let Some(record) = live(&key) {
+            return repeat(record).map(Some).ok_or(RetentionRefusal::KeyReused);
+        }
+        // The first attempt may have had no routing key, because the group was not sharded yet.
+        if let Some(kept) =
+            command.routing.route().and_then(|_| live(&unrouted_key(command))).and_then(repeat)
+        {
+            return Ok(Some(kept));
         }
         self.remove(key, rows);
         while self.count() >= limits.idempotency_keys_max || self.bytes >= limits.idempotency_bytes_max {
@@ -104,24 +144,47 @@ impl IdempotencyKeys {
         Ok(None)
     }
 
-    /// Records the plugin's outcome. A command that the host refused does not use up its key.
+    /// Records the plugin's outcome.
     pub(crate) fn record(
         &mut self,
         command: &KeyedCommand,
-        owner: Option<&Caller>,
-        position: Position,
-        outcome: &Outcome,
+        partitioning: Partitioning,
+        kept: Kept,
         limits: &GroupLimits,
         rows: &mut TableRows,
     ) {
         // Unrelated callers can choose the same key, so SHA-256 replaces the short fingerprint of sessions.
-        let Some(kept) = Kept::of(position, 0, outcome) else { return };
         let command_sha256 = digest(&SHA256, &command.bytes).as_ref().to_vec();
-        let expires_ms = position.time_ms.saturating_add(limits.idempotency_retention_ms);
-        let (key, record) =
-            (row_key(command), Record { expires_ms, command_sha256, kept: kept.owned_by(owner) });
+        let expires_ms = kept.position.time_ms.saturating_add(limits.idempotency_retention_ms);
+        let (key, record) = (row_key(command, partitioning), Record { expires_ms, command_sha256, kept });
         rows.set((key.clone(), record.encode()));
         self.insert(key, record);
+    }
+
+    /// Removes the records whose routing keys are within `bounds`, which are not empty, and returns their rows.
+    pub(crate) fn take_within(&mut self, bounds: &Bounds, rows: &mut TableRows) -> Vec<(Bytes, Bytes)> {
+        let first_at = |position: &Bytes| RowKind::RoutedKey.key(&sort_key(position, false));
+        let end = bounds.end.as_ref().map_or_else(|| RowKind::RoutedKey.key(&[LAST + 1]), first_at);
+        let taken: Vec<_> = self.records.range(first_at(&bounds.start)..end).map(row).collect();
+        for (key, _) in &taken {
+            self.remove(key.clone(), rows);
+        }
+        taken
+    }
+
+    pub(super) fn unrouted_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.records.range(..RowKind::RoutedKey.key(&[])).map(row)
+    }
+
+    /// Adds the records of another range. Of two records for one key, the one that expires later stays.
+    pub(super) fn merge(&mut self, other: &Self, rows: &mut TableRows) {
+        for (key, record) in &other.records {
+            if self.records.get(key).is_none_or(|own| own.expires_ms < record.expires_ms) {
+                self.remove(key.clone(), rows);
+                rows.set(row((key, record)));
+                self.insert(key.clone(), record.clone());
+            }
+        }
     }
 
     /// Removes a bounded number of expired keys.
@@ -159,11 +222,11 @@ impl IdempotencyKeys {
     }
 
     pub(super) fn rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
-        self.records.iter().map(|(key, record)| (key.clone(), record.encode()))
+        self.records.iter().map(row)
     }
 
-    pub(super) fn load_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), HostFault> {
-        let key = RowKind::IdempotencyKey.key(suffix);
+    pub(super) fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
+        let key = Bytes::copy_from_slice(key);
         let RecordRow { expires_ms, command_sha256, kept } = RecordRow::decode(value).map_err(damaged)?;
         if self.records.contains_key(&key) || command_sha256.len() != SHA256.output_len() {
             return Err(damaged("an idempotency key is duplicated or malformed"));

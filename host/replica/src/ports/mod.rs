@@ -15,8 +15,10 @@ mod log_sink;
 mod plugin;
 mod point;
 mod poison;
+mod range;
 mod retention;
 mod sessions;
+mod slices;
 mod snapshots;
 mod store;
 mod tables;
@@ -38,13 +40,16 @@ pub use plugin::{Instance, Plugin};
 pub use point::{AppliedPoint, Attested, StateDigest};
 pub use poison::Poison;
 pub use quorate_types::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
+pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};
 pub(crate) use sessions::{Kept, Turn};
 pub use sessions::{OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, Sessions};
+pub use slices::SliceData;
 pub use snapshots::{SnapshotHeader, SnapshotInfo, SnapshotTail, SnapshotWriter, Snapshots};
 pub use store::{
     EmptyView, KeyRange, SCAN_BYTES_MAX, ScanRange, StateLoader, StateSize, StateStore, StoreChanges,
     StoreView,
 };
+pub(crate) use tables::RowKind;
 pub use tables::{TableRows, Tables};
 pub use timers::{PendingTimers, TimerChanges};

@@ -3,7 +3,7 @@ use super::{
 };
 use crate::Overlay;
 use bytes::Bytes;
-use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -42,6 +42,11 @@ pub trait Plugin: Send + Sync {
         false
     }
 
+    /// Whether the plugin can release and adopt slices.
+    fn reshards(&self) -> bool {
+        false
+    }
+
     /// Whether there is room for one more instance that stays. [`Plugin::start`] gives one past that too, for
     /// those that go soon or take the place of another; whoever can wait, or has no need of it yet, asks
     /// first.
@@ -77,6 +82,13 @@ pub trait Instance: Send {
     /// Sets the caller of the next call, which must be a command or a query. Later calls have none.
     fn set_caller(&mut self, _caller: Option<&Caller>) {}
 
+    /// Sets the route of the next call, which must be a command or a query. Later calls have none.
+    fn set_route(&mut self, _route: &Route) {}
+
+    /// Sets the range for all later calls. The plugin may see only its partitioning and its bounds. Until then, the
+    /// instance is ordered and owns all positions.
+    fn set_range(&mut self, _range: &Arc<RangeState>) {}
+
     /// Applies one committed command. `store` holds what the commands before it in the entry changed and
     /// takes what this one changes; it comes back whatever the outcome, and the replica keeps or drops the
     /// command's changes. A memory machine is handed an overlay of nothing, and hands it back.
@@ -92,6 +104,33 @@ pub trait Instance: Send {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let _ = (position, store);
         Err(HostFault::because(format!("timer {id} fired for a plugin that has no timers")))
+    }
+
+    /// Removes about `bytes` of state at the highest positions, not below `floor`, and writes it to `sink`, which is
+    /// dropped before this returns. The reply is the new end of the range, and a rejection is the plugin's error text.
+    ///
+    /// Follows the rules of [`Instance::apply`], but has `fuel_per_migration` and must not emit events. The range's
+    /// bounds still include the slice. Called only if the plugin [reshards](Plugin::reshards).
+    fn release(
+        &mut self,
+        _position: Position,
+        _floor: &[u8],
+        _bytes: u32,
+        _sink: Box<dyn Write + Send>,
+        _store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        Err(HostFault::because("a plugin without `resharding` cannot release a slice"))
+    }
+
+    /// Adds the state that [`Instance::release`] wrote, under the same rules. The reply is empty, and the range's
+    /// bounds already include the slice.
+    fn adopt(
+        &mut self,
+        _position: Position,
+        _source: Box<dyn Read + Send>,
+        _store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        Err(HostFault::because("a plugin without `resharding` cannot adopt a slice"))
     }
 
     /// Answers a query, as of the applied position `at`. A memory machine answers from its memory and ignores

@@ -5,7 +5,7 @@ use prost::Message;
 use quorate_proto::{
     catalog::v1 as settings_wire, entry::Configuration, log::v1 as wire, settings::SettingsError,
 };
-use quorate_types::{GroupSettings, PluginDigest, Position};
+use quorate_types::{GroupSettings, PluginDigest, Position, RangeState};
 use std::{fmt, sync::Arc};
 
 /// The rolling SHA-256 over every outcome and every change a replica has made, in order.
@@ -54,6 +54,8 @@ pub struct AppliedPoint {
     pub attested: Option<Attested>,
     /// The sessions, retained events and idempotency keys at this point.
     pub tables: Tables,
+    /// The positions that the group owns; none if it is not sharded.
+    pub range: Option<Arc<RangeState>>,
 }
 
 /// The digest that a replica had when an entry of the log asked for it. Replicas of a group have noted the
@@ -90,6 +92,7 @@ impl AppliedPoint {
             full: None,
             attested: None,
             tables: Tables::default(),
+            range: None,
         }
     }
 
@@ -112,10 +115,11 @@ impl AppliedPoint {
         Position { index: self.index, ordinal: u32::MAX, time_ms: self.time_ms }
     }
 
-    /// Whether due timers stay pending, because the group is frozen or has no space for their changes or events.
+    /// Whether due timers stay pending, because the group is frozen, fenced, or has no space for their changes or events.
     #[must_use]
     pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
         self.poison.is_frozen()
+            || self.is_fenced()
             || self.full.is_some_and(|full| full.is_exhausted())
             || self.tables.events.as_ref().is_some_and(|events| events.free_bytes(limits) == 0)
     }
@@ -149,6 +153,7 @@ impl AppliedPoint {
                 .map(|attested| StoredAttested { index: attested.index, digest: attested.digest.0.to_vec() }),
             sessions_opened: self.tables.sessions.opened(),
             settings: self.settings.as_deref().map(Into::into),
+            range: self.range.as_deref().map(Into::into),
         }
         .encode_to_vec()
     }
@@ -196,6 +201,7 @@ impl AppliedPoint {
                 .map_err(unreadable_settings)?
                 .map(Arc::new),
             activation: activation.map(Arc::new),
+            range: stored.range.map(|range| Arc::new(range.into())),
             poison: Poison {
                 freeze_after: stored.freeze_after,
                 traps_in_a_row: stored.traps_in_a_row,
@@ -253,6 +259,9 @@ struct StoredPoint {
     /// From level 9 of the catalog on.
     #[prost(message, optional, tag = "16")]
     settings: Option<settings_wire::GroupSettings>,
+    /// From level 16 of the catalog on.
+    #[prost(message, optional, tag = "17")]
+    range: Option<wire::RangeState>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -373,6 +382,7 @@ mod tests {
             full: Some(Full { bytes: 9, grown: -1 }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::none_of(8).into(),
+            range: Some(Arc::default()),
         }
     }
 

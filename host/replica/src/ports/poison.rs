@@ -37,7 +37,11 @@ impl Poison {
                 self.traps_in_a_row = self.traps_in_a_row.saturating_add(1);
                 self.freeze_if_due(index);
             }
-            Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) => {}
+            Outcome::Frozen
+            | Outcome::Full
+            | Outcome::Session(_)
+            | Outcome::Retention(_)
+            | Outcome::Range(_) => {}
         }
     }
 

@@ -9,7 +9,7 @@
 //!       otherwise: eight zero bytes, with which no session ID starts; a `RowKind`; and a suffix
 //! ```
 
-use super::{EventStream, GroupLimits, HostFault, IdempotencyKeys, Sessions};
+use super::{EventStream, GroupLimits, HostFault, IdempotencyKeys, Sessions, SliceData};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 
@@ -25,6 +25,10 @@ pub struct Tables {
     /// None if the group does not retain events.
     pub events: Option<EventStream>,
     pub keys: IdempotencyKeys,
+    /// The data of a range's outgoing slice.
+    pub outgoing: SliceData,
+    /// The parts of an incoming slice that have arrived.
+    pub incoming: SliceData,
 }
 
 /// The rows that one entry sets, or removes (`None`).
@@ -33,11 +37,15 @@ pub struct TableRows(pub(super) BTreeMap<Bytes, Option<Bytes>>);
 
 /// The kinds of row other than those of sessions, in the order in which they must be loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RowKind {
+pub(crate) enum RowKind {
     StreamStart = 1,
     EventPage = 2,
     Consumer = 3,
     IdempotencyKey = 4,
+    /// An idempotency key under a routing key. This kind and the next two exist since level 16.
+    RoutedKey = 5,
+    OutgoingPart = 6,
+    IncomingPart = 7,
 }
 
 impl RowKind {
@@ -45,9 +53,17 @@ impl RowKind {
         [&PREFIX[..], &[self as u8], suffix].concat().into()
     }
 
-    fn split(key: &[u8]) -> Option<(Self, &[u8])> {
+    pub(super) fn split(key: &[u8]) -> Option<(Self, &[u8])> {
         let (tag, suffix) = key.strip_prefix(&PREFIX)?.split_first()?;
-        let all = [Self::StreamStart, Self::EventPage, Self::Consumer, Self::IdempotencyKey];
+        let all = [
+            Self::StreamStart,
+            Self::EventPage,
+            Self::Consumer,
+            Self::IdempotencyKey,
+            Self::RoutedKey,
+            Self::OutgoingPart,
+            Self::IncomingPart,
+        ];
         Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
     }
 }
@@ -77,9 +93,16 @@ impl TableRows {
     /// Whether the row holds the outcome or the events of a call.
     pub(crate) fn is_output(key: &[u8]) -> bool {
         match RowKind::split(key) {
-            Some((kind, _)) => matches!(kind, RowKind::EventPage | RowKind::IdempotencyKey),
+            Some((kind, _)) => {
+                matches!(kind, RowKind::EventPage | RowKind::IdempotencyKey | RowKind::RoutedKey)
+            }
             None => Self::is_reply(key),
         }
+    }
+
+    /// Whether the row holds data of a slice.
+    pub(crate) fn is_slice(key: &[u8]) -> bool {
+        matches!(RowKind::split(key), Some((RowKind::OutgoingPart | RowKind::IncomingPart, _)))
     }
 
     pub(super) fn set(&mut self, (key, value): (Bytes, Bytes)) {
@@ -124,7 +147,13 @@ impl Tables {
     }
 
     fn iter_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
-        self.events.iter().flat_map(EventStream::rows).chain(self.keys.rows()).chain(self.sessions.rows())
+        self.events
+            .iter()
+            .flat_map(EventStream::rows)
+            .chain(self.keys.rows())
+            .chain(self.outgoing.rows(RowKind::OutgoingPart))
+            .chain(self.incoming.rows(RowKind::IncomingPart))
+            .chain(self.sessions.rows())
     }
 
     /// Replaces the contents with `rows`, which are sorted by key.
@@ -142,7 +171,9 @@ impl Tables {
     fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
         match (RowKind::split(key), &mut self.events) {
             (None, _) => self.sessions.load_row(key, value),
-            (Some((RowKind::IdempotencyKey, suffix)), _) => self.keys.load_row(suffix, value),
+            (Some((RowKind::IdempotencyKey | RowKind::RoutedKey, _)), _) => self.keys.load_row(key, value),
+            (Some((RowKind::OutgoingPart, suffix)), _) => self.outgoing.load_row(suffix, value),
+            (Some((RowKind::IncomingPart, suffix)), _) => self.incoming.load_row(suffix, value),
             (Some((RowKind::StreamStart, [])), events @ None) => {
                 *events = Some(EventStream::load_start(value)?);
                 Ok(())
@@ -194,7 +225,7 @@ impl Tables {
             .events
             .clone()
             .map(|events| if with_consumers { events } else { events.without_consumers() });
-        Self { sessions: Sessions::default(), events, keys: self.keys.clone() }.encode()
+        Self { events, keys: self.keys.clone(), ..Self::default() }.encode()
     }
 
     /// Decodes the untrusted output of [`export`](Self::export), for a group whose log starts after `index`.
@@ -206,6 +237,9 @@ impl Tables {
         tables.decode_checked(bytes, |tables| {
             if !tables.sessions.is_empty() {
                 return Err(HostFault::because("sessions cannot be imported"));
+            }
+            if !tables.outgoing.is_empty() || !tables.incoming.is_empty() {
+                return Err(HostFault::because("a slice in flight cannot be imported"));
             }
             if tables.retained_bytes() > IMPORTED_BYTES_MAX {
                 return Err(HostFault::because(format!(

@@ -20,13 +20,13 @@ pub use partial::{AnswerChange, answer_changes};
 pub use state::{StateReader, StateSummary};
 
 use crate::{
-    CommittedEntry, EntryBody, Observer, Order, ReadPoint, Replica, ReplicaFault,
+    CommittedEntry, EntryBody, Observer, Order, RangeOrder, ReadPoint, Replica, ReplicaFault,
     execution::{self, PAGE_BYTES_MAX},
     in_memory::MemoryLog,
     ports::{AppliedPoint, Call, SnapshotHeader, StateDigest},
 };
 use bytes::Bytes;
-use quorate_types::{CodeId, GroupLimits, MachineKind, SettingsEdit};
+use quorate_types::{CodeId, GroupLimits, MachineKind, SettingsEdit, Verdict};
 use std::{io::Read, sync::Arc};
 
 /// Applies a group's recorded entries to a copy of its state. Must be discarded after any error.
@@ -38,6 +38,8 @@ pub struct Replayer {
     logs: MemoryLog,
     /// The last index at which the digest is known to be the recorded one.
     verified: u64,
+    /// The index and the digest of the last recorded entry, once an entry of the replayer's own has followed it.
+    last_recorded: Option<(u64, StateDigest)>,
 }
 
 impl Replayer {
@@ -57,7 +59,7 @@ impl Replayer {
         // The lines from loading the base belong to no entry.
         drop(logs.take());
         let (observer, verified) = (replica.observer(), header.point.index);
-        Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified })
+        Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified, last_recorded: None })
     }
 
     /// The position and the host's replicated state after the last applied entry.
@@ -180,6 +182,25 @@ impl Replayer {
         Ok(Some(StateReader::of_snapshot(source)))
     }
 
+    /// Takes a range's outgoing slice back, if it has one. Only [`Self::into_state`] or [`Self::into_state_under`] may
+    /// follow, and their summary keeps the recorded index and digest.
+    ///
+    /// # Errors
+    /// Fails if the plugin cannot adopt the slice, or if a port fails.
+    pub fn return_outgoing(&mut self) -> Result<(), ReplayFault> {
+        let &AppliedPoint { index, term, time_ms, digest, .. } = self.applied();
+        let Some(part) = self.applied().outgoing_part(0) else { return Ok(()) };
+        let verdict = Verdict::Refused("it is restored to an earlier state".to_owned());
+        let order = RangeOrder::Settle { slice: part.slice.id, verdict }.into();
+        self.apply(CommittedEntry { index: index + 1, term, body: EntryBody::Order { time_ms, order } })?;
+        self.last_recorded = Some((index, digest));
+        let stuck = self.applied().range.as_ref().filter(|range| range.outgoing.is_some());
+        match stuck.and_then(|range| range.progress.failure.as_ref()) {
+            Some(failure) => Err(ReplayFault::Save { index, failure: failure.to_string() }),
+            None => Ok(()),
+        }
+    }
+
     /// Ends the replay, and returns the state in the format of an import.
     ///
     /// A memory machine saves its state first. The result never has a tail of entries, because the importing group
@@ -202,8 +223,10 @@ impl Replayer {
         limits: &GroupLimits,
     ) -> Result<(StateSummary, StateReader), ReplayFault> {
         let state_version = self.replica.plugin().state_version();
-        let summary = StateSummary::new(&self.identity, self.applied(), self.replica.kind(), state_version);
+        let mut summary =
+            StateSummary::new(&self.identity, self.applied(), self.replica.kind(), state_version);
         let StateSummary { index, term, time_ms, .. } = summary;
+        (summary.index, summary.digest) = self.last_recorded.unwrap_or((index, summary.digest));
         if summary.kind == MachineKind::Memory {
             let raised = GroupLimits::BOUNDS.iter().filter_map(|(name, _)| {
                 let value = limits.get(name)?;

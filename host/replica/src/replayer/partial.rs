@@ -82,7 +82,11 @@ impl<'a> PartialEntry<'a> {
         }
         self.executed = count;
         let (start, is_memory) = (&self.point.start, self.point.memory.is_some());
-        let mut instance = if is_memory { self.take_instance()? } else { start.instance()? };
+        let mut instance = if is_memory {
+            self.take_instance()?
+        } else {
+            start.instance(self.point.applied.range.as_ref())?
+        };
         let call = instance.query(self.position(u32::MAX), request, self.store.clone());
         let call = call.map_err(ReplicaFault::while_doing("answering a query"))?;
         match call.outcome {
@@ -142,7 +146,9 @@ impl<'a> PartialEntry<'a> {
             return Ok(instance);
         }
         let start = &self.point.start;
-        let Some(memory) = &self.point.memory else { return start.instance() };
+        let Some(memory) = &self.point.memory else {
+            return start.instance(self.point.applied.range.as_ref());
+        };
         let mut instance = execution::load_base(start, &memory.base)?.map_err(|_| self.diverged())?;
         let mut replay = Replay {
             start,

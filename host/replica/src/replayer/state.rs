@@ -7,8 +7,8 @@ use crate::{
     ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest, Tables},
 };
 use bytes::Bytes;
-use quorate_types::{GroupSettings, MachineKind, PluginDigest};
-use std::io::Read;
+use quorate_types::{GroupSettings, MachineKind, PluginDigest, RangeState};
+use std::{io::Read, sync::Arc};
 
 /// The size of the pieces in which a snapshot is read.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -28,6 +28,8 @@ pub struct StateSummary {
     pub timers: PendingTimers,
     /// The retained events, consumers and idempotency keys. Its sessions are not imported.
     pub tables: Tables,
+    /// The bounds of a range. The state lacks an outgoing slice.
+    pub range: Option<Arc<RangeState>>,
     /// The number of consecutive traps that freezes the group; 0 means never.
     pub freeze_after: u32,
     /// Whether the group was frozen.
@@ -62,6 +64,7 @@ impl StateSummary {
             settings: identity.settings_at(point).clone(),
             timers: point.timers.clone(),
             tables: point.tables.clone(),
+            range: point.range.clone(),
             freeze_after: point.poison.freeze_after,
             is_frozen: point.poison.is_frozen(),
             index: point.index,

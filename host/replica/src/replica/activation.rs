@@ -11,6 +11,7 @@ use crate::{
         ActivationRecord, ActivePlugin, AppliedPoint, Full, Plugin, SnapshotInfo, StoreChanges, TableRows,
     },
 };
+use bytes::Bytes;
 use quorate_proto::entry::{Activation, EntryBody, Order};
 use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
@@ -82,6 +83,8 @@ impl Replica {
             (Order::ActivateWhole(activation), EntryBody::Order { time_ms, .. }) => {
                 EntryBody::Order { time_ms: *time_ms, order: Order::Activate(*activation) }.encode()
             }
+            // The digest covers the result instead, which avoids hashing a slice twice.
+            (Order::Range(_), _) => Bytes::new(),
             (_, body) => body.encode(),
         };
         digest.add_order(&encoded);
@@ -93,6 +96,7 @@ impl Replica {
             Order::Reconfigure { number, edit } => {
                 self.activate(Requested::Settings { number: *number, edit }, point, digest)
             }
+            Order::Range(order) => self.reshard(entry, order, point, digest),
             Order::Unfreeze => {
                 point.poison.unfreeze();
                 self.ordered(point, digest)
@@ -114,7 +118,11 @@ impl Replica {
         }
     }
 
-    fn ordered(&mut self, mut point: AppliedPoint, digest: EntryDigest) -> Result<EntryResult, ReplicaFault> {
+    pub(super) fn ordered(
+        &mut self,
+        mut point: AppliedPoint,
+        digest: EntryDigest,
+    ) -> Result<EntryResult, ReplicaFault> {
         point.digest = digest.finish();
         self.commit(StoreChanges::default(), &point)?;
         let index = point.index;
@@ -176,7 +184,13 @@ impl Replica {
                     // The new plugin needs a different amount of memory for the same state.
                     after.full = after.full.map(|_| Full::of(0));
                 }
-                migration(self.start.plugin.as_ref(), next.as_ref(), whole)
+                let outgoing = point.range.as_ref().and_then(|range| range.outgoing.as_ref());
+                if outgoing.is_some_and(|slice| slice.state_version != next.state_version()) {
+                    // A migration would miss the slice, which could then never come back.
+                    Err("the state version cannot change while a slice is moving to another range".to_owned())
+                } else {
+                    migration(self.start.plugin.as_ref(), next.as_ref(), whole)
+                }
             }
             Requested::Settings { edit, .. } => {
                 let settings = Arc::new(edit.applied_to(self.start.settings_at(&point)));
@@ -251,7 +265,7 @@ impl Replica {
         let migrated = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 *empty_ranges = EmptyRangeCache::default();
-                store::migrate(&next, migration, after.position())?.map(|changes| (changes, None))
+                store::migrate(&next, migration, after)?.map(|changes| (changes, None))
             }
             Machine::Memory(machine) => {
                 let migrated = machine.migrate(&self.start, &next, migration, after, &mut self.growth)?;

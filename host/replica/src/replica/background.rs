@@ -242,7 +242,7 @@ impl BackgroundCheckpoint {
         let returned = writer.take_back().map_err(ReplicaFault::while_doing("saving a snapshot"))?;
         let (mut writer, saved_bytes) = returned;
         let source = writer.read_back().map_err(ReplicaFault::while_doing("reading a snapshot back"))?;
-        let mut instance = ApplyInstance::start(start)?;
+        let mut instance = ApplyInstance::start(start, self.point.range.as_ref())?;
         let loaded = instance.load(position, source);
         if let Err(failure) = loaded.map_err(ReplicaFault::while_doing("loading a snapshot"))? {
             return Ok(Err(failure));

@@ -60,7 +60,11 @@ impl Replica {
     pub fn checkpoint_due(&self) -> bool {
         // A state of unknown size counts as a small one.
         let recorded_bytes = self.recorded_size.map_or(0, |size| size.bytes);
-        let state_bytes = || self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(recorded_bytes);
+        let state_bytes = || match self.machine {
+            // A snapshot would compete with the slices and be outdated at once, so the bounds stretch to their limit.
+            Machine::Store(_) if self.growth.is_resharding(self.applied.time_ms) => u64::MAX,
+            _ => self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(recorded_bytes),
+        };
         // What a store machine has on disk it does not apply again: its log is bounded by entries and bytes.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = Growth { commands, ..self.growth };

@@ -5,6 +5,7 @@ mod background;
 mod checkpoints;
 mod entry;
 mod memory;
+mod resharding;
 mod shared_view;
 mod snapshots;
 mod start;
@@ -94,6 +95,7 @@ impl Replica {
         let growth = Growth {
             entries: applied.index.saturating_sub(from),
             synced_entries: begins_behind.saturating_sub(from),
+            is_resized: applied.range.as_ref().is_some_and(|range| range.resized_at > from),
             ..Growth::default()
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());

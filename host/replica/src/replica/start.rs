@@ -6,7 +6,7 @@ use crate::{
     },
 };
 use quorate_proto::entry::Configuration;
-use quorate_types::{CodeId, GroupSettings, PluginDigest};
+use quorate_types::{CodeId, GroupSettings, PluginDigest, RangeState};
 use std::sync::Arc;
 
 /// What a replica is made of.
@@ -53,9 +53,16 @@ impl ReplicaStart {
     }
 
     /// Starts an instance of the plugin.
-    pub(crate) fn instance(&self) -> Result<Box<dyn Instance>, ReplicaFault> {
+    pub(crate) fn instance(
+        &self,
+        range: Option<&Arc<RangeState>>,
+    ) -> Result<Box<dyn Instance>, ReplicaFault> {
         let instance = self.plugin.start(&self.group, &self.limits);
-        instance.map_err(ReplicaFault::while_doing("starting an instance"))
+        let mut instance = instance.map_err(ReplicaFault::while_doing("starting an instance"))?;
+        if let Some(range) = range {
+            instance.set_range(range);
+        }
+        Ok(instance)
     }
 
     /// The code that runs.
@@ -119,6 +126,8 @@ pub struct EntryResult {
     pub activation: Option<Arc<ActivationRecord>>,
     /// The members from here on, when it changed them: for the callback `configuration-committed`.
     pub configuration: Option<Configuration>,
+    /// The state of the range, if the entry was a range order.
+    pub range: Option<Arc<RangeState>>,
 }
 
 /// What came of a checkpoint, the same on every replica but for the size on disk.

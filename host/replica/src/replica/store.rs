@@ -9,8 +9,8 @@ use crate::{
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
 };
-use quorate_types::Position;
-use std::mem;
+use quorate_types::{Position, RangeState};
+use std::{mem, sync::Arc};
 
 /// Finds the state on disk, or makes it from the newest snapshot or from nothing. With the plugin that it is
 /// of.
@@ -68,8 +68,15 @@ pub(super) fn execute(
     empty_ranges: &mut EmptyRangeCache,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
     let tasks = EntryTasks::of(entry, &point.timers);
-    let mut machine =
-        StoreEntry { start, instance: None, is_used: false, overlay: None, empty_ranges, full: point.full };
+    let mut machine = StoreEntry {
+        start,
+        instance: None,
+        is_used: false,
+        overlay: None,
+        empty_ranges,
+        full: point.full,
+        range: point.range.clone(),
+    };
     let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
     point.full = machine.full;
     let Some(overlay) = machine.overlay else { return Ok((calls, StoreChanges::default())) };
@@ -91,6 +98,7 @@ struct StoreEntry<'a> {
     empty_ranges: &'a mut EmptyRangeCache,
     /// What the group takes, if it is full.
     full: Option<Full>,
+    range: Option<Arc<RangeState>>,
 }
 
 impl StoreEntry<'_> {
@@ -122,7 +130,7 @@ impl StoreEntry<'_> {
         };
         let instance = match &mut self.instance {
             Some(instance) => instance,
-            None => self.instance.insert(ApplyInstance::start(start)?),
+            None => self.instance.insert(ApplyInstance::start(start, self.range.as_ref())?),
         };
         let performed = task.perform(start, instance, position, overlay, timers);
         performed.map_err(ReplicaFault::while_doing("applying a command"))
@@ -176,19 +184,20 @@ impl EntryMachine for StoreEntry<'_> {
 pub(super) fn migrate(
     next: &ReplicaStart,
     migration: StateMigration,
-    position: Position,
+    point: &AppliedPoint,
 ) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
     // Without this check the entry would succeed, and every command after it would trap. Upgrades on execution version 1
     // have always done that, and their replay must not change.
     let checks_start =
         migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
-    if checks_start && let Some(trap) = next.instance()?.start_trap() {
+    if checks_start && let Some(trap) = next.instance(None)?.start_trap() {
         return Ok(Err(CallFailure::Trapped(trap.clone())));
     }
     let StateMigration::Migrate { from } = migration else { return Ok(Ok(StoreChanges::default())) };
     let view = next.state.view().map_err(ReplicaFault::while_doing("taking a view of the state"))?;
     let overlay = Overlay::for_migration(view, &next.limits);
-    let migrated = ApplyInstance::start(next)?.migrate_store(position, from, overlay);
+    let migrated =
+        ApplyInstance::start(next, point.range.as_ref())?.migrate_store(point.position(), from, overlay);
     let (migrated, mut overlay) = migrated.map_err(ReplicaFault::while_doing("migrating the state"))?;
     Ok(migrated.map(|()| {
         overlay.keep_command();

@@ -80,6 +80,7 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
             bytes: "add a 1".into(),
             ticket: Some(Ticket { session, sequence, answered_below: 0 }),
             caller: None,
+            routing: crate::Routing::Unrouted,
         };
         let open = || Command::OpenSession { timeout_ms: 60_000, scope: 0 };
         let append = |group: &mut Group, commands| {

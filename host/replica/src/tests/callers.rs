@@ -55,7 +55,7 @@ fn a_cached_outcome_is_returned_only_to_its_caller() {
         let ticket = Some(Ticket { session: opened.session, sequence: 1, answered_below: 1 });
         let sequence_reused = Outcome::Session(SessionAnswer::Refused(SessionRefusal::OtherCommand));
         for (command, refusal) in [
-            (Command::Apply { bytes: COUNT.into(), ticket, caller: None }, sequence_reused),
+            (Command::ticketed(COUNT, ticket), sequence_reused),
             (Command::keyed(COUNT, "key".parse().unwrap()), RetentionRefusal::KeyReused.into()),
         ] {
             let first = host.apply_at(5, command.clone().with_caller(writer("ada")));

@@ -60,7 +60,7 @@ fn each_routing_key_has_its_own_keys() {
         let command = KeyedCommand {
             bytes: "add a 1".into(),
             key: key.parse().unwrap(),
-            routing_key: routing_key.into(),
+            routing: crate::Routing::Key(quorate_types::Route::to(routing_key)),
             caller: None,
         };
         assert_eq!(text(&host.apply_at(5, Command::ApplyKeyed(Box::new(command)))), sum);

@@ -13,6 +13,7 @@ mod observer;
 mod output;
 mod plugin_log;
 mod poison;
+mod ranges;
 mod reconfiguration;
 mod record;
 mod room;

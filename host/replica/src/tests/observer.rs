@@ -15,7 +15,7 @@ fn ask(observer: &mut Observer, point: &ReadPoint, request: &'static str) -> Str
 
 /// Asks one of several queries that wait together.
 fn ask_next(observer: &mut Observer, point: &ReadPoint, request: &str) -> Call {
-    observer.query_sharing(point, &Bytes::copy_from_slice(request.as_bytes()), None).expect("no fault")
+    observer.query_sharing(point, &Bytes::copy_from_slice(request.as_bytes()), None, None).expect("no fault")
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -
         panic!("no session was opened")
     };
     for ticket in [None, Some(Ticket { session: opened.session, sequence: 1, answered_below: 0 })] {
-        apply(Command::Apply { bytes: command.to_owned().into(), ticket, caller: None });
+        apply(Command::ticketed(command.to_owned(), ticket));
     }
     host.replica.applied().digest
 }

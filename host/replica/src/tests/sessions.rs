@@ -18,7 +18,7 @@ fn plain(command: &str) -> Command {
 
 fn once(session: SessionId, sequence: u64, command: &str) -> Command {
     let ticket = Ticket { session, sequence, answered_below: 0 };
-    Command::Apply { bytes: Bytes::copy_from_slice(command.as_bytes()), ticket: Some(ticket), caller: None }
+    Command::ticketed(Bytes::copy_from_slice(command.as_bytes()), Some(ticket))
 }
 
 fn entry(time_ms: u64, commands: &[Command]) -> EntryBody {

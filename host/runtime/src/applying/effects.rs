@@ -14,7 +14,7 @@ use crate::{
     view::ReplicaState,
     waiters::ReadFailure,
 };
-use quorate_consensus::{EntryBody, Input};
+use quorate_consensus::{Command, EntryBody, Input};
 use quorate_machine::on_plugin_stack;
 use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
@@ -133,6 +133,7 @@ impl ApplyWorker {
         };
         progress.plugin = replica.code();
         self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
+        progress.can_reshard = replica.plugin().reshards();
         progress.state_version = replica.plugin().state_version();
         // Dropped after the lock is released, because it may hold the last reference to large tables.
         let previous = mem::replace(&mut progress.applied, replica.applied_point());
@@ -147,7 +148,12 @@ impl ApplyWorker {
         let has_advanced = progress.applied.term != previous.term
             || progress.applied.configuration != previous.configuration
             || progress.applied.activation != previous.activation;
+        let became_range = previous.range.is_none() && progress.applied.range.is_some();
         drop(progress);
+        if became_range {
+            // Watches of this log alone would miss the events of future ranges. They resume on the sharded group.
+            self.shared.events.end();
+        }
         if has_advanced && self.shared.leads() {
             self.handles.control.leader_advanced(self.shared.group);
         }
@@ -162,6 +168,11 @@ impl ApplyWorker {
             notices::log_timers(&self.shared, &applied.result);
         } else {
             notices::log_command_traps(&self.shared, &applied.result);
+        }
+        if let EntryBody::Commands { commands, .. } = &applied.entry.body
+            && self.applier.replica().is_some_and(|replica| replica.applied().range.is_some())
+        {
+            self.shared.key_sample().note(commands, Command::route);
         }
         // Of a group one replica counts, so that the sum over all nodes is right.
         let is_counted = self.handles.metrics.of_requests && !self.shared.group.is_catalog();

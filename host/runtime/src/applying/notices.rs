@@ -51,6 +51,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
 pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
     for call in &result.commands {
         if let Outcome::Trapped(trap) = &call.outcome {
+            shared.log.trap(result.index, "command", trap);
             tracing::debug!(group = %shared.info.name, index = result.index, %trap, "command trapped");
         }
     }
@@ -65,12 +66,14 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
             | Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)
-            | Outcome::Retention(_) => {}
+            | Outcome::Retention(_)
+            | Outcome::Range(_) => {}
             Outcome::Rejection(why) => {
                 let why = String::from_utf8_lossy(why);
                 tracing::info!(%group, index, %why, "plugin rejected its own timer");
             }
             Outcome::Trapped(trap) => {
+                shared.log.trap(index, "timer", trap);
                 tracing::warn!(%group, index, %trap, "plugin trapped in a timer");
             }
         }

@@ -70,10 +70,14 @@ impl ObserveWorker {
             return;
         }
         let Some(driver) = &mut self.driver else { return };
+        if point.applied().range.is_some() {
+            self.shared.key_sample().note(&ticket.routes, Option::as_ref);
+        }
         let (begun, mut calls, mut unanswered) =
             (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);
-        for request in &ticket.requests {
-            match driver.query(point, request, ticket.caller.as_ref()) {
+        for (place, request) in ticket.requests.iter().enumerate() {
+            let route = ticket.routes.get(place).and_then(Option::as_ref);
+            match driver.query(point, request, ticket.caller.as_ref(), route) {
                 QueryOutcome::Answered(call) => calls.push(call),
                 outcome => unanswered = Some(outcome),
             }
@@ -115,6 +119,7 @@ impl ObserveWorker {
         let queried = calls.into_iter().map(|call| {
             shared.log.lines(applied, &call.logs, ticket.trace.as_ref());
             if let Outcome::Trapped(trap) = &call.outcome {
+                shared.log.trap(applied, "query", trap);
                 tracing::info!(group = %shared.info.name, %trap, "query trapped");
             }
             Queried { applied, outcome: call.outcome, fuel: call.fuel }
@@ -136,6 +141,7 @@ impl ObserveWorker {
                     let tally = Tally::of_callback(callback.failure.as_ref());
                     self.metrics.note_calls(Called::Callback, &tally);
                     if let Some(trap) = callback.failure {
+                        self.shared.log.trap(applied, "callback", &trap);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
@@ -155,7 +161,8 @@ impl ObserveWorker {
             return;
         }
         self.shared.meter.charge_commands(1);
-        let command = Command::new(command);
+        let command =
+            if self.shared.point().range.is_some() { Command::local(command) } else { Command::new(command) };
         let propose = Input::command(self.shared.group, self.waiters.number(), command);
         let name = &self.shared.info.name;
         if self.inbox.request(name.tenant(), propose).is_err() {

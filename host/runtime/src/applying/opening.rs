@@ -137,6 +137,10 @@ impl ReplicaOpener {
             durable_index: size.map_or(0, |size| size.index).max(synced_index),
             is_unreadable: false,
             state_bytes: size.map(|size| size.bytes),
+            measured_index: size.map_or(0, |size| size.index),
+            measured_table_bytes: Progress::table_bytes(replica.applied()),
+            can_reshard: replica.plugin().reshards(),
+            measured_moved: Progress::moved(replica.applied()),
             bytes_since: 0,
             retained_change: replica.applied().tables.retained_bytes(),
             retained_changed_at: 0,
@@ -239,6 +243,7 @@ impl ReplicaOpener {
             store.write(batch)?;
         }
         self.open(ReplicaSpec {
+            range: None,
             info: catalog_group(),
             initial_settings: Arc::default(),
             checkpoint_mode: CheckpointMode::Inline,

@@ -10,7 +10,7 @@ use crate::{
     view::GroupView,
 };
 use bytes::Bytes;
-use quorate_catalog::{Allowed, Group, Upgrade};
+use quorate_catalog::{Allowed, Group, ShardedGroup, Upgrade};
 use quorate_consensus::Configuration;
 use quorate_node::applying::ApplyInput;
 use quorate_replica::{
@@ -32,6 +32,8 @@ pub struct ExportDescription {
     pub engine: String,
     /// The group's catalog record.
     pub group: GroupView,
+    /// For a range, its sharded group.
+    pub sharded: Option<Arc<ShardedGroup>>,
     /// The plugin that the group was created with.
     pub initial_plugin: PluginDigest,
     /// The settings that the group was created with.
@@ -125,6 +127,7 @@ impl Backups {
             level: catalog.level(),
             engine: self.engine_fingerprint.clone(),
             group: self.catalog.group_view(record),
+            sharded: catalog.sharded_of(record).cloned(),
             initial_plugin: record.initial_plugin,
             initial_settings: record.initial_settings(),
             state,
@@ -178,6 +181,7 @@ fn memory_base(shared: &ReplicaShared, record: &Group) -> Result<Base, RequestEr
         // An upgrade always saves a snapshot, so the state version is that of the initial plugin.
         None if applied.active.is_none() => {
             let point = AppliedPoint {
+                range: record.initial_range(),
                 poison: Poison::freezing_after(record.freeze_after_traps),
                 ..AppliedPoint::initial(Configuration::new(record.founders.clone()))
             };

@@ -19,6 +19,7 @@ pub(crate) fn encode(index: u64, outcome: &Outcome) -> Option<Bytes> {
         | Outcome::Frozen
         | Outcome::Full
         | Outcome::Session(_)
+        | Outcome::Range(_)
         | Outcome::Retention(_) => return None,
     };
     let mut bytes = BytesMut::with_capacity(HEAD_BYTES + body.len());

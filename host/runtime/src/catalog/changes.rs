@@ -30,7 +30,7 @@ impl Catalog {
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
         self.requests.router.entered(deadline).await?;
-        // Older nodes cannot parse a detached name, and would reach a different outcome.
+        // Older nodes cannot parse the name of a range or a detached group, and would reach a different outcome.
         let is_detached = self
             .cluster
             .catalog_state()
@@ -38,6 +38,9 @@ impl Catalog {
             .is_some_and(|name| name.detached_id().is_some());
         if is_detached {
             self.require_finalized(Level::BACKUPS, "retaining deleted groups", deadline).await?;
+        }
+        if self.cluster.catalog_state().group_name_in(&change).is_some_and(|name| name.range_id().is_some()) {
+            self.require_ranges(deadline).await?;
         }
         let command = self.command(change).encode();
         let mut named = None;
@@ -254,6 +257,10 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::NothingBefore { name } => RequestError::NothingToRollBack { name },
         CatalogError::ChangeInProgress { name } => RequestError::ChangeInProgress { name },
         CatalogError::NotUndeletable { name } => RequestError::UndeleteRefused { name },
+        CatalogError::RangeRequired { name } => RequestError::RangeRequired { name },
+        CatalogError::ReshardingRefused { name, cause } => {
+            RequestError::ReshardingRefused { name, why: cause }
+        }
         CatalogError::NoUpgrade { name } => RequestError::NoUpgrade { name },
         CatalogError::KindChanged { group, reference } => RequestError::UpgradeRefused {
             name: group,

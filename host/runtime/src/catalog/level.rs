@@ -19,6 +19,12 @@ impl Catalog {
         self.requests.require_finalized(level, feature, deadline).await
     }
 
+    /// Refuses sharded groups unless the cluster is finalized. A new cluster gets time to reach its level.
+    pub(crate) async fn require_ranges(&self, deadline: Deadline) -> Result<(), RequestError> {
+        self.cluster.newest_execution(deadline).await;
+        self.require_finalized(Level::RANGES, "sharding groups", deadline).await
+    }
+
     /// Waits until the catalog says that all nodes read this. `what` is there only from then on.
     pub(crate) async fn all_read(
         &self,

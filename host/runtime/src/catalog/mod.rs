@@ -2,19 +2,21 @@
 
 mod answer;
 mod changes;
+mod group_status;
 mod level;
 mod own_group;
 
 use crate::{
     Deadline, RequestError,
-    cluster::{Cluster, is_majority_gone},
+    cluster::Cluster,
     replicas::Registry,
     requester::current_caller,
     requests::Requests,
-    view::{GroupView, MembersChangeView, SnapshotFailureView},
+    view::{GroupView, MembersChangeView},
 };
+use group_status::GroupStatus;
 use quorate_catalog::{At, Caller, CatalogReply, CatalogState, Change, Group, Who, catalog_group};
-use quorate_types::{GroupId, GroupName, Member, NodeId};
+use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +37,17 @@ impl Catalog {
         name: &GroupName,
         deadline: Deadline,
     ) -> Result<Group, RequestError> {
-        self.find(deadline, |state| state.group_named(name).cloned())
+        let group = Some(self.find_record(name, deadline).await?).filter(|record| !record.is_sharded());
+        group.ok_or_else(|| RequestError::RangeRequired { name: name.clone() })
+    }
+
+    /// Like [`find_group`](Self::find_group), but also finds the record of a sharded group.
+    pub(crate) async fn find_record(
+        &self,
+        name: &GroupName,
+        deadline: Deadline,
+    ) -> Result<Group, RequestError> {
+        self.find(deadline, |state| state.record_named(name).cloned())
             .await?
             .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })
     }
@@ -81,23 +93,6 @@ impl Catalog {
         }
     }
 
-    /// Why no snapshot of a group can be taken, as its replica here knows, or as its leader says.
-    fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
-        let local = self.registry.get(group);
-        let local = local.and_then(|replica| replica.shared.progress().snapshot_failure.clone());
-        local.or_else(|| self.cluster.heard.snapshot_failure(group))
-    }
-
-    /// Who leads a group, as far as this node knows, which reaches these nodes. A leader whose group sleeps does not
-    /// notice that the majority is gone: it leads nobody then.
-    fn leader_of(&self, group: GroupId, members: &[Member], reachable: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let leader = self.registry.lead(group)?.leader?.node;
-        if leader != self.cluster.node() {
-            return Some(leader);
-        }
-        (!is_majority_gone(members, reachable)).then_some(leader)
-    }
-
     /// A group, with who leads it as far as this node knows.
     pub(crate) fn group_view(&self, group: &Group) -> GroupView {
         self.view_among(group, &self.cluster.reachable())
@@ -111,6 +106,9 @@ impl Catalog {
     }
 
     fn view_among(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> GroupView {
+        let state = self.cluster.catalog_state();
+        let status = GroupStatus::new(self);
+        let sharded = state.sharded(group.id).filter(|_| group.is_sharded()).cloned();
         GroupView {
             id: group.id,
             name: group.name.clone(),
@@ -127,8 +125,11 @@ impl Catalog {
             checkpoints: group.checkpoints,
             alarms: group.alarms.clone(),
             node_alarms: self.cluster.alarms_of_members(&group.members),
-            is_paused: self.cluster.catalog_state().is_paused(&group.name),
-            snapshot_failure: self.snapshot_failure(group.id),
+            is_paused: state.is_paused(&group.name),
+            snapshot_failure: sharded.as_ref().map_or_else(
+                || status.snapshot_failure(group.id),
+                |sharded| sharded.owners().find_map(|range| status.snapshot_failure(range)),
+            ),
             members: group.members.clone(),
             placement: group.placement.clone(),
             changes: group.changes,
@@ -138,7 +139,8 @@ impl Catalog {
                 .map(|change| MembersChangeView { wanted: change.wanted.clone(), began_ms: change.began_ms }),
             upgrades_asked: group.upgrades_asked,
             upgrades: group.upgrades.clone(),
-            leader: self.leader_of(group.id, &group.members, reachable),
+            leader: status.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),
+            sharded,
             local: None,
         }
     }

@@ -1,6 +1,6 @@
 //! The catalog's own group. Every registered node follows it, so that each knows the cluster.
 
-use super::Catalog;
+use super::{Catalog, GroupStatus};
 use crate::{
     RequestError,
     view::{GroupView, MembersChangeView},
@@ -40,8 +40,10 @@ impl Catalog {
         let info = catalog_group();
         let wanted = state.own_wanted(&now.members);
         let is_settled = !now.is_joint() && same_members(&now.members, &wanted);
-        let leader = self.leader_of(GroupId::CATALOG, &now.members, &self.cluster.reachable());
+        let status = GroupStatus::new(self);
+        let leader = status.leader_of(GroupId::CATALOG, &now.members, &self.cluster.reachable());
         Ok(GroupView {
+            sharded: None,
             id: info.id,
             name: info.name,
             plugin: CATALOG_PLUGIN.parse().map_err(|_| internal("the catalog's plugin name is invalid"))?,
@@ -60,7 +62,7 @@ impl Catalog {
             origin: None,
             epoch: state.epoch(),
             created_ms: 0,
-            snapshot_failure: self.snapshot_failure(GroupId::CATALOG),
+            snapshot_failure: status.snapshot_failure(GroupId::CATALOG),
             members: now.members,
             placement: GroupPlacement {
                 is_pinned: state.own_members().is_pinned,

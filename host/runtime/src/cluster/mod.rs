@@ -85,7 +85,7 @@ impl Cluster {
     }
 
     /// Where a node is reached: as the catalog says, or as the founders were configured.
-    fn address(&self, node: NodeId) -> Option<String> {
+    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
         if let Some(node) = self.catalog_state().node(node) {
             return Some(node.address.clone());
         }

@@ -126,6 +126,7 @@ impl Hosting {
             initial_plugin: group.initial_plugin,
             plugins: self.plugins.clone(),
             freeze_after_traps: group.freeze_after_traps,
+            range: group.initial_range(),
         };
         let opener = self.opener.clone();
         opened(spawn_blocking(move || opener.open(spec)).await)

@@ -1,6 +1,6 @@
 //! What plugins are called for, and what comes of it.
 
-use super::{Family, counting::Counter, family::label};
+use super::{Durations, Family, counting::Counter, family::label};
 use quorate_replica::ports::{Call, Outcome, Trap, TrapKind};
 
 /// What a plugin is called for.
@@ -62,7 +62,7 @@ impl Tally {
                 Outcome::Trapped(trap) => tally.traps[place(trap.kind)] += 1,
                 // It has run, and burnt what it did.
                 Outcome::Full | Outcome::Retention(_) => {}
-                Outcome::Frozen | Outcome::Session(_) => continue,
+                Outcome::Frozen | Outcome::Session(_) | Outcome::Range(_) => continue,
             }
             tally.fuel += call.fuel;
         }
@@ -142,6 +142,9 @@ pub(crate) struct GroupCounters {
     pub(crate) commands: Counter,
     pub(crate) traps: Counter,
     pub(crate) fuel: Counter,
+    pub(crate) command_latency: Durations,
+    /// Includes the queries that the replica served as a follower.
+    pub(crate) query_latency: Durations,
 }
 
 impl GroupCounters {

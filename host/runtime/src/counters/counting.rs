@@ -53,6 +53,13 @@ impl Durations {
         }
     }
 
+    /// Adds all observations of `other`.
+    pub(crate) fn merge(&self, other: &Self) {
+        for (total, part) in self.buckets.iter().zip(&other.buckets).chain([(&self.sum_ns, &other.sum_ns)]) {
+            total.fetch_add(part.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+    }
+
     pub(crate) fn read(&self) -> Distribution {
         let bounds = BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROSECONDS).chain([f64::INFINITY]);
         let counts = self.buckets.iter().map(|count| count.load(Ordering::Relaxed));

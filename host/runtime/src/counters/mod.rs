@@ -9,11 +9,10 @@ pub use family::{Distribution, Family, Kind, Labels, Sample, Value};
 
 pub(crate) use activity::{ActiveGroups, Activity, CpuAccount};
 pub(crate) use calls::{Called, GroupCounters, Tally};
-pub(crate) use counting::Durations;
+pub(crate) use counting::{Counter, Durations};
 pub(crate) use family::label;
 
 use calls::Calls;
-use counting::Counter;
 use quorate_consensus::Role;
 use quorate_proto::errors;
 use std::time::{Instant, SystemTime};

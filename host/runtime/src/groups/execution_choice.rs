@@ -5,6 +5,7 @@ use crate::{
     catalog::Catalog,
     plugins::{PluginBytes, PluginCache, PluginFailure, Preferences},
 };
+use quorate_replica::ports::Plugin;
 use quorate_types::{CodeId, ExecutionVersion, Level, PluginDigest};
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -19,13 +20,18 @@ pub(crate) struct ExecutionChoice {
 impl ExecutionChoice {
     /// The state version of a plugin, which is fetched and compiled if necessary.
     pub(crate) async fn state_version(&self, code: CodeId, deadline: Deadline) -> Result<u32, RequestError> {
+        Ok(self.compiled(code, deadline).await?.state_version())
+    }
+
+    /// A plugin, which is fetched and compiled if necessary.
+    pub(crate) async fn compiled(
+        &self,
+        code: CodeId,
+        deadline: Deadline,
+    ) -> Result<Arc<dyn Plugin>, RequestError> {
         self.of(code.plugin, deadline).await?;
-        let plugin = self
-            .plugins
-            .get(code)
-            .await
-            .map_err(|error| RequestError::InvalidArgument { what: "the plugin", why: error.to_string() })?;
-        Ok(plugin.state_version())
+        let plugin = self.plugins.get(code).await;
+        plugin.map_err(|error| RequestError::InvalidArgument { what: "the plugin", why: error.to_string() })
     }
 
     pub(super) async fn of(

@@ -4,9 +4,11 @@ mod deletion;
 mod execution_choice;
 mod node_choice;
 mod reservations;
+mod sharded;
 
 pub(crate) use execution_choice::ExecutionChoice;
 pub(crate) use node_choice::NodeChoice;
+pub(crate) use reservations::Reservation;
 
 use crate::{
     Deadline, RequestError,
@@ -18,13 +20,12 @@ use crate::{
     requests::{Requests, Router},
     view::{CreateGroup, GroupView},
 };
-use quorate_catalog::{Allowed, CatalogReply, Change, Group, NewGroup, catalog_group};
+use quorate_catalog::{CatalogReply, CatalogState, Change, Group, NewGroup, catalog_group};
 use quorate_consensus::{Order, Request};
 use quorate_types::{
     CheckpointMode, GroupId, GroupLimits, GroupName, GroupPlacement, Level, MachineKind, NodeId,
     PluginDigest, PluginReference,
 };
-use reservations::Reservation;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -56,32 +57,15 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// The number of the group of that name, for whoever may do something with it. Asks the cluster when this
-    /// node's catalog has none.
-    ///
-    /// # Errors
-    /// When there is no such group, or nobody can tell.
-    pub async fn resolve(
-        &self,
-        name: &Allowed<GroupName>,
-        deadline: Deadline,
-    ) -> Result<GroupId, RequestError> {
-        let name = name.get();
-        let found = self.catalog.find(deadline, |state| state.group_named(name).map(|group| group.id));
-        found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })
-    }
-
-    /// The same, if this node's catalog has it.
-    pub fn known(&self, name: &Allowed<GroupName>) -> Option<GroupId> {
-        self.cluster.catalog_state().group_named(name.get()).map(|group| group.id)
-    }
-
     /// Creates a group, and answers once it has a leader that takes commands.
     ///
     /// # Errors
     /// When the name is taken, the plugin is not published, or the nodes do not suffice.
     pub async fn create(&self, asked: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
         self.published(&asked.plugin, deadline).await?;
+        if let Some(sharding) = &asked.sharding {
+            return self.create_sharded(&asked, sharding, deadline).await;
+        }
         if self.cluster.catalog_state().group_named(&asked.name).is_some() {
             // What this node has applied may be old, and that group be deleted by now.
             self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -95,7 +79,7 @@ impl Groups {
         let changed = match changed {
             // By another node, of which this one had not heard.
             Err(RequestError::NameTaken { name }) => {
-                let group = self.catalog.find_group(&name, deadline).await?;
+                let group = self.catalog.find_record(&name, deadline).await?;
                 return self.created_before(&asked, &group, deadline).await;
             }
             changed => changed?,
@@ -137,6 +121,7 @@ impl Groups {
             plugin_chooses_timer_retries,
             checkpoints,
             freeze_after_traps,
+            sharding: _,
         } = create;
         let (kind, digest) = self.published(&plugin, deadline).await?;
         if kind == MachineKind::Memory {
@@ -200,7 +185,7 @@ impl Groups {
         group: &Group,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        if !is_as_asked(group, asked) {
+        if group.is_sharded() || group.range.is_some() || !is_as_asked(group, asked) {
             return Err(RequestError::NameTaken { name: asked.name.clone() });
         }
         self.wait_for_leader(group, deadline).await?;
@@ -244,7 +229,7 @@ impl Groups {
         mode: CheckpointMode,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        let group = self.catalog.find_group(name, deadline).await?;
+        let group = self.catalog.find_record(name, deadline).await?;
         if group.kind != MachineKind::Memory {
             let why = format!("{name} has a {} machine, which is never checkpointed", group.kind);
             return Err(RequestError::InvalidArgument { what: "the checkpoint mode", why });
@@ -263,7 +248,10 @@ impl Groups {
             let statuses = self.requests.statuses_of([GroupId::CATALOG]).await?;
             return Ok(GroupView { local: self.views.of_catalog(&statuses), ..view });
         }
-        let group = self.catalog.find_group(name, deadline).await?;
+        let group = self.catalog.find_record(name, deadline).await?;
+        if group.is_sharded() {
+            return Ok(self.catalog.group_view(&group));
+        }
         let statuses = self.requests.statuses_of([group.id]).await?;
         let local = self.views.of_group(&group, &statuses).await;
         Ok(GroupView { local, ..self.catalog.group_view(&group) })
@@ -305,7 +293,9 @@ impl Groups {
     ) -> Result<Vec<GroupView>, RequestError> {
         self.hear_catalog(deadline).await?;
         let state = self.cluster.catalog_state();
-        let groups = state.groups().filter(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
+        let groups = records(&state)
+            .into_iter()
+            .filter(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
         Ok(self.catalog.group_views(groups))
     }
 
@@ -333,8 +323,16 @@ impl Groups {
 
     /// Every group, as this node's catalog has them.
     pub fn list(&self) -> Vec<GroupView> {
-        self.catalog.group_views(self.cluster.catalog_state().groups())
+        self.catalog.group_views(records(&self.cluster.catalog_state()).into_iter())
     }
+}
+
+/// All groups, ranges and sharded groups, by ID.
+fn records(state: &CatalogState) -> Vec<&Group> {
+    let mut all: Vec<_> =
+        state.sharded_groups().map(|sharded| &sharded.record).chain(state.groups()).collect();
+    all.sort_by_key(|group| group.id);
+    all
 }
 
 /// Whether a group is what this request would have created.

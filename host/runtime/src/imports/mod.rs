@@ -1,7 +1,9 @@
 //! Groups that are created from an uploaded state.
 
+mod sharded;
 mod upload;
 
+pub use sharded::ImportRange;
 pub use upload::StateUpload;
 
 use crate::{
@@ -9,20 +11,24 @@ use crate::{
     catalog::Catalog,
     clock,
     controller::Control,
-    groups::{Groups, REPLICAS_DEFAULT},
+    groups::{Groups, REPLICAS_DEFAULT, Reservation},
     quotas::TenantQuotas,
+    thread_priority::{Priority, lower_own_priority},
     view::{CreateGroup, GroupView},
 };
 use quorate_catalog::{
-    Change, Group, LifecycleChange, NewImport, Phase, Source, limits::IMPORT_STALL_MS_MAX,
+    Change, Group, LifecycleChange, NewGroup, NewImport, Phase, Source, limits::IMPORT_STALL_MS_MAX,
 };
+use quorate_machine::Engine;
 use quorate_storage::DataFolder;
 use quorate_transport::Background;
 use quorate_types::{ExecutionVersion, GroupName, Level};
-use std::{sync::Arc, time::Duration};
+use std::{sync::Arc, thread, time::Duration};
 
 /// The longest time for which one call waits for an import to finish.
 const FINISH_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The nested futures of a fork need more than the default stack in unoptimized builds.
+const FORK_STACK_BYTES: usize = 16 << 20;
 
 /// An import that is to begin.
 #[derive(Clone, Debug)]
@@ -58,6 +64,7 @@ pub struct Imports {
     pub(crate) control: Arc<Control>,
     pub(crate) folder: Arc<DataFolder>,
     pub(crate) background: Arc<Background>,
+    pub(crate) engine: Engine,
     pub(crate) uploading: upload::Uploading,
 }
 
@@ -68,10 +75,24 @@ impl Imports {
     /// If the cluster is not finalized, or the group could not be created in the ordinary way either.
     pub async fn begin(&self, import: ImportGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
         let ImportGroup { create, execution, source, replace, paused } = import;
+        let (group, _reservation) = self.place(create, execution, deadline).await?;
+        let begin = LifecycleChange::BeginImport(Box::new(NewImport { group, source, replace, paused }));
+        let group = self.catalog.change_group(Change::Lifecycle(begin), deadline).await?;
+        tracing::info!(group = %group.name, "import started");
+        Ok(group)
+    }
+
+    /// Chooses the nodes. Keep the reservation until the catalog has the group.
+    async fn place(
+        &self,
+        create: CreateGroup,
+        execution: Option<ExecutionVersion>,
+        deadline: Deadline,
+    ) -> Result<(NewGroup, Reservation<'_>), RequestError> {
         let wanted = create.replicas.unwrap_or(REPLICAS_DEFAULT);
         // This also waits for a new cluster to reach its level.
         let placed = self.groups.place(create, deadline).await;
-        let (mut group, _reservation) = placed.map_err(|error| match error {
+        let (mut group, reservation) = placed.map_err(|error| match error {
             // Its remedy would suggest creating an empty group under the name.
             RequestError::GroupUnplaced { available, why, .. } => {
                 RequestError::NotEnoughNodes { wanted, available, why }
@@ -80,10 +101,7 @@ impl Imports {
         })?;
         self.catalog.require_finalized(Level::BACKUPS, "restoring or forking a group", deadline).await?;
         group.execution = execution.unwrap_or(group.execution);
-        let begin = LifecycleChange::BeginImport(Box::new(NewImport { group, source, replace, paused }));
-        let group = self.catalog.change_group(Change::Lifecycle(begin), deadline).await?;
-        tracing::info!(group = %group.name, "import started");
-        Ok(group)
+        Ok((group, reservation))
     }
 
     /// Gives an imported group its name if it is ready, and otherwise reports the pending step. Repeating it is safe.
@@ -98,6 +116,14 @@ impl Imports {
                 return Ok(self.finished(self.catalog.group_view(&group)));
             }
             let Some(waits_for) = self.pending_step(&group, patience).await? else {
+                if name.range_id().is_some() {
+                    // A range gets its name together with its sharded group.
+                    return Ok(ImportProgress {
+                        group: self.catalog.group_view(&group),
+                        waits_for: None,
+                        replaced: None,
+                    });
+                }
                 let finish = Change::Lifecycle(LifecycleChange::FinishImport(name.clone()));
                 let group = self.catalog.change_group(finish, deadline).await?;
                 tracing::info!(group = %group.name, id = %group.id, "import finished");
@@ -111,16 +137,42 @@ impl Imports {
         }
     }
 
+    /// Runs a fork on a background thread. It replays with the node's engine, and so within the node's memory limit.
+    ///
+    /// # Errors
+    /// If the thread cannot be started.
+    pub fn spawn_fork(&self, fork: impl FnOnce(Engine) + Send + 'static) -> Result<(), RequestError> {
+        let engine = self.engine.clone();
+        let spawned =
+            thread::Builder::new().name("fork".to_owned()).stack_size(FORK_STACK_BYTES).spawn(move || {
+                lower_own_priority(Priority::Lower);
+                fork(engine);
+            });
+        spawned
+            .map(drop)
+            .map_err(|error| RequestError::Internal { why: format!("cannot start a thread: {error}") })
+    }
+
     /// The import with this temporary name, also once it is finished.
     async fn find(&self, name: &GroupName, deadline: Deadline) -> Result<Group, RequestError> {
         // The name was authorized, and the ID alone could be another tenant's.
         let is_it = |group: &&Group| {
             group.name.base() == name.base() && group.origin.is_some() && !group.phase.is_deleted()
         };
-        let found =
-            self.catalog.find(deadline, |state| state.group(name.detached_id()?).filter(is_it).cloned());
+        let found = self.catalog.find(deadline, |state| {
+            let id = name.detached_id()?;
+            state
+                .group(id)
+                .into_iter()
+                .chain(state.sharded(id).map(|sharded| &sharded.record))
+                .find(is_it)
+                .cloned()
+        });
         let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
-        if group.phase != Phase::Active && group.replica_on(self.catalog.cluster.node()).is_none() {
+        if group.phase != Phase::Active
+            && !group.is_sharded()
+            && group.replica_on(self.catalog.cluster.node()).is_none()
+        {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
             return Err(RequestError::InvalidArgument { what: "the node", why });
         }
@@ -128,6 +180,10 @@ impl Imports {
     }
 
     async fn pending_step(&self, group: &Group, patience: Deadline) -> Result<Option<String>, RequestError> {
+        if group.is_sharded() {
+            // The catalog refuses to finish while a range is incomplete.
+            return Ok(None);
+        }
         if let Some(alarm) = group.alarms.iter().find(|alarm| group.is_founder(alarm.replica)) {
             return Err(invalid(&group.name, &alarm.what));
         }
@@ -140,7 +196,10 @@ impl Imports {
     }
 
     fn finished(&self, group: GroupView) -> ImportProgress {
-        let replaced = group.origin.as_ref().and_then(|origin| self.groups.name_of(origin.replaces?));
+        let state = self.catalog.cluster.catalog_state();
+        let replaced = group.origin.as_ref().and_then(|origin| origin.replaces).and_then(|id| {
+            state.sharded(id).map(|sharded| sharded.record.name.clone()).or_else(|| self.groups.name_of(id))
+        });
         ImportProgress { group, waits_for: None, replaced }
     }
 

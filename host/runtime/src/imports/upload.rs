@@ -88,6 +88,9 @@ impl Imports {
     ) -> Result<StateUpload<'_>, E> {
         let (held, deadline) = (self.quotas.upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
         let group = self.find(&name, deadline).await?;
+        if group.is_sharded() {
+            return Err(RequestError::RangeRequired { name }.into());
+        }
         let mut header =
             first_snapshot(&group, state_version, timers).map_err(|error| invalid(&name, &error))?;
         let expected = self.groups.execution.state_version(group.code(), deadline).await?;
@@ -119,6 +122,15 @@ impl Imports {
         let retained_bytes = header.point.tables.retained_bytes();
         quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
         let deadline = Deadline::after(STEP_TIMEOUT);
+        if header.point.tables.keys.has_routes() {
+            self.catalog
+                .require_finalized(
+                    Level::RANGES,
+                    "restoring idempotency keys that have a routing key",
+                    deadline,
+                )
+                .await?;
+        }
         if header.point.tables.keys.has_owners() {
             self.catalog
                 .require_finalized(Level::CALLERS, "restoring idempotency keys that have a caller", deadline)

@@ -2,11 +2,15 @@
 
 use super::{Family, Labels, NodeMetrics, retention};
 use crate::{
-    cluster::is_majority_gone, counters::label, inbox::Survey, replicas::LocalReplica, view::ReplicaState,
+    cluster::is_majority_gone,
+    counters::label,
+    inbox::Survey,
+    replicas::{LocalReplica, ReplicaShared},
+    view::ReplicaState,
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaLag;
-use quorate_types::{GroupId, GroupName, NodeId};
+use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
@@ -101,11 +105,7 @@ impl NodeMetrics {
             replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
         let shown: Vec<_> = groups.clone().take(self.config.current().metrics_groups_max).collect();
         let each = |value: &dyn Fn(usize) -> u64| -> Vec<(Labels, u64)> {
-            shown
-                .iter()
-                .enumerate()
-                .map(|(place, shared)| (labels(&shared.info.name), value(place)))
-                .collect()
+            shown.iter().enumerate().map(|(place, shared)| (labels(shared), value(place))).collect()
         };
         let lag = |place: usize| lags.get(&shown[place].group);
         vec![
@@ -150,7 +150,9 @@ impl NodeMetrics {
 }
 
 /// The labels of a group's own series.
-pub(super) fn labels(name: &GroupName) -> Labels {
+pub(super) fn labels(replica: &ReplicaShared) -> Labels {
+    let name = &replica.info.name;
+    let name = if replica.point().range.is_some() { &name.range(replica.group) } else { name };
     vec![("tenant", name.tenant().to_owned()), ("group", name.to_string())]
 }
 

@@ -5,6 +5,7 @@
 
 mod groups;
 mod placement;
+mod ranges;
 mod retention;
 mod scrape;
 mod system;

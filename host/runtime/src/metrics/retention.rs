@@ -36,7 +36,7 @@ pub(super) fn families(
         let shown = groups.iter().take(groups_max);
         let retaining =
             shown.filter(|(_, point)| point.tables.events.is_some() || point.tables.keys.count() > 0);
-        retaining.map(|(shared, point)| (labels(&shared.info.name), value(&point.tables))).collect()
+        retaining.map(|(shared, point)| (labels(shared), value(&point.tables))).collect()
     };
     vec![
         Family::gauge(

@@ -12,6 +12,7 @@ use crate::{
     pool::Workers,
     quotas::TenantQuotas,
     replicas::{Registry, ReplicaViews},
+    resharding::Resharders,
     traces::Traces,
     waiters::Waiters,
 };
@@ -40,6 +41,7 @@ pub struct NodeMetrics {
     pub(crate) meters: Arc<Meters>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) placement: Arc<Placement>,
+    pub(crate) resharders: Arc<Resharders>,
     pub(crate) background: Arc<Background>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) views: Arc<ReplicaViews>,
@@ -59,6 +61,7 @@ crate::thread_safety::threads_share!(NodeMetrics {
     meters,
     quotas,
     placement,
+    resharders,
     background,
     certificates,
     views
@@ -76,6 +79,7 @@ impl NodeMetrics {
             families.extend(self.tenants(&self.quotas));
             families.push(self.giving_way());
             families.extend(self.placement());
+            families.extend(self.ranges());
             write(families)
         });
         written.await.ok()

@@ -117,18 +117,23 @@ impl Nodes {
     /// When the node shuts down.
     pub async fn status(&self) -> Result<NodeStatus, RequestError> {
         let statuses = self.requests.statuses().await?;
-        let (replicas, failure) = (self.views.all(&statuses), self.own_failure());
-        Ok(NodeStatus {
+        Ok(NodeStatus { replicas: self.views.all(&statuses).into_values().collect(), ..self.summary() })
+    }
+
+    /// This node's status without its replicas.
+    #[must_use]
+    pub fn summary(&self) -> NodeStatus {
+        NodeStatus {
             cluster: self.config.cluster.clone(),
             node: self.cluster.node(),
             address: self.config.address.clone(),
             data_format: self.views.folder.format(),
             registered: self.control.lock().is_registered(&self.cluster.catalog_state()),
-            failure,
+            failure: self.own_failure(),
             alarms: self.alarms_of(self.cluster.node()),
             catalog_leader: self.catalog.leader(),
-            replicas: replicas.into_values().collect(),
-        })
+            replicas: Vec::new(),
+        }
     }
 
     /// Every registered node, and this one, which may not be registered yet or take no part.

@@ -35,8 +35,11 @@ impl Nodes {
         })
     }
 
+    /// Whether this node is in contact with a leader and a quorum of the catalog.
+    ///
     /// A hibernating catalog keeps its last leader during a partition, so the connections are checked too.
-    fn reaches_catalog_leader(&self) -> bool {
+    #[must_use]
+    pub fn reaches_catalog_leader(&self) -> bool {
         let reachable = self.cluster.reachable();
         self.catalog.leader().is_some_and(|leader| reachable.contains(&leader))
             && !is_majority_gone(&self.catalog.own_configuration().members, &reachable)

@@ -83,6 +83,8 @@ fn log_accepted(
         PlacementAction::Move { from, to } => {
             tracing::info!(%group, %from, %to, %rule, reason, "moving a replica");
         }
+        PlacementAction::Split { .. } => tracing::info!(%group, %rule, reason, "splitting a range"),
+        PlacementAction::Merge { .. } => tracing::info!(%group, %rule, reason, "merging a range"),
         PlacementAction::CancelMove => tracing::warn!(%group, %rule, reason, "cancelling a replica move"),
         PlacementAction::TransferLeader { from, to } => {
             tracing::info!(%group, %from, %to, %rule, reason, "transferring leadership");

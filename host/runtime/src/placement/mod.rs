@@ -106,12 +106,15 @@ impl Placement {
         }
     }
 
-    /// The ID of a group, which may be the catalog.
+    /// The ID of a group, which may be sharded or the catalog.
     ///
     /// # Errors
     /// If there is no such group, or the catalog is unavailable.
     pub async fn find_group(&self, name: &GroupName, deadline: Deadline) -> Result<GroupId, RequestError> {
-        self.catalog.find_any(name, deadline).await
+        match self.catalog.find_any(name, deadline).await {
+            Err(RequestError::RangeRequired { .. }) => Ok(self.catalog.find_record(name, deadline).await?.id),
+            found => found,
+        }
     }
 
     /// This node's copy of the catalog, which may be stale. `None` if the cluster has no driver yet.
@@ -163,7 +166,7 @@ impl Placement {
         if *name == quorate_catalog::catalog_group().name {
             return self.catalog.own_view();
         }
-        Ok(self.catalog.group_view(&self.catalog.find_group(name, deadline).await?))
+        Ok(self.catalog.group_view(&self.catalog.find_record(name, deadline).await?))
     }
 
     /// The group's preferences that the nodes cannot meet, and its members on full disks.
@@ -173,6 +176,8 @@ impl Placement {
         let candidates = self.catalog.cluster.candidates(&state);
         let nodes = || candidates.iter().map(|candidate| &candidate.node);
         let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
+        let first_range = group.sharded.as_ref().and_then(|sharded| state.group(sharded.ranges[0].group));
+        let members = first_range.map_or(&members[..], |range| range.wanted());
         let mut warnings = placement_warnings(nodes(), members, &group.placement);
         warnings.extend(disk_warnings(nodes(), members, state.placement_settings().disk_fill_percent));
         warnings

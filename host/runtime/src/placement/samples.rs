@@ -3,7 +3,7 @@
 use crate::replicas::{Registry, ReplicaShared};
 use quorate_consensus::Role;
 use quorate_node::placement::{GroupSample, priorities};
-use quorate_types::GroupId;
+use quorate_types::{GroupId, RangeReport};
 use std::collections::BTreeMap;
 
 /// The latest sample of each led group. Sampling never involves Raft, so it wakes no hibernating group.
@@ -46,5 +46,23 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
         command_time,
         query_time,
         priorities: priorities(&applied.configuration),
+        range: applied.range.as_ref().and_then(|_| range_report(replica)),
+    })
+}
+
+/// None while the size does not belong to the bounds.
+fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
+    let median = replica.median_position();
+    let progress = replica.progress();
+    let (range, size) = (progress.applied.range.as_ref()?, progress.range_size());
+    let is_settled =
+        range.closed >= range.newest_resharding() && !size.is_outdated && !progress.applied.is_fenced();
+    is_settled.then(|| {
+        Box::new(RangeReport {
+            bounds: range.bounds.clone(),
+            bytes: size.measured,
+            can_reshard: progress.can_reshard,
+            median,
+        })
     })
 }

@@ -76,6 +76,15 @@ impl PublishedPlugins {
                 .require_finalized(Level::CALLERS, "uploading a plugin that imports `caller`", deadline)
                 .await?;
         }
+        if checked.imports_range || checked.has_resharding {
+            self.catalog
+                .require_finalized(
+                    Level::RANGES,
+                    "uploading a plugin that uses `range` or `resharding`",
+                    deadline,
+                )
+                .await?;
+        }
         let mut plugin = PluginToPublish {
             reference,
             digest,

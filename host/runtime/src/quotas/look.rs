@@ -159,7 +159,7 @@ fn stored(replica: &LocalReplica) -> StoredBytes {
     // Snapshots include retained events and keys, but those can change by far more than the size of the commands.
     let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
-        measured: progress.state_bytes.unwrap_or(0).max(retained),
+        measured: progress.remaining_bytes().max(retained),
         since: progress.bytes_since.saturating_add(progress.retained_change),
     }
 }

@@ -9,15 +9,17 @@ use crate::{
     view::{ReplicaState, SnapshotFailureView},
     waiters::ReadTicket,
 };
+use bytes::Bytes;
 use quorate_consensus::Role;
 use quorate_node::{
     RoleChange, TermOfLeader,
     applying::{ApplyInput, ReplicaPlace},
     quotas::Meter,
     requests::Freshness,
+    resharding::RangeSize,
 };
 use quorate_replica::{
-    TimerTraps,
+    KeySample, TimerTraps,
     ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo, StateSize},
 };
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
@@ -37,6 +39,7 @@ pub(crate) struct Progress {
     /// The plugin that the replica runs, and the version of its state.
     pub(crate) plugin: CodeId,
     pub(crate) state_version: u32,
+    pub(crate) can_reshard: bool,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
     /// The last snapshot that was saved. A store machine may have deleted it since.
@@ -47,6 +50,11 @@ pub(crate) struct Progress {
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
     pub(crate) state_bytes: Option<u64>,
+    /// The index of that state, and the part of its size that is not the plugin's.
+    pub(crate) measured_index: u64,
+    pub(crate) measured_table_bytes: u64,
+    /// The latest resharding at that time, and the bytes that it had moved away.
+    pub(crate) measured_moved: (u64, u64),
     /// The bytes of the commands since.
     pub(crate) bytes_since: u64,
     /// The bytes by which retained events and keys may have grown or shrunk since, and the index of the last change.
@@ -58,8 +66,36 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    /// The approximate size of the host's own tables in a snapshot.
+    pub(crate) fn table_bytes(point: &AppliedPoint) -> u64 {
+        point.tables.retained_bytes().saturating_add(point.tables.sessions.reply_bytes())
+    }
+
+    /// The latest resharding of which a range was the source, and the bytes that it has moved.
+    pub(crate) fn moved(point: &AppliedPoint) -> (u64, u64) {
+        point.range.as_ref().map_or((0, 0), |range| (range.progress.resharding, range.progress.bytes))
+    }
+
+    /// The last measured size, less the slices that have left since. Those count in their new range.
+    pub(crate) fn remaining_bytes(&self) -> u64 {
+        let ((resharding, moved), (measured_in, moved_before)) =
+            (Self::moved(&self.applied), self.measured_moved);
+        let left = if resharding == measured_in { moved.saturating_sub(moved_before) } else { moved };
+        self.state_bytes.unwrap_or(0).saturating_sub(left)
+    }
+
+    /// The size of the state that a split or a merge would move.
+    pub(crate) fn range_size(&self) -> RangeSize {
+        let is_outdated =
+            self.applied.range.as_ref().is_some_and(|range| range.resized_at > self.measured_index);
+        let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes);
+        RangeSize { measured, written: self.bytes_since, is_outdated }
+    }
+
     pub(crate) fn note_size(&mut self, size: StateSize) {
         self.state_bytes = Some(size.bytes);
+        self.measured_moved = Self::moved(&self.applied);
+        (self.measured_index, self.measured_table_bytes) = (size.index, Self::table_bytes(&self.applied));
         // A change while the state was read must still cause another measurement.
         self.retained_change = u64::from(self.retained_changed_at > size.index);
         if std::mem::take(&mut self.is_unreadable) {
@@ -113,7 +149,7 @@ pub(crate) struct ReplicaShared {
     /// Whether the group takes no commands, as of the last entry that is applied.
     pub(crate) frozen: AtomicBool,
     /// What the group's plugin was called for while the replica led.
-    pub(crate) counted: GroupCounters,
+    pub(crate) counted: Arc<GroupCounters>,
     /// What the group's tenant uses on this node, and may use.
     pub(crate) meter: Arc<Meter>,
     pub(crate) activity: Arc<Activity>,
@@ -121,6 +157,7 @@ pub(crate) struct ReplicaShared {
     lead: Mutex<RoleChange>,
     /// How new the state is known to be.
     freshness: Mutex<Freshness>,
+    key_sample: Mutex<KeySample>,
 }
 
 impl ReplicaShared {
@@ -159,11 +196,12 @@ impl ReplicaShared {
             applied: AppliedIndex::new(progress.applied.index),
             apply: OnceLock::new(),
             frozen: AtomicBool::new(progress.applied.poison.is_frozen()),
-            counted: GroupCounters::default(),
+            counted: Arc::default(),
             meter,
             progress: Mutex::new(progress),
             lead: Mutex::new(lead),
             freshness: Mutex::default(),
+            key_sample: Mutex::default(),
         }
     }
 
@@ -174,6 +212,17 @@ impl ReplicaShared {
     /// The newest applied state. Reading it holds no lock.
     pub(crate) fn point(&self) -> Arc<AppliedPoint> {
         self.progress().applied.clone()
+    }
+
+    /// The routing keys of a range's recent commands and queries.
+    pub(crate) fn key_sample(&self) -> MutexGuard<'_, KeySample> {
+        self.key_sample.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The border that would halve a range's recent load, if there is one.
+    pub(crate) fn median_position(&self) -> Option<Bytes> {
+        let range = self.point().range.clone()?;
+        self.key_sample().median(&range)
     }
 
     /// Notes that a snapshot could not be taken.

@@ -1,7 +1,8 @@
 //! A plugin's log lines, in the node's log: so many a second of each group, so that none drowns the others.
 
-use crate::LiveConfig;
-use quorate_replica::ports::{GroupInfo, LogLevel, LogLine, LogSink};
+use super::recent_log::{LogRecord, RecentLog};
+use crate::{LiveConfig, clock};
+use quorate_replica::ports::{GroupInfo, LogLevel, LogLine, LogSink, Trap};
 use quorate_types::TraceContext;
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -18,6 +19,7 @@ pub(crate) struct PluginLog {
     group: GroupInfo,
     config: LiveConfig,
     budget: Mutex<Budget>,
+    recent: Mutex<RecentLog>,
 }
 
 /// What may still be written, and what was not.
@@ -65,11 +67,25 @@ impl Budget {
 impl PluginLog {
     pub(crate) fn new(group: GroupInfo, config: LiveConfig) -> Self {
         let budget = Budget::new(config.current().plugin_log_lines_per_second_max, Instant::now());
-        Self { group, config, budget: Mutex::new(budget) }
+        Self { group, config, budget: Mutex::new(budget), recent: Mutex::default() }
     }
 
     fn budget(&self) -> MutexGuard<'_, Budget> {
         self.budget.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn recent(&self) -> MutexGuard<'_, RecentLog> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The most recent lines and traps, regardless of the node's log level and rate limit.
+    pub(crate) fn records(&self) -> Vec<LogRecord> {
+        self.recent().records()
+    }
+
+    /// Records a trap for [`Self::records`]. `call` names the kind of call, such as `query`.
+    pub(crate) fn trap(&self, index: u64, call: &str, trap: &Trap) {
+        self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"));
     }
 
     /// How many lines were dropped since the replica was opened.
@@ -83,6 +99,9 @@ impl PluginLog {
         if lines.is_empty() {
             return;
         }
+        let (time_ms, mut recent) = (clock::now().wall_ms, self.recent());
+        lines.iter().for_each(|line| recent.push(time_ms, index, Some(line.level), &line.message));
+        drop(recent);
         let (group, tenant) = (&self.group.name, self.group.name.tenant());
         let trace_id = trace.map(|trace| format!("{:032x}", trace.trace()));
         let span_id = trace.map(|trace| format!("{:016x}", trace.span()));

@@ -3,6 +3,7 @@
 use super::{BatchedCommand, BatchedOutcome, Requests, inbox_error, rate_exceeded};
 use crate::{
     Deadline, RequestError, clock,
+    counters::GroupCounters,
     replicas::{LocalReplica, ReplicaShared},
     traces::{Followed, Span, current_trace},
     view::Submitted,
@@ -11,7 +12,10 @@ use crate::{
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_proto::entry::ConsumerChange;
 use quorate_types::{GroupId, Level, TraceContext};
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{sync::oneshot, time::Instant};
 
 /// Longer timeouts are shortened to this, so that adding one to the current time cannot overflow.
@@ -25,6 +29,7 @@ pub(super) struct Batch {
     pub(super) unanswered: usize,
     /// When they came, if it is measured how long they take.
     pub(super) begun: Option<std::time::Instant>,
+    pub(super) counters: Arc<GroupCounters>,
     /// Unregisters the waiters when dropped.
     pub(super) waiting: Waiting,
 }
@@ -55,7 +60,11 @@ impl Requests {
             return refusal;
         }
         let submitted = self.submitted(group, bytes, answered(call, answer).await)?;
-        self.metrics.commands_took.end(queued.and_then(|batch| batch.begun));
+        if let Some(Batch { begun: Some(begun), counters, .. }) = queued {
+            let took = begun.elapsed();
+            self.metrics.commands_took.note(took);
+            counters.command_latency.note(took);
+        }
         Ok(submitted)
     }
 
@@ -106,7 +115,17 @@ impl Requests {
         }
         let unanswered = pending.len();
         let commands = pending.into_iter().map(Some).collect();
-        (Some(Batch { group, commands, unanswered, begun, waiting }), refused)
+        (
+            Some(Batch {
+                group,
+                commands,
+                unanswered,
+                begun,
+                counters: replica.shared.counted.clone(),
+                waiting,
+            }),
+            refused,
+        )
     }
 }
 

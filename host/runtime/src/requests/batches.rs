@@ -107,6 +107,18 @@ impl Batches {
         refused
     }
 
+    /// Submits commands to the range that was selected for them, or refuses them with the error of that selection.
+    pub fn submit_run(
+        &mut self,
+        group: Result<GroupId, RequestError>,
+        commands: Vec<BatchedCommand>,
+    ) -> Vec<BatchedOutcome> {
+        match group {
+            Ok(group) => self.submit(group, commands),
+            Err(error) => refuse_all(&commands, &error),
+        }
+    }
+
     fn track(&mut self, batch: Batch) {
         let pending = || batch.commands.iter().flatten();
         self.unanswered += batch.unanswered;
@@ -148,6 +160,9 @@ impl Batches {
             let Some(command) = batch.commands.get_mut(place).and_then(Option::take) else { continue };
             let (first, group) = (*first, batch.group);
             let took = batch.begun.zip(now).map(|(begun, now)| now.saturating_duration_since(begun));
+            if let (Some(took), Ok(_)) = (took, &answer) {
+                batch.counters.command_latency.note(took);
+            }
             batch.unanswered -= 1;
             if batch.unanswered == 0 {
                 self.batches.remove(&first);

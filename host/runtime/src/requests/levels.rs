@@ -5,6 +5,8 @@ use crate::{Deadline, RequestError};
 use quorate_consensus::Command;
 use quorate_types::{GroupId, Level};
 
+pub(super) const ROUTING_FEATURE: &str = "passing a routing key";
+
 impl Requests {
     /// Whether this node knows that all nodes can apply this kind of command.
     #[must_use]
@@ -30,6 +32,7 @@ impl Requests {
 /// Names the feature that an unavailable command uses.
 pub(super) fn feature(command: &Command) -> &'static str {
     match command {
+        _ if command.route().is_some() => ROUTING_FEATURE,
         Command::ApplyKeyed(_) => "submitting with an idempotency key",
         Command::Consumer(_) => "managing consumers",
         _ => "this command",

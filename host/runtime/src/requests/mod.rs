@@ -125,6 +125,7 @@ impl Requests {
             Ok(Answer::Submitted(submitted)) => Ok(submitted),
             Ok(Answer::SessionRefused(refusal)) => Err(RequestError::SessionRefused { group, refusal }),
             Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_refused(group, refusal)),
+            Ok(Answer::RangeRefused(refusal)) => Err(self.router.range_refused(group, refusal)),
             Ok(Answer::Frozen) => Err(self.router.frozen(group)),
             Ok(Answer::Full) => Err(self.router.full(group)),
             Ok(other) => {

@@ -1,6 +1,6 @@
 //! Queries on their way: how new the state must be that answers them, and who finds that out.
 
-use super::{Requests, inbox_error, rate_exceeded, refuse_catalog};
+use super::{Requests, inbox_error, levels::ROUTING_FEATURE, rate_exceeded, refuse_catalog};
 use crate::{
     Deadline, RequestError, clock,
     traces::current_trace,
@@ -10,7 +10,8 @@ use crate::{
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
 use quorate_node::requests::{ReadCame, ReadStep, Unread};
-use quorate_types::{Caller, GroupId};
+use quorate_replica::ports::Outcome;
+use quorate_types::{Caller, GroupId, Level, Route};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -38,13 +39,26 @@ impl Requests {
         consistency: Consistency,
         deadline: Deadline,
     ) -> Result<Queried, RequestError> {
-        let answered = self.queries(group, &[request], caller, consistency, deadline).await?.pop();
+        self.routed_query(group, request, None, caller, consistency, deadline).await
+    }
+
+    /// Like [`query`](Self::query), but fails unless the group owns the route.
+    pub(crate) async fn routed_query(
+        &self,
+        group: GroupId,
+        request: Bytes,
+        route: Option<Route>,
+        caller: Option<&Caller>,
+        consistency: Consistency,
+        deadline: Deadline,
+    ) -> Result<Queried, RequestError> {
+        let answered = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
         answered
-            .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })
+            .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })?
     }
 
     /// Answers the first of these queries as [`query`](Self::query) does, and with it as many of those behind it as
-    /// take no more than a moment. The others are to be asked again.
+    /// take no more than a moment. The others are to be asked again. `routes` has the route of each request.
     ///
     /// # Errors
     /// Those of `query`. [`RequestError::RequestTooLarge`] is about the first alone, any other about all.
@@ -52,11 +66,16 @@ impl Requests {
         &self,
         group: GroupId,
         requests: &[Bytes],
+        routes: &[Option<Route>],
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
-    ) -> Result<Vec<Queried>, RequestError> {
+    ) -> Result<impl Iterator<Item = Result<Queried, RequestError>> + use<'_>, RequestError> {
         refuse_catalog(group)?;
+        let routes = if routes.iter().any(Option::is_some) { routes } else { &[] };
+        if !routes.is_empty() {
+            self.require_finalized(Level::RANGES, ROUTING_FEATURE, deadline).await?;
+        }
         let replica = self.router.replica(group)?;
         let shared = &replica.shared;
         shared.meter.load().note_request();
@@ -71,24 +90,31 @@ impl Requests {
             Some(too_large) => &requests[..too_large],
             None => requests,
         };
-        let answered = self.read(group, fitting, caller, consistency, deadline).await?;
+        let answered = self.read(group, fitting, routes, caller, consistency, deadline).await?;
         if self.metrics.of_requests {
             let took = deadline.waited();
             answered.iter().for_each(|_| self.metrics.queries_took.note(took));
+            if let Some(replica) = self.router.registry.get(group) {
+                answered.iter().for_each(|_| replica.shared.counted.query_latency.note(took));
+            }
         }
-        Ok(answered)
+        Ok(answered.into_iter().map(move |queried| match queried.outcome {
+            Outcome::Range(refusal) => Err(self.router.range_refused(group, refusal)),
+            _ => Ok(queried),
+        }))
     }
 
     /// Returns once this node has applied everything that was answered anywhere before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         // Boxed, because every call's future has room for a barrier, and few calls need one.
-        Box::pin(self.read(group, &[], None, Consistency::Linearizable, deadline)).await.map(|_| ())
+        Box::pin(self.read(group, &[], &[], None, Consistency::Linearizable, deadline)).await.map(|_| ())
     }
 
     async fn read(
         &self,
         group: GroupId,
         requests: &[Bytes],
+        routes: &[Option<Route>],
         caller: Option<&Caller>,
         consistency: Consistency,
         deadline: Deadline,
@@ -97,7 +123,7 @@ impl Requests {
             Box::pin(self.router.entered(deadline)).await?;
         }
         loop {
-            let mut attempt = self.attempt(group, requests.to_vec(), caller, consistency)?;
+            let mut attempt = self.attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
             let mut patience = self.attempts.patience(deadline.remaining());
             let pause = loop {
                 let came = match timeout(patience, &mut attempt.answer).await {
@@ -125,6 +151,7 @@ impl Requests {
         &self,
         group: GroupId,
         requests: Vec<Bytes>,
+        routes: Vec<Option<Route>>,
         caller: Option<&Caller>,
         consistency: Consistency,
     ) -> Result<Attempt, RequestError> {
@@ -136,6 +163,7 @@ impl Requests {
         let (is_confirmed_too, trace) = (is_confirmed.clone(), current_trace());
         let ticket = ReadTicket {
             requests,
+            routes,
             caller: caller.cloned(),
             asked,
             trace,

@@ -10,7 +10,7 @@ use crate::{
 use quorate_consensus::Refusal;
 use quorate_node::requests::Unanswered;
 use quorate_replica::ports::RetentionRefusal;
-use quorate_types::{GroupId, MachineKind, Member};
+use quorate_types::{GroupId, MachineKind, Member, RangeRefusal};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -117,6 +117,15 @@ impl Router {
         let state = self.cluster.catalog_state();
         let name = state.group(group).map_or_else(|| group.to_string(), |group| group.name.to_string());
         RequestError::RetentionRefused { name, refusal }
+    }
+
+    /// The error for a request that a range did not pass to its plugin.
+    pub(super) fn range_refused(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
+        match self.cluster.catalog_state().group(group) {
+            // The catalog may not know yet that the group has been sharded.
+            Some(known) => RequestError::RangeRefused { name: known.name.range(group), refusal },
+            None => RequestError::GroupNotFound { name: group.to_string() },
+        }
     }
 
     /// The error of a command by which a full group would get fuller.

@@ -166,6 +166,8 @@ impl RunningNode {
         tasks.spawn(stopping.clone().run_until_cancelled_owned(measuring));
         let driving = placement.clone().run(shared.leading.subscribe());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(driving));
+        let resharding = node.parts.node.ranges.resharders.clone().run(shared.leading.subscribe());
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(resharding));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }

@@ -13,16 +13,20 @@ use crate::{
     leadership::Leadership,
     members::Members,
     metrics::NodeMetrics,
+    monitor::Monitor,
     node::Node,
     nodes::{CatchUp, Joining, Nodes},
     peers::PeerReceiver,
     placement::{Placement, Reports},
     plugins::{Examiner, PluginBytes, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
     quotas::TenantQuotas,
+    ranges::Ranges,
     reload::{ReloadTargets, Reloader},
     replicas::ReplicaViews,
     requests::{Requests, Router},
+    resharding::Resharders,
     rights::{RefusalTrail, Rights, Tenants},
+    routing::Routing,
     versions::{Trials, Versions},
     watches::Watches,
 };
@@ -101,6 +105,8 @@ impl Shared {
         let quotas = Arc::new(quotas);
         let node = self.node(&router, &requests, &catalog, &plugins, &bytes, &quotas);
         let receiver = Arc::new(PeerReceiver {
+            watches: node.watches.clone(),
+            resharders: node.ranges.resharders.clone(),
             reports: node.placement.reports.clone(),
             cluster: cluster.clone(),
             catalog: catalog.clone(),
@@ -198,8 +204,10 @@ impl Shared {
             waiters: self.waiters.clone(),
             is_yielding: Arc::default(),
         };
+        let resharders = Arc::new(Resharders::new(catalog.clone(), self.live_config.clone()));
         let reports = Arc::new(Reports::new(leadership.clone(), self.background.clone(), tasks.clone()));
         let placement = Arc::new(Placement::new(catalog.clone(), reports, self.background.clone()));
+        let watches = Watches { requests: requests.clone(), background: self.background.clone() };
         Node {
             config: self.live_config.clone(),
             reloader: Reloader::new(ReloadTargets {
@@ -217,8 +225,20 @@ impl Shared {
             traces: self.traces.clone(),
             quotas: quotas.clone(),
             requests: requests.clone(),
-            watches: Watches { requests: requests.clone(), background: self.background.clone() },
+            routing: Routing { catalog: catalog.clone(), watches: watches.clone() },
+            watches,
+            monitor: Monitor {
+                catalog: catalog.clone(),
+                views: views.clone(),
+                certificates: self.certificates.clone(),
+            },
+            ranges: Ranges {
+                catalog: catalog.clone(),
+                groups: groups.clone(),
+                resharders: resharders.clone(),
+            },
             imports: Imports {
+                engine: engine.clone(),
                 catalog: catalog.clone(),
                 groups: groups.clone(),
                 quotas: quotas.clone(),
@@ -289,6 +309,7 @@ impl Shared {
                 )),
             },
             metrics: Arc::new(NodeMetrics {
+                resharders: resharders.clone(),
                 engine: engine.clone(),
                 cluster: cluster.clone(),
                 registry: registry.clone(),

@@ -260,8 +260,7 @@ impl Cluster {
             panic!("no session but {opened:?}")
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 1 });
-        let submitted =
-            self.bring(group, &Command::Apply { bytes: command(text), ticket, caller: None }).await;
+        let submitted = self.bring(group, &Command::ticketed(command(text), ticket)).await;
         self.bring(group, &Command::CloseSession { session }).await;
         submitted
     }
@@ -350,6 +349,7 @@ fn founders_id(number: usize) -> NodeId {
 
 pub(super) fn create(group: &str, plugin: &PluginReference) -> CreateGroup {
     CreateGroup {
+        sharding: None,
         name: name(group),
         plugin: plugin.clone(),
         replicas: None,

@@ -210,7 +210,7 @@ async fn what_is_not_there_or_does_not_fit_is_told_by_its_code() {
         node.requests.query(none, command("a"), None, Consistency::Local, soon()).await.map_err(reason);
     assert_eq!(query, Err("GROUP_NOT_FOUND"));
     assert_eq!(
-        node.groups.resolve(&allowed("acme/none"), soon()).await.map_err(reason),
+        node.routing.resolve(&allowed("acme/none"), soon()).await.map(drop).map_err(reason),
         Err("GROUP_NOT_FOUND")
     );
     assert_eq!(

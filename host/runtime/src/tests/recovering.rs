@@ -40,6 +40,7 @@ fn members() -> Vec<Member> {
 
 fn spec(kind: MachineKind) -> ReplicaSpec {
     ReplicaSpec {
+        range: None,
         info: GroupInfo { id: GROUP, name: "acme/numbers".parse().expect("a name") },
         initial_settings: Arc::default(),
         checkpoint_mode: CheckpointMode::Inline,

@@ -219,7 +219,8 @@ async fn a_group_is_created_while_the_cluster_is_still_starting() {
     let group = creating.await.expect("no panic").expect("created");
     assert_eq!(group.members.len(), 3);
     // From a node that may not have heard of it yet.
-    let resolved = cluster.node(3).groups.resolve(&allowed("acme/counter"), soon()).await.expect("the group");
+    let resolved =
+        cluster.node(3).routing.resolve(&allowed("acme/counter"), soon()).await.expect("the group").id();
     assert_eq!(resolved, group.id);
     assert_eq!(count(cluster.submit(group.id, "a").await.outcome), 1);
     cluster.stop_all().await;
@@ -403,7 +404,8 @@ async fn a_node_that_has_yet_to_hear_that_a_group_was_deleted_creates_it_anew() 
     cluster.stop(2).await;
     cluster.run(3).await;
     let node = cluster.node(3);
-    let known = until("it knows the group", || async { node.groups.known(&allowed("acme/counter")) }).await;
+    let known =
+        until("it knows the group", || async { node.routing.known(&allowed("acme/counter")) }).await.id();
     assert_eq!(known, deleted);
     let creating = tokio::spawn(async move { node.groups.create(asked, soon()).await });
     cluster.run(1).await;

@@ -23,7 +23,7 @@ async fn open(cluster: &Cluster, node: usize, group: GroupId, start: WatchStart)
 async fn next_event(watch: &mut Watch) -> (u64, String) {
     loop {
         for message in timeout(soon().remaining(), watch.next()).await.unwrap().unwrap() {
-            if let WatchMessage::Event { event, cursor } = message {
+            if let WatchMessage::Event { event, cursor, .. } = message {
                 return (event.position.index, cursor);
             }
         }

@@ -48,7 +48,7 @@ impl Versions {
         plugin: Option<PluginReference>,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        self.catalog.find_group(name, deadline).await?;
+        self.catalog.find_record(name, deadline).await?;
         self.catalog.change_group(Change::UpgradeGroup { name: name.clone(), plugin }, deadline).await
     }
 
@@ -64,7 +64,7 @@ impl Versions {
         edit: SettingsEdit,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        self.catalog.find_group(name, deadline).await?;
+        self.catalog.find_record(name, deadline).await?;
         self.catalog.require_finalized(edit.level(), "reconfiguring a group", deadline).await?;
         self.catalog.change_group(Change::ReconfigureGroup { name: name.clone(), edit }, deadline).await
     }
@@ -74,7 +74,7 @@ impl Versions {
     /// # Errors
     /// When none is under way.
     pub async fn cancel(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
-        self.catalog.find_group(name, deadline).await?;
+        self.catalog.find_record(name, deadline).await?;
         self.catalog.change_group(Change::CancelUpgrade { name: name.clone() }, deadline).await
     }
 }

@@ -54,7 +54,14 @@ impl Versions {
             reference: reference.to_string(),
             why,
         };
-        let group = self.catalog.find_group(name, deadline).await?;
+        self.catalog.find_record(name, deadline).await?;
+        // A rollout starts with the first range.
+        let first = self
+            .cluster
+            .catalog_state()
+            .sharded_named(name)
+            .map(|sharded| name.range(sharded.ranges[0].group));
+        let group = self.catalog.find_group(first.as_ref().unwrap_or(name), deadline).await?;
         let replica = self.router.leading_replica(group.id)?;
         let published = self.catalog.find(deadline, |state| {
             state.plugin(reference).map(|published| (published.kind, published.digest))
@@ -164,6 +171,7 @@ impl Versions {
         let initial = if group.is_founder(shared.replica) {
             AppliedPoint {
                 poison: Poison::freezing_after(group.freeze_after_traps),
+                range: group.initial_range(),
                 ..AppliedPoint::initial(Configuration::new(group.founders.clone()))
             }
         } else {

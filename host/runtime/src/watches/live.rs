@@ -29,10 +29,19 @@ impl LiveSource {
                 Err(RecvError::Closed) => return Err(watch_ended(self.group)),
             });
         }
+        self.ready(messages)
+    }
+
+    /// Adds the messages that need no waiting.
+    pub(super) fn ready(
+        &mut self,
+        mut messages: Vec<WatchMessage>,
+    ) -> Result<Vec<WatchMessage>, RequestError> {
         while messages.len() < BATCH_MESSAGES_MAX {
             messages.extend(match self.events.try_recv() {
                 Ok(item) => self.message(item),
                 Err(TryRecvError::Lagged(count)) => Some(self.reader.overflow(count)),
+                Err(TryRecvError::Closed) if messages.is_empty() => return Err(watch_ended(self.group)),
                 // The next call reports the end.
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             });

@@ -2,6 +2,9 @@
 
 mod live;
 mod retained;
+mod sharded;
+
+pub use sharded::{ShardedConsumer, ShardedConsumers};
 
 use crate::{Deadline, RequestError, replicas::EventReceiver, requests::Requests};
 use live::LiveSource;
@@ -11,6 +14,7 @@ use quorate_node::watching::{
 use quorate_transport::Background;
 use quorate_types::{GroupId, Level};
 use retained::RetainedSource;
+use sharded::MergedSource;
 use std::{mem, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
@@ -20,6 +24,7 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const SKIP_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Opens watches.
+#[derive(Clone)]
 pub struct Watches {
     pub(crate) requests: Arc<Requests>,
     pub(crate) background: Arc<Background>,
@@ -28,7 +33,7 @@ pub struct Watches {
 /// An open watch.
 pub struct Watch {
     source: Source,
-    /// The opening messages, until they are returned.
+    /// Messages that precede those of the source, such as the opening ones.
     first: Vec<WatchMessage>,
     has_progress: bool,
 }
@@ -36,6 +41,7 @@ pub struct Watch {
 enum Source {
     Live(LiveSource),
     Retained(RetainedSource),
+    Merged(Box<MergedSource>),
 }
 
 impl Watches {
@@ -129,6 +135,15 @@ impl Watch {
         }
     }
 
+    /// The next messages that the replica has already applied; empty once the watch has caught up.
+    async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+        match &mut self.source {
+            Source::Live(source) if self.first.is_empty() => source.ready(Vec::new()),
+            Source::Retained(source) if self.first.is_empty() => source.applied().await,
+            _ => Ok(mem::take(&mut self.first)),
+        }
+    }
+
     /// Waits for the next messages, and returns a bounded number of them. This method is cancellation safe.
     ///
     /// # Errors
@@ -158,13 +173,15 @@ impl Source {
         match self {
             Self::Live(source) => source.next().await,
             Self::Retained(source) => source.next().await,
+            Self::Merged(source) => source.next().await,
         }
     }
 
     fn progress_interval(&self) -> Duration {
         match self {
             Self::Retained(source) if source.has_skipped() => SKIP_PROGRESS_INTERVAL,
-            Self::Retained(_) | Self::Live(_) => KEEP_ALIVE_INTERVAL,
+            Self::Merged(source) if source.merge.has_skipped() => SKIP_PROGRESS_INTERVAL,
+            Self::Retained(_) | Self::Live(_) | Self::Merged(_) => KEEP_ALIVE_INTERVAL,
         }
     }
 
@@ -172,6 +189,7 @@ impl Source {
         match self {
             Self::Live(source) => source.reader.cursor().to_string(),
             Self::Retained(source) => source.report_cursor().to_string(),
+            Self::Merged(source) => source.merge.report_cursor(),
         }
     }
 }
@@ -179,7 +197,6 @@ impl Source {
 /// The error that ends a watch when its replica delivers no more events.
 #[must_use]
 pub fn watch_ended(group: GroupId) -> RequestError {
-    let why =
-        "the group was deleted or replaced, or its replica on this node was closed or has lost its leader";
+    let why = "the group was deleted, replaced or sharded, or its replica on this node was closed or has lost its leader";
     RequestError::GroupNotReady { group, why: why.to_owned() }
 }

@@ -80,6 +80,19 @@ impl RetainedSource {
         self.read(&point)
     }
 
+    /// The next matching events in the replica's newest state; empty if there are none.
+    pub(super) async fn applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+        if self.next == NextPage::OnChange {
+            self.next = NextPage::Now;
+        }
+        loop {
+            let messages = self.next().await?;
+            if !messages.is_empty() || self.next == NextPage::OnChange {
+                return Ok(messages);
+            }
+        }
+    }
+
     /// Reads one page on the calling thread.
     pub(super) fn read(&mut self, point: &AppliedPoint) -> Result<Vec<WatchMessage>, RequestError> {
         let page = self.reader.read(point);

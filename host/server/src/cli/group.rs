@@ -1,15 +1,19 @@
 //! `quorate group`
 
 pub(super) mod deletion;
+mod filters;
 mod fork;
 mod leadership;
+mod logs;
 mod members;
 mod pause;
 mod preferences;
+mod ranges;
 mod rebalance;
 mod recovery;
 mod retention;
 mod settings;
+mod sharding;
 mod snapshots;
 mod traps;
 mod versions;
@@ -45,8 +49,12 @@ pub(crate) enum GroupCommand {
     List(GroupListArguments),
     /// Show details of a group and its replicas.
     Describe(GroupNameArguments),
+    /// Show a group's recent plugin log lines and traps.
+    Logs(logs::LogsArguments),
     #[command(flatten)]
     Deletion(deletion::DeletionCommand),
+    #[command(flatten)]
+    Ranges(ranges::RangesCommand),
     /// Copy a running or deleted group into a new group.
     Fork(Box<fork::ForkArguments>),
     /// Change the execution version or limits of groups.
@@ -79,7 +87,9 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::Create(arguments) => create(*arguments, output).await,
         GroupCommand::List(arguments) => list(arguments, output).await,
         GroupCommand::Describe(arguments) => describe(&arguments, output).await,
+        GroupCommand::Logs(arguments) => logs::run(arguments, output).await,
         GroupCommand::Deletion(command) => deletion::run(command, output).await,
+        GroupCommand::Ranges(command) => ranges::run(command, output).await,
         GroupCommand::Fork(arguments) => fork::run(*arguments, output).await,
         GroupCommand::Set(arguments) => settings::run(&arguments, output).await,
         GroupCommand::KeepEvents(arguments) => retention::run(&arguments, output).await,
@@ -131,6 +141,8 @@ pub(crate) struct GroupCreateArguments {
     #[arg(long, value_name = "MODE", value_enum, default_value = "inline")]
     pub(crate) checkpoints: snapshots::CheckpointModeArgument,
     #[command(flatten)]
+    pub(crate) sharding: sharding::ShardingArguments,
+    #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
 
@@ -143,6 +155,8 @@ pub(crate) struct GroupListArguments {
     /// Include deleted groups and unfinished restores, which are named tenant/name~ID.
     #[arg(long)]
     pub(crate) all: bool,
+    #[command(flatten)]
+    pub(crate) filters: filters::FilterArguments,
     #[command(flatten)]
     pub(crate) server: ServerArguments,
 }
@@ -171,6 +185,7 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
         freeze_after_traps: arguments.freeze_after.unwrap_or_default(),
         spread: arguments.preferences.spread,
         lead: arguments.preferences.lead.unwrap_or_default(),
+        sharding: arguments.sharding.options()?,
     };
     let (group, warnings) = client.create_group_with_warnings(request).await?;
     let report = GroupCreated { group: group.into(), warnings: Note::all(warnings) };
@@ -181,11 +196,16 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
 async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let tenant = arguments.tenant.as_deref();
-    let mut groups = if arguments.all {
+    let mut groups = if arguments.filters.is_set() {
+        arguments.filters.search(&client, tenant, arguments.all).await?
+    } else if arguments.all {
         client.list_all_groups(tenant).await?
     } else {
         client.list_groups(tenant).await?
     };
+    if groups.is_empty() && arguments.filters.is_set() && !output.is_json() {
+        return super::output::write(&[b"no group matches the filters\n"]);
+    }
     let nodes = if groups.iter().any(|group| group.leader_node == 0 || group.members.len() == 1) {
         // The groups are listed without them as well.
         client.list_nodes().await.map(|response| response.nodes).unwrap_or_default()

@@ -14,7 +14,8 @@ use quorate_api::ApiError;
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
-use quorate_script::{Script, ScriptError, StepLog, Subject, Summary, run_and_log};
+use quorate_script::{Script, ScriptError, StepLog, Subject, Summary, run_and_log, run_resharding};
+use quorate_types::Partitioning;
 use std::path::PathBuf;
 
 /// `quorate plugin test`
@@ -26,6 +27,12 @@ pub(crate) struct PluginTestArguments {
     /// The test script: a TOML file of test cases, with steps and expected results.
     #[arg(default_value = "tests.toml", value_name = "SCRIPT")]
     pub(crate) script: PathBuf,
+    /// Also run each case while ranges split and merge, and compare the results with those of one range.
+    #[arg(long)]
+    pub(crate) resharding: bool,
+    /// With --resharding: skip hashed groups, for a plugin that does not support them.
+    #[arg(long, requires = "resharding")]
+    pub(crate) ordered_only: bool,
 }
 
 /// Longer scripts are not even looked at.
@@ -55,6 +62,9 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
         limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
     }
     let subject = Subject { plugin, digest, limits };
+    if arguments.resharding {
+        require_resharding(&subject, &script).inspect_err(|_| spinner.finish_and_clear())?;
+    }
     let mut logs = Vec::new();
     let outcome = run_and_log(&subject, &script, &mut |log: StepLog| {
         let mut lines = PluginLines::default();
@@ -65,11 +75,32 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
             spinner.suspend(|| note(&text));
         }
     });
+    let outcome = outcome.and_then(|summary| {
+        let partitionings: &[_] = if arguments.ordered_only {
+            &[Partitioning::Ordered]
+        } else {
+            &[Partitioning::Ordered, Partitioning::Hashed]
+        };
+        let slices = arguments.resharding.then(|| run_resharding(&subject, &script, partitionings));
+        Ok((summary, slices.transpose()?))
+    });
     spinner.finish_and_clear();
-    let Summary { cases, steps, fuel } = outcome.map_err(|failures| {
+    let (Summary { cases, steps, fuel }, slices) = outcome.map_err(|failures| {
         let all: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let message = format!("{} of {} cases failed:\n{}", all.len(), script.cases.len(), all.join("\n"));
         Failure::new(reason::PLUGIN_TEST_FAILED, message).cure("fix the plugin or the script")
     })?;
-    output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, logs })
+    output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
+}
+
+fn require_resharding(subject: &Subject, script: &Script) -> Result<(), Failure> {
+    if !subject.plugin.reshards() {
+        return Err(Failure::new(reason::PLUGIN_TEST_FAILED, "the plugin does not export `resharding`")
+            .cure("implement `release` and `adopt`, or give a typed method a routing key; see docs/plugins/resharding.md"));
+    }
+    if !script.cases.iter().any(|case| case.resharding) {
+        return Err(Failure::new(reason::INVALID_ARGUMENT, "every case has `resharding = false`")
+            .cure("add a case without that setting, or omit --resharding"));
+    }
+    Ok(())
 }

@@ -7,6 +7,7 @@ use super::{
     lines::{self, LINE_BYTES_MAX},
     output::Output,
     report::Answer,
+    routing_key::KeyArguments,
     server,
 };
 use bytes::Bytes;
@@ -24,6 +25,12 @@ pub(crate) struct QueryArguments {
     pub(crate) group: GroupName,
     #[command(flatten)]
     pub(crate) input: QueryInput,
+    #[command(flatten)]
+    pub(crate) key: KeyArguments,
+    /// Query the range that owns the keys directly below the routing key, as a reverse scan requires. With an empty
+    /// key, query the last range.
+    #[arg(long, requires = "routing_key")]
+    pub(crate) before: bool,
     /// The read consistency level.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) consistency: ConsistencyArgument,
@@ -73,7 +80,13 @@ pub(super) async fn run(arguments: QueryArguments, output: Output) -> Result<Exi
         (None, None) => Bytes::new(),
     };
     let consistency = consistency(arguments.consistency, arguments.max_staleness)?;
-    let answer = Answer::of_query(client.query(&arguments.group.to_string(), request, consistency).await?);
+    let group = client.group(&arguments.group.to_string());
+    let group = match arguments.key.key() {
+        Some(key) if arguments.before => group.before_key(key),
+        Some(key) => group.for_key(key),
+        None => group,
+    };
+    let answer = Answer::of_query(group.query(request, consistency).await?);
     output.print_answer(&answer, arguments.raw)?;
     Ok(answer.exit())
 }

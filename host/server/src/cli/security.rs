@@ -21,6 +21,8 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// `quorate cluster`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
+    /// List the conditions that need attention, with remedies. Exits with 1 if any is critical.
+    Problems(ClusterArguments),
     /// Show each node's authentication mode, and the unauthenticated clients that it has served.
     Security(ClusterArguments),
     /// Enable authentication. Clients without a token are first listed and still served; once none remain,
@@ -70,6 +72,7 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
         ClusterCommand::DeleteRetention(arguments) => {
             super::group::deletion::retention(&arguments, output).await.map(|()| Exit::Done)
         }
+        ClusterCommand::Problems(arguments) => super::problems::run(&arguments, output).await,
         ClusterCommand::Upgrade(command) => super::cluster_upgrade::run(command, output).await,
         ClusterCommand::Secure(arguments) => secure(&arguments, output).await,
         ClusterCommand::Open(arguments) => {

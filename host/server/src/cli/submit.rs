@@ -7,13 +7,14 @@ use super::{
     lines::{self, LINE_BYTES_MAX},
     output::Output,
     report::Answer,
+    routing_key::{KeyArguments, LineKeys},
     server, submit_lines,
 };
 use bytes::Bytes;
 use clap::Args;
 use quorate_client::{Client, ClientConfig, ClientError, Submitted};
 use quorate_types::{GroupName, IdempotencyKey};
-use std::{path::PathBuf, time::Duration};
+use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 
 /// `quorate submit`
 #[derive(Args, Debug)]
@@ -23,6 +24,12 @@ pub(crate) struct SubmitArguments {
     pub(crate) group: GroupName,
     #[command(flatten)]
     pub(crate) input: SubmitInput,
+    #[command(flatten)]
+    pub(crate) key: KeyArguments,
+    /// With --lines: use this word of each line as its routing key, counting from 1. Words are separated by white space,
+    /// regardless of quotes. Only lines with the same key are applied in order.
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["command", "file", "routing_key"])]
+    pub(crate) key_word: Option<NonZeroUsize>,
     /// With --lines: the maximum number of commands in flight.
     #[arg(long, value_name = "COUNT", default_value_t = 256, conflicts_with_all = ["command", "file"],
           value_parser = clap::value_parser!(u32).range(1..=65_536))]
@@ -71,14 +78,24 @@ pub(super) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
     let client = server::client(&arguments.server, config)?;
     let group = arguments.group.to_string();
     if let Some(path) = &arguments.input.lines {
-        return submit_lines::run(&client, &group, lines::open(path)?, arguments.replies, output).await;
+        let keys = arguments.key_word.map_or(LineKeys::Same(arguments.key.key()), LineKeys::Word);
+        return submit_lines::run(&client, &group, keys, lines::open(path)?, arguments.replies, output).await;
     }
     let command = match (arguments.input.command, arguments.input.file) {
         (Some(command), _) => Bytes::from(command),
         (None, Some(file)) => lines::read_whole(&file, LINE_BYTES_MAX)?,
         (None, None) => Bytes::new(),
     };
-    let submitted = if let Some(key) = &arguments.idempotency_key {
+    let submitted = if let Some(key) = arguments.key.key() {
+        let routed = client.group(&group).for_key(key);
+        let submitted = match &arguments.idempotency_key {
+            Some(key) => routed.submit_with_key(key.as_str(), command).await?,
+            None if arguments.once => routed.submit(command).await?,
+            None => routed.submit_at_most_once(command).await?,
+        };
+        client.close().await;
+        submitted
+    } else if let Some(key) = &arguments.idempotency_key {
         client.group(&group).submit_with_key(key.as_str(), command).await?
     } else if arguments.once {
         submit_once(&client, &group, command).await?

@@ -9,6 +9,7 @@ use super::{
     lines::{LINE_BYTES_MAX, Line, LineSource},
     output::{Output, Report, count, note, reader_gone},
     report::{Answer, AnswerKind, Summary},
+    routing_key::LineKeys,
 };
 use bytes::Bytes;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -33,6 +34,7 @@ struct Sent {
 struct Lines<'a> {
     client: &'a Client,
     group: &'a str,
+    keys: LineKeys,
     source: LineSource,
     pipeline: Pipeline,
     /// The pipeline has ended; a new one is begun once all that was given to it is told.
@@ -57,12 +59,13 @@ struct Lines<'a> {
 pub(super) async fn run(
     client: &Client,
     group: &str,
+    keys: LineKeys,
     source: LineSource,
     replies: bool,
     output: Output,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let lines = Lines::new(client, group, source, replies, output);
+    let lines = Lines { keys, ..Lines::new(client, group, source, replies, output) };
     let mut told = lines.run(tokio::signal::ctrl_c()).await?;
     told.bar.finish_and_clear();
     told.summary.took(started.elapsed());
@@ -97,6 +100,7 @@ impl<'a> Lines<'a> {
             pipeline: client.pipeline(group),
             client,
             group,
+            keys: LineKeys::Same(None),
             source,
             ended: false,
             stopped: false,
@@ -144,7 +148,7 @@ impl<'a> Lines<'a> {
                     Some(Err(failure)) => self.stop(failure),
                     None => self.all_read = true,
                 },
-                submission = submit(&mut self.pipeline, self.next.as_ref()), if sends => {
+                submission = submit(&mut self.pipeline, &self.keys, self.next.as_ref()), if sends => {
                     self.given(submission);
                 }
             }
@@ -177,6 +181,9 @@ impl<'a> Lines<'a> {
         self.last = line.number;
         match line.command {
             Some(command) => {
+                if let Err(failure) = self.keys.of(&command) {
+                    return self.told.tell(&Answer::of_failure(failure).at_line(line.number));
+                }
                 self.next = Some((line.number, command));
                 Ok(())
             }
@@ -222,8 +229,14 @@ impl<'a> Lines<'a> {
                 if !goes_on && !unknown {
                     // It was tried for as long as the caller allows: those behind it would fare no better.
                     let message = format!("stopped at line {}: {}", sent.line, failure.message);
+                    let caveat = match self.keys {
+                        LineKeys::Word(_) => {
+                            ", but note that later lines with other keys may have been applied"
+                        }
+                        LineKeys::Same(_) => "",
+                    };
                     let cure = format!(
-                        "{}; then resume from line {}",
+                        "{}; then resume from line {}{caveat}",
                         failure.cure.clone().unwrap_or_else(|| "fix the error".to_owned()),
                         sent.line
                     );
@@ -253,9 +266,16 @@ async fn first(sent: &mut VecDeque<Sent>) -> Result<Submitted, ClientError> {
 }
 
 /// Dropped before it is done, it has submitted nothing.
-async fn submit(pipeline: &mut Pipeline, next: Option<&(u64, Bytes)>) -> Result<Submission, ClientError> {
+async fn submit(
+    pipeline: &mut Pipeline,
+    keys: &LineKeys,
+    next: Option<&(u64, Bytes)>,
+) -> Result<Submission, ClientError> {
     match next {
-        Some((_, command)) => pipeline.submit(command.clone()).await,
+        Some((_, command)) => match keys.of(command).ok().flatten() {
+            Some(key) => pipeline.submit_for_key(key, command.clone()).await,
+            None => pipeline.submit(command.clone()).await,
+        },
         None => std::future::pending().await,
     }
 }

@@ -46,6 +46,9 @@ pub(super) struct ConfigFile {
     /// Limits on exports and log archiving.
     #[serde(default)]
     pub(super) backups: Section,
+    /// The pace of splits and merges.
+    #[serde(default)]
+    pub(super) resharding: Section,
 }
 
 /// A table of keys that all have a default.

@@ -13,12 +13,13 @@ const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
 
 impl Source<'_> {
     pub(super) fn sections(&self, file: &ConfigFile, node: &mut NodeConfig) -> Result<(), ConfigError> {
-        let ConfigFile { timeouts, limits, snapshots, replicas, backups, .. } = file;
+        let ConfigFile { timeouts, limits, snapshots, replicas, resharding, backups, .. } = file;
         let sections = [
             ("timeouts", timeouts),
             ("limits", limits),
             ("snapshots", snapshots),
             ("replicas", replicas),
+            ("resharding", resharding),
             ("backups", backups),
         ];
         for (name, section) in sections {

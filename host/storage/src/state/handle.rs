@@ -6,7 +6,7 @@ use super::{
     incarnation::Incarnation,
     keys::{self, DataKeys},
     pair_buffer::Pair,
-    value_cache::{Namespace, Version},
+    value_cache::{Deletions, Namespace, Version},
 };
 use crate::{StorageError, record::seal};
 use quorate_replica::ports::{AppliedPoint, StoreChanges};
@@ -30,7 +30,7 @@ pub(super) struct Handle {
     /// Of that incarnation. Whoever locks both locks this one last.
     gathered: Mutex<Gathered>,
     /// Where the value cache has the keys of an incarnation. Used only while the incarnation is locked.
-    cached: Mutex<Option<(Incarnation, Namespace)>>,
+    cached: Mutex<Option<(Incarnation, Namespace, Deletions)>>,
     prepared: Mutex<Option<Prepared>>,
 }
 
@@ -125,18 +125,23 @@ impl Handle {
         changes: &StoreChanges,
     ) -> Result<(), StorageError> {
         let mut cached = self.cached();
-        // After a range deletion or a failed write, any cached value may be wrong.
-        let still_valid = cached.take().filter(|_| changes.removed.is_empty());
+        // After a failed write, any cached value may be wrong.
+        let known = cached.take();
         self.database.commit(self.group, writes)?;
-        if let Some((_, namespace)) = still_valid {
-            self.database.values.update(namespace, gathered.keys().iter().chain(gathered::keys_of(changes)));
+        if let Some((incarnation, namespace, mut deletions)) = known {
+            // In the order of the batch: a range deletion also covers the buffered keys.
+            let values = &self.database.values;
+            values.update(namespace, gathered.keys().iter());
+            if values.delete(&mut deletions, &changes.removed) {
+                values.update(namespace, gathered::keys_of(changes));
+                *cached = Some((incarnation, namespace, deletions));
+            }
         }
-        *cached = still_valid;
         gathered.clear();
         Ok(())
     }
 
-    fn cached(&self) -> MutexGuard<'_, Option<(Incarnation, Namespace)>> {
+    fn cached(&self) -> MutexGuard<'_, Option<(Incarnation, Namespace, Deletions)>> {
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -147,9 +152,10 @@ impl Handle {
             return None;
         }
         let (values, mut cached) = (&self.database.values, self.cached());
-        cached.take_if(|(owner, _)| *owner != incarnation);
-        let (_, namespace) = cached.get_or_insert_with(|| (incarnation, values.namespace()));
-        Some(values.version(*namespace))
+        cached.take_if(|(owner, ..)| *owner != incarnation);
+        let (_, namespace, deletions) =
+            cached.get_or_insert_with(|| (incarnation, values.namespace(), Deletions::default()));
+        Some(values.version(*namespace).after(deletions))
     }
 
     /// A batch with what is gathered but its point, and room for so many bytes more: one that begins empty is copied

@@ -3,15 +3,17 @@
 //! A RocksDB lookup costs more than the plugin code that requests it, even if its block is in memory.
 //!
 //! The cache holds only the latest value of a key, but views can be older. A logical clock orders views and writes: a
-//! view uses or adds an entry only if the key has not been written since the view was taken.
+//! view uses or adds an entry only if the key has not been written since the view was taken. A range deletion
+//! does not search the cache. Later views carry it, and ignore the older entries within it.
 
 use super::pair_buffer::Pair;
 use bytes::Bytes;
 use hashbrown::HashTable;
+use quorate_replica::ports::KeyRange;
 use std::{
     hash::{BuildHasher, RandomState},
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -26,16 +28,56 @@ const PAIR_BYTES_MAX: usize = 4 << 10;
 const ENTRY_OVERHEAD_BYTES: usize = 2 * size_of::<Entry>() + 16;
 /// Buckets between two eviction candidates. Odd, to reach them all, and large, to keep the table evenly filled.
 const HAND_STRIDE: usize = 0x9E37_79B9;
+/// The deleted ranges that a lookup may have to check. With more, a group switches to a new namespace.
+const DELETIONS_MAX: usize = 8;
 
 /// Identifies the cached keys of one group. A group invalidates all of them by switching to a new namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Namespace(u64);
 
 /// The state of a namespace that a view shows.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Version {
     namespace: Namespace,
     time: u64,
+    deletions: Deletions,
+}
+
+impl Version {
+    /// The version after the namespace's range deletions so far.
+    pub(super) fn after(self, deletions: &Deletions) -> Self {
+        Self { deletions: deletions.clone(), ..self }
+    }
+}
+
+/// The deleted ranges of a namespace, each with the time of its deletion, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Deletions(Option<Arc<Vec<(KeyRange, u64)>>>);
+
+impl Deletions {
+    /// The time of the last deletion that covers the key, or 0.
+    fn time_of(&self, key: &[u8]) -> u64 {
+        let last = self.0.as_ref().and_then(|all| all.iter().rfind(|(range, _)| range.contains(key)));
+        last.map_or(0, |(_, time)| *time)
+    }
+
+    /// Joins the range with those that it touches, so that all slices of a split count as one. False if there are now
+    /// too many ranges.
+    fn add(&mut self, range: &KeyRange, time: u64) -> bool {
+        // Copied, because the bounds share their memory with a whole entry.
+        let mut joined = KeyRange {
+            start: Bytes::copy_from_slice(&range.start),
+            end: range.end.as_deref().map(Bytes::copy_from_slice),
+        };
+        let reaches = |low: &KeyRange, high: &KeyRange| low.end.as_ref().is_none_or(|end| *end >= high.start);
+        let all = Arc::make_mut(self.0.get_or_insert_default());
+        for (other, _) in all.extract_if(.., |(other, _)| reaches(other, range) && reaches(range, other)) {
+            let end = joined.end.zip(other.end).map(|(end, other)| end.max(other));
+            joined = KeyRange { start: joined.start.min(other.start), end };
+        }
+        all.push((joined, time));
+        all.len() <= DELETIONS_MAX
+    }
 }
 
 struct Entry {
@@ -141,27 +183,28 @@ impl ValueCache {
 
     /// The current state of a namespace.
     pub(super) fn version(&self, namespace: Namespace) -> Version {
-        Version { namespace, time: self.clock.load(Ordering::Relaxed) }
+        Version { namespace, time: self.clock.load(Ordering::Relaxed), deletions: Deletions::default() }
     }
 
     /// The value of a key in this version. On a miss, `read` gets it from the version's snapshot.
     pub(super) fn get<E>(
         &self,
-        Version { namespace, time }: Version,
+        version: &Version,
         key: &[u8],
         read: impl FnOnce() -> Result<Option<Bytes>, E>,
     ) -> Result<Option<Bytes>, E> {
+        let (namespace, time, deleted) = (version.namespace, version.time, version.deletions.time_of(key));
         let id = (namespace, key);
         let hash = self.hasher.hash_one(id);
         if let Some(entry) = self.shard(hash).entries.find_mut(hash, |entry| entry.id() == id)
-            && entry.valid_from <= time
+            && (deleted..=time).contains(&entry.valid_from)
         {
             entry.is_referenced = true;
             return Ok(entry.value().map(Bytes::copy_from_slice));
         }
         let value = read()?;
         let mut shard = self.shard(hash);
-        let written = *shard.write_time(hash);
+        let written = deleted.max(*shard.write_time(hash));
         if written <= time
             && let Some(entry) = Entry::new(namespace, (key, value.as_deref()), written)
         {
@@ -170,6 +213,12 @@ impl ValueCache {
             self.insert(&mut shard, hash, entry);
         }
         Ok(value)
+    }
+
+    /// Records range deletions, before the [update](Self::update) of the same write. False if the namespace must be
+    /// replaced instead.
+    pub(super) fn delete(&self, deletions: &mut Deletions, ranges: &[KeyRange]) -> bool {
+        ranges.iter().filter(|range| !range.is_empty()).all(|range| deletions.add(range, self.tick()))
     }
 
     /// Records a write. Keys that are not cached are not added, so a replica without queries uses no memory.
@@ -213,7 +262,7 @@ mod tests {
     const CACHE_BYTES: usize = 4 << 20;
 
     /// Reads a key whose value in this version is `stored`, and returns whether that was a cache hit.
-    fn hits(cache: &ValueCache, version: Version, key: &[u8], stored: Option<&[u8]>) -> bool {
+    fn hits(cache: &ValueCache, version: &Version, key: &[u8], stored: Option<&[u8]>) -> bool {
         let mut is_hit = true;
         let Ok(value) = cache.get(version, key, || {
             is_hit = false;
@@ -227,14 +276,14 @@ mod tests {
     fn writes_update_cached_values_and_leave_the_others() {
         let cache = ValueCache::new(CACHE_BYTES);
         let group = cache.namespace();
-        assert_eq!([b"a", b"b"].map(|key| hits(&cache, cache.version(group), key, None)), [false, false]);
+        assert_eq!([b"a", b"b"].map(|key| hits(&cache, &cache.version(group), key, None)), [false, false]);
         let large = [7; PAIR_BYTES_MAX];
         for (value, is_cached) in
             [(Some(&b"new"[..]), true), (Some(b""), true), (None, true), (Some(&large), false)]
         {
             cache.update(group, [(&b"a"[..], value)].into_iter());
-            assert_eq!(hits(&cache, cache.version(group), b"a", value), is_cached);
-            assert!(hits(&cache, cache.version(group), b"b", None));
+            assert_eq!(hits(&cache, &cache.version(group), b"a", value), is_cached);
+            assert!(hits(&cache, &cache.version(group), b"b", None));
         }
     }
 
@@ -242,21 +291,37 @@ mod tests {
     fn an_old_view_neither_adds_its_value_nor_sees_a_newer_one() {
         let cache = ValueCache::new(CACHE_BYTES);
         let group = cache.namespace();
-        let old = cache.version(group);
+        let old = &cache.version(group);
         let Ok(_) = cache.get(old, b"a", || {
             // The write overtakes a read that has already missed.
             cache.update(group, [(&b"a"[..], Some(&b"new"[..]))].into_iter());
             Ok::<_, Infallible>(None)
         });
-        assert!(!hits(&cache, cache.version(group), b"a", Some(b"new")));
+        assert!(!hits(&cache, &cache.version(group), b"a", Some(b"new")));
         assert!(!hits(&cache, old, b"a", None));
-        assert!(hits(&cache, cache.version(group), b"a", Some(b"new")));
+        assert!(hits(&cache, &cache.version(group), b"a", Some(b"new")));
+    }
+
+    #[test]
+    fn adjacent_range_deletions_invalidate_only_their_keys() {
+        let (cache, mut deletions) = (ValueCache::new(CACHE_BYTES), Deletions::default());
+        let (group, value) = (cache.namespace(), Some(&b"value"[..]));
+        let old = &cache.version(group);
+        assert_eq!([[0], [50]].map(|key| hits(&cache, old, &key, value)), [false, false]);
+        for start in (1..100).rev() {
+            let slice = KeyRange { start: vec![start].into(), end: Some(vec![start + 1].into()) };
+            assert!(cache.delete(&mut deletions, &[slice]));
+        }
+        let new = &cache.version(group).after(&deletions);
+        assert!(hits(&cache, new, &[0], value));
+        assert_eq!([(); 2].map(|()| hits(&cache, new, &[50], None)), [false, true]);
+        assert!(!hits(&cache, old, &[50], value));
     }
 
     #[test]
     fn eviction_keeps_the_limit_and_spares_a_hot_key() {
         let (cache, value) = (ValueCache::new(CACHE_BYTES), Some(&[7; 1_024][..]));
-        let version = cache.version(cache.namespace());
+        let version = &cache.version(cache.namespace());
         assert!(!hits(&cache, version, b"hot", value));
         for key in 0..20_000_u32 {
             assert!(hits(&cache, version, b"hot", value), "after {key} others");

@@ -111,7 +111,7 @@ impl View {
 
 impl StoreView for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        Ok(match self.version {
+        Ok(match &self.version {
             Some(version) => self.database.values.get(version, key, || self.read(key))?,
             None => self.read(key)?,
         })

@@ -8,6 +8,7 @@ use super::{
 use crate::{
     Lane,
     connection::{Client, Target},
+    events::EventsConnection,
     lane::append_lane,
     snapshot::Throttle,
 };
@@ -27,6 +28,9 @@ pub(crate) struct Peer {
     /// How many snapshots may be sent there at once.
     pub(crate) snapshot_sends: Arc<Semaphore>,
     pub(crate) snapshot_throttle: Throttle,
+    pub(crate) events_connection: EventsConnection,
+    /// The connection for calls to ranges.
+    pub(crate) range_client: Mutex<Option<(Target, Client)>>,
     /// The idle connection for placement surveys.
     pub(crate) survey_client: Mutex<Option<(Target, Client)>>,
 }
@@ -50,7 +54,9 @@ impl Peer {
             places,
             snapshot_sends: Arc::new(Semaphore::new(inner.config.snapshot_sends_per_node_max.max(1))),
             snapshot_throttle: inner.snapshot_peer_throttle.with_same_rate(),
+            range_client: Mutex::default(),
             survey_client: Mutex::default(),
+            events_connection: Mutex::default(),
             _end: end.drop_guard(),
         }
     }

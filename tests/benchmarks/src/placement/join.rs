@@ -6,6 +6,7 @@ use super::{
 };
 use crate::figures::line;
 use quorate_client::{Group, ReplicaRole};
+use quorate_simulation::large_cluster::deviation_percent;
 use std::time::Instant;
 
 const TOLERANCE_PERCENT: usize = 10;
@@ -30,7 +31,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let after = fleet.groups().await;
     for (what, counts) in [("replicas", replicas(&after)), ("leaders", leaders(&fleet).await)] {
         let what = format!("{what} per node {counts:?}, largest deviation from the mean in %");
-        goals.at_most(&what, deviation_percent(&counts), TOLERANCE_PERCENT as f64, 1);
+        goals.at_most(&what, deviation_percent(&counts, |count| *count as u64), TOLERANCE_PERCENT as f64, 1);
     }
     let changes = |groups: &[Group]| groups.iter().map(|group| group.changes).sum::<u64>();
     let (moves, fewest) = (changes(&after) - changes(&before), fewest_moves(&replicas(&before)));
@@ -57,11 +58,6 @@ async fn leaders(fleet: &Fleet) -> Vec<usize> {
         counts.push(leading.filter(|replica| replica.group_name.starts_with("test/")).count());
     }
     counts
-}
-
-fn deviation_percent(counts: &[usize]) -> f64 {
-    let mean = counts.iter().sum::<usize>() as f64 / counts.len() as f64;
-    counts.iter().map(|count| (*count as f64 / mean - 1.0).abs() * 100.0).fold(0.0, f64::max)
 }
 
 /// The fewest moves that bring every node within the tolerance.

@@ -7,7 +7,7 @@ mod join;
 mod load;
 mod planning;
 
-use crate::figures::line;
+use crate::{figures::line, goals::Goals};
 use clap::{Args, ValueEnum, value_parser};
 use std::{path::PathBuf, process::ExitCode};
 
@@ -56,27 +56,6 @@ pub(crate) struct Arguments {
     model_groups: u64,
 }
 
-/// Prints figures next to their goals, and counts the missed ones.
-#[derive(Default)]
-struct Goals {
-    missed: usize,
-}
-
-impl Goals {
-    fn at_most(&mut self, what: &str, value: f64, max: f64, digits: usize) {
-        self.require(&format!("{what}: {value:.digits$} (goal: at most {max})"), value <= max);
-    }
-
-    fn none(&mut self, what: &str, count: usize) {
-        self.require(&format!("{what}: {count} (goal: 0)"), count == 0);
-    }
-
-    fn require(&mut self, what: &str, is_met: bool) {
-        self.missed += usize::from(!is_met);
-        line(&format!("  {what}{}", if is_met { "" } else { "  MISSED" }));
-    }
-}
-
 /// Runs the selected parts. Fails if a goal is missed.
 pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     let has = |part| arguments.parts.contains(&part);
@@ -103,6 +82,5 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     if has(Part::Creation) {
         creation::run(arguments, &mut goals).await;
     }
-    line(&format!("goals missed: {}", goals.missed));
-    if goals.missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    goals.finish()
 }

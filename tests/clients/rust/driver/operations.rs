@@ -76,6 +76,7 @@ impl Driver {
         let Connected { client, token, options } = connected.context("unknown client")?;
         let deadline = request.timeout_ms.map_or(client.config().deadline, Duration::from_millis);
         let group = client.group(&request.group).with_deadline(deadline).in_trace(&request.traceparent, "");
+        let group = request.route(group)?;
         let options = options.topics(&request.topics).start(request.start()).progress(request.progress);
         let mut ok = json!({ "result": "ok" });
         match request.op.as_str() {
@@ -106,9 +107,10 @@ impl Driver {
             "delete-consumer" => ok["deleted"] = group.delete_consumer(&request.name).await?.into(),
             "upload" => drop(client.upload_plugin(&request.plugin, fs::read(&request.file)?, drop).await?),
             "create-group" => {
-                let limits = Some(request.limits()?);
+                let (limits, sharding) = (Some(request.limits()?), request.sharding());
                 let Request { group: name, plugin, replicas, .. } = request;
-                let creation = CreateGroupRequest { name, plugin, replicas, limits, ..Default::default() };
+                let creation =
+                    CreateGroupRequest { name, plugin, replicas, limits, sharding, ..Default::default() };
                 client.create_group(creation).await?;
             }
             other => bail!("unknown operation {other}"),

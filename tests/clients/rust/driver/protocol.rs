@@ -4,7 +4,8 @@ use anyhow::{Error, Result, bail};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use quorate_client::{
-    ClientError, Consistency, Event, FollowItem, GroupLimits, Outcome, WatchItem, WatchStart,
+    ClientError, Consistency, Event, FollowItem, GroupHandle, GroupLimits, Outcome, Partitioning,
+    ShardingOptions, WatchItem, WatchStart,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -44,6 +45,10 @@ pub(crate) struct Request {
     pub(crate) payloads: Vec<String>,
     pub(crate) callers: usize,
     pub(crate) duration_ms: u64,
+    key: Option<String>,
+    before: bool,
+    split_at: Option<Vec<String>>,
+    hashed: Option<u32>,
     consistency: Option<String>,
     max_staleness_ms: u64,
     after: Option<String>,
@@ -53,6 +58,22 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    pub(crate) fn route(&self, group: GroupHandle) -> Result<GroupHandle> {
+        Ok(match &self.key {
+            None => group,
+            Some(key) if self.before => group.before_key(decode(key)?),
+            Some(key) => group.for_key(decode(key)?),
+        })
+    }
+
+    pub(crate) fn sharding(&self) -> Option<ShardingOptions> {
+        let (partitioning, ranges, split_at) = match self.hashed {
+            Some(ranges) => (Partitioning::Hashed, ranges, Vec::new()),
+            None => (Partitioning::Ordered, 0, self.split_at.clone()?.into_iter().map(Bytes::from).collect()),
+        };
+        Some(ShardingOptions { partitioning: partitioning.into(), ranges, split_at, policy: None })
+    }
+
     pub(crate) fn consistency(&self) -> Result<Consistency> {
         Ok(match self.consistency.as_deref() {
             None | Some("linearizable") => Consistency::Linearizable,
@@ -132,7 +153,7 @@ pub(crate) fn follow_item(item: FollowItem) -> Result<Value> {
     })
 }
 
-fn event(Event { position, topic, payload, cursor }: Event) -> Value {
+fn event(Event { position, topic, payload, cursor, .. }: Event) -> Value {
     let (payload, index) = (BASE64_STANDARD.encode(payload), position.unwrap_or_default().index);
     json!({ "result": "event", "topic": topic, "payload": payload, "index": index, "cursor": cursor })
 }

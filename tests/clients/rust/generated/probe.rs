@@ -85,6 +85,14 @@ impl Probe {
 impl typed::Plugin for Probe {
     type Event = ProbeEvent;
     type Rejection = ProbeRejection;
+    const ROUTING_KEYS: &[(&str, &str)] = &[
+        ("cancel", "route"),
+        ("fill", "route"),
+        ("plan", "route"),
+        ("remove", "route"),
+        ("get", "route"),
+        ("list", "route"),
+    ];
 }
 
 /// The plugin's events.

@@ -57,12 +57,15 @@ fn unpack(request: BatchRequest, base: &Call, groups: &mut HashMap<u32, String>)
     let commands = request.commands.into_iter().map(|command| {
         let call = call(Method::Submit, command.group, command.timeout_ms, command.traceparent);
         let (payload, ticket, key) = (command.command, command.ticket, command.idempotency_key);
-        (command.sequence, Call { payload, ticket, key, ..call })
+        (command.sequence, Call { payload, ticket, key, route: command.route, ..call })
     });
     let queries = request.queries.into_iter().map(|query| {
         let (consistency, max_staleness_ms) = (query.consistency(), query.max_staleness_ms);
         let call = call(Method::Query, query.group, query.timeout_ms, query.traceparent);
-        (query.sequence, Call { payload: query.request, consistency, max_staleness_ms, ..call })
+        (
+            query.sequence,
+            Call { payload: query.request, consistency, max_staleness_ms, route: query.route, ..call },
+        )
     });
     commands.chain(queries).collect()
 }

@@ -54,6 +54,7 @@ async fn route(connection: &Connection, parts: &Parts, body: Incoming) -> Result
         }
         ["v1", "groups", tenant, name, resource @ ..] => {
             call.group = format!("{tenant}/{name}");
+            call.route = routing_key(parts);
             resource
         }
         _ => return Err(Fault::Unimplemented),
@@ -92,6 +93,13 @@ fn parameters(parts: &Parts) -> impl Iterator<Item = (&str, String)> {
     })
 }
 
+fn routing_key(parts: &Parts) -> Option<v1::Route> {
+    let (_, hex) = parameters(parts).find(|(name, _)| *name == "key_hex")?;
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
+    let before = parameters(parts).any(|(name, value)| name == "before" && value == "true");
+    Some(v1::Route { key: (0..hex.len()).step_by(2).map(byte).collect(), before })
+}
+
 fn session(id: &str) -> Option<v1::SessionId> {
     let (term, number) = id.split_once('.')?;
     Some(v1::SessionId { term: term.parse().ok()?, number: number.parse().ok()? })
@@ -111,6 +119,7 @@ fn query(parts: &Parts, mut call: Call) -> Call {
                 let level = format!("CONSISTENCY_{}", value.to_uppercase());
                 call.consistency = v1::Consistency::from_str_name(&level).expect("a consistency level");
             }
+            "key_hex" | "before" => {}
             "max_staleness_ms" => call.max_staleness_ms = value.parse().expect("a number"),
             _ => panic!("unknown query parameter {name}"),
         }
@@ -182,8 +191,7 @@ fn refuse(fault: Fault, request: &HeaderMap) -> Response<Body> {
     let failure = match fault {
         Fault::Call(failure) | Fault::Stream(failure) => failure,
         Fault::Proxy => return full(Builder::new().status(503), format!("<html>{ERROR_TEXT}</html>")),
-        Fault::Unimplemented => return full(Builder::new().status(404), ""),
-        Fault::UnknownService => {
+        Fault::Unimplemented | Fault::UnknownService => {
             v1::Failure { code: Code::NotFound as u32, ..failure(reason::INVALID_ARGUMENT, None) }
         }
     };

@@ -7,7 +7,7 @@ mod listener;
 mod script;
 mod service;
 
-pub use script::{Action, Call, INDEX, Method, Step, event, missed, progress, started};
+pub use script::{Action, Call, INDEX, Method, Step, event, event_of, missed, progress, started};
 pub use service::{SESSION_TERM, remedy};
 
 use crate::{HANG_TIMEOUT, lock};
@@ -99,7 +99,7 @@ impl Nodes {
         lock(&self.state).lacks_batch = true;
     }
 
-    /// Without support, the nodes respond to probes for idempotency keys like a release before 0.3.0.
+    /// Without support, the nodes respond to probes for idempotency and routing keys like a release before 0.3.0.
     pub fn set_key_support(&self, supported: bool) {
         lock(&self.state).lacks_keys = !supported;
     }

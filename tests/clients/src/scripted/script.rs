@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use quorate_proto::v1::{
-    Consistency, Event, EventsMissed, Position, SessionId, Ticket, WatchProgress, WatchRequest, WatchStarted,
-    outcome, watch_response::Message,
+    Consistency, Event, EventsMissed, ListRangesResponse, Position, Route, SessionId, Ticket, WatchProgress,
+    WatchRequest, WatchStarted, outcome, watch_response::Message,
 };
 use std::{
     fmt,
@@ -23,6 +23,7 @@ pub enum Method {
     Watch,
     Acknowledge,
     CreateGroup,
+    Ranges,
 }
 
 /// One attempt, as a node received it. Fields that do not apply to the method have their default value.
@@ -37,10 +38,11 @@ pub struct Call {
     /// The ID of the `Batch` stream that carried the call.
     pub batch: Option<usize>,
     pub group: String,
-    /// The command, the query, or the acknowledged cursor.
+    /// The command, the query, the acknowledged cursor, or the page token.
     pub payload: Bytes,
     pub ticket: Option<Ticket>,
     pub key: String,
+    pub route: Option<Route>,
     /// The session to close.
     pub session: Option<SessionId>,
     pub consistency: Consistency,
@@ -90,6 +92,12 @@ pub enum Action {
     FailStream(&'static str),
     /// Fails with `NOT_LEADER` and the address of this node.
     Redirect(usize),
+    /// Fails with `WRONG_RANGE`: the range now ends at this position, and the range with this ID follows it.
+    Moved(&'static str, u64),
+    /// Fails with `WRONG_RANGE` and this neighbor's name, but without bounds, as a node does if they are very long.
+    MovedTo(String),
+    /// Returns a page of a range map. With `Succeed`, the group is not sharded.
+    Ranges(Box<ListRangesResponse>),
     /// Fails with `OVERLOADED` and this retry delay.
     Throttle(Duration),
     /// Fails without a reason, as a proxy does: `UNAVAILABLE` or HTTP 503.
@@ -130,11 +138,17 @@ pub fn started(cursor: &str) -> Step {
 
 /// An event of the topic `changed`, whose payload equals its cursor.
 pub fn event(index: u64, cursor: &str) -> Step {
+    event_of(None, index, cursor)
+}
+
+/// Like [`event`], from the range with this ID.
+pub fn event_of(range: Option<u64>, index: u64, cursor: &str) -> Step {
     Step::Send(Message::Event(Event {
         position: Some(Position { index, ordinal: 0, time_ms: 1 }),
         topic: "changed".to_owned(),
         payload: cursor.to_owned().into(),
         cursor: cursor.to_owned(),
+        range,
     }))
 }
 

@@ -68,7 +68,11 @@ pub(super) fn decode<M: Message + Default>(message: Bytes) -> M {
 }
 
 pub(super) fn queried(response: v1::SubmitResponse) -> v1::QueryResponse {
-    v1::QueryResponse { applied: response.position.unwrap_or_default().index, outcome: response.outcome }
+    v1::QueryResponse {
+        applied: response.position.unwrap_or_default().index,
+        outcome: response.outcome,
+        range: None,
+    }
 }
 
 /// A client's connection to one node.
@@ -107,13 +111,23 @@ impl Connection {
         let repeated = matches!(action, Action::Repeat);
         let (mut result, mut index) = (outcome::Result::Reply(call.payload.clone()), INDEX);
         match action {
-            Action::Succeed | Action::Repeat | Action::Stream(_) => {}
+            Action::Succeed | Action::Repeat | Action::Stream(_) | Action::Ranges(_) => {}
             Action::Outcome(scripted, at) => (result, index) = (scripted, at),
             Action::Fail(reason) => return fail(reason, None),
             Action::FailStream(reason) => return Err(Fault::Stream(failure(reason, None))),
             Action::Redirect(node) => {
                 let leader = lock(&self.state).addresses[node].clone();
                 return fail(reason::NOT_LEADER, Some((metadata::LEADER_ADDRESS, leader)));
+            }
+            Action::Moved(end, neighbor) => {
+                let group = call.group.split(':').next().unwrap_or_default();
+                let end: Vec<_> = end.bytes().map(|byte| format!("{byte:02x}")).collect();
+                let mut refusal = failure(reason::WRONG_RANGE, Some((metadata::RANGE_END, end.concat())));
+                refusal.metadata.insert(metadata::NEIGHBOR.to_owned(), format!("{group}:{neighbor}"));
+                return Err(Fault::Call(refusal));
+            }
+            Action::MovedTo(neighbor) => {
+                return fail(reason::WRONG_RANGE, Some((metadata::NEIGHBOR, neighbor)));
             }
             Action::Throttle(delay) => {
                 return fail(
@@ -160,16 +174,26 @@ impl Connection {
     pub(super) async fn unary(&self, path: &str, call: Call, request: Bytes) -> Result<Vec<u8>, Fault> {
         let call = match path {
             "/quorate.v1.Commands/Submit" => {
-                let v1::SubmitRequest { group, command: payload, ticket, idempotency_key: key } =
+                let v1::SubmitRequest { group, command: payload, ticket, idempotency_key: key, route } =
                     decode(request);
-                return Ok(self.respond(Call { group, payload, ticket, key, ..call }).await?.encode_to_vec());
+                return Ok(self
+                    .respond(Call { group, payload, ticket, key, route, ..call })
+                    .await?
+                    .encode_to_vec());
             }
             "/quorate.v1.Commands/Query" => {
                 let query: v1::QueryRequest = decode(request);
                 let consistency = query.consistency();
-                let v1::QueryRequest { group, request: payload, max_staleness_ms, .. } = query;
-                let call =
-                    Call { method: Method::Query, group, payload, consistency, max_staleness_ms, ..call };
+                let v1::QueryRequest { group, request: payload, max_staleness_ms, route, .. } = query;
+                let call = Call {
+                    method: Method::Query,
+                    group,
+                    payload,
+                    consistency,
+                    max_staleness_ms,
+                    route,
+                    ..call
+                };
                 return Ok(queried(self.respond(call).await?).encode_to_vec());
             }
             "/quorate.v1.Commands/OpenSession" => {
@@ -186,6 +210,14 @@ impl Connection {
                 Call { method: Method::Acknowledge, group, payload: cursor.into(), ..call }
             }
             "/quorate.v1.Groups/Create" => Call { method: Method::CreateGroup, ..call },
+            "/quorate.v1.Groups/Ranges" if !lock(&self.state).lacks_keys => {
+                let v1::ListRangesRequest { name: group, page_token, .. } = decode(request);
+                let call = Call { method: Method::Ranges, group, payload: page_token.into(), ..call };
+                return match self.record(&call) {
+                    Action::Ranges(page) => Ok(page.encode_to_vec()),
+                    action => self.perform(&call, action).await.map(|_| Vec::new()),
+                };
+            }
             // Clients use these methods to probe a node's liveness and its support for idempotency keys.
             "/grpc.health.v1.Health/Check" | "/quorate.v1.Consumers/List" => {
                 let unknown = lock(&self.state).lacks_keys && !request.is_empty();

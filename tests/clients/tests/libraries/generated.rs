@@ -5,9 +5,9 @@ mod awkward;
 #[path = "../../rust/generated/probe.rs"]
 mod probe;
 
-use probe::{AddArgs, Color, Item, ListArgs, Probe, ProbeEvent, ProbeRejection, Values};
+use probe::{AddArgs, Color, FillArgs, Item, ListArgs, Probe, ProbeEvent, ProbeRejection, Values};
 use quorate_client::{
-    Consistency, CreateGroupRequest, WatchOptions, reason,
+    Client, Consistency, CreateGroupRequest, Partitioning, ShardingOptions, WatchOptions, reason,
     typed::{Bytes, Command, Error, FollowItem, Int64, Time, Uint64, WatchItem},
 };
 use quorate_end_to_end::{Cluster, Settings, component, wait::PATIENCE};
@@ -27,6 +27,18 @@ async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
     vectors(&probe).await?;
     follow(&probe).await?;
     failures(&probe).await;
+    routing_keys(&client).await
+}
+
+async fn routing_keys(client: &Client) -> anyhow::Result<()> {
+    let sharding =
+        Some(ShardingOptions { partitioning: Partitioning::Hashed.into(), ranges: 2, ..Default::default() });
+    let (name, plugin) = ("test/sharded".to_owned(), "test/probe@1".to_owned());
+    client.create_group(CreateGroupRequest { name, plugin, sharding, ..Default::default() }).await?;
+    let probe = Probe::new(client.group("test/sharded"));
+    probe.fill(&FillArgs { route: "zoë".into(), count: 2, ..Default::default() }).await?;
+    assert_eq!(probe.list(&ListArgs { route: "zoë".into(), ..Default::default() }).await?.rows.len(), 2);
+    assert_eq!(probe.add(&AddArgs { name: "n".into(), amount: 3 }).await?, 3);
     Ok(())
 }
 
@@ -79,7 +91,7 @@ async fn vectors(probe: &Probe) -> anyhow::Result<()> {
 }
 
 async fn follow(probe: &Probe) -> anyhow::Result<()> {
-    probe.fill(&probe::FillArgs { route: "r".into(), start: 7, count: 1, ..Default::default() }).await?;
+    probe.fill(&FillArgs { route: "r".into(), start: 7, count: 1, ..Default::default() }).await?;
     let list = ListArgs { route: "r".into(), ..ListArgs::default() };
     assert!(probe.list(&list).consistency(Consistency::Local).follow(WatchOptions::default()).await.is_err());
     let mut follow = probe.list(&list).follow(WatchOptions::default()).await?;

@@ -4,6 +4,7 @@ mod failover;
 mod generated;
 mod languages;
 mod quickstarts;
+mod resharding;
 mod runner;
 mod scenarios;
 mod secured;

@@ -10,6 +10,7 @@ use quorate_end_to_end::{Cluster, Settings, binary, component, wait};
 use serde_json::{Value, json};
 use std::{
     path::Path,
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -28,6 +29,14 @@ const MACHINES: [(&str, &str, &str); 2] =
 const COMMANDS_BETWEEN_STEPS: u64 = 20;
 /// The deadline of a command and the timeout of a session: long enough for the slowest machine.
 const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The `kv` plugin of the previous release, whose nodes lack the interfaces that the current one imports.
+fn released_kv() -> Vec<u8> {
+    let output =
+        Command::new("git").args(["show", "68d249b4:tests/demo/components/kv.wasm"]).output().unwrap();
+    assert!(output.status.success(), "fetch the full git history: {output:?}");
+    output.stdout
+}
 
 /// The progress of a client that counts in a session.
 #[derive(Default)]
@@ -73,8 +82,13 @@ impl Upgrade {
         cluster.ready().await;
         let client = cluster.client(ClientConfig { deadline: PATIENCE, ..ClientConfig::default() }).unwrap();
         let (progress, mut clients) = (<[Arc<Progress>; 2]>::default(), JoinSet::new());
+        cluster.upload("counter").await;
+        let kv = released_kv();
+        wait::until("kv is published", async || {
+            cluster.upload_bytes(1, "test/kv@1", &kv).await.map_err(|status| status.to_string())
+        })
+        .await;
         for (plugin, ..) in MACHINES {
-            cluster.upload(plugin).await;
             cluster.create(plugin, plugin).await;
             cluster.replicas_are_equal(plugin).await;
         }
@@ -292,7 +306,7 @@ async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn plugins_can_import_the_caller_once_the_cluster_is_finalized() {
+async fn plugins_can_use_new_interfaces_once_the_cluster_is_finalized() {
     let Some(previous) = released(VARIABLE) else { return };
     let mut upgrade = Upgrade::start(&previous).await;
     let token = upgrade.cluster.folder().join("ada.token").display().to_string();
@@ -303,9 +317,19 @@ async fn plugins_can_import_the_caller_once_the_cluster_is_finalized() {
     }
     let upload = format!("plugin upload test/config@1 {} {as_ada}", component("config").display());
     upgrade.refused(&upload, "NOT_FINALIZED");
+    let sharding = ["create test/wide --plugin test/counter@1 --hashed 2", "shard test/kv", "ranges test/kv"];
+    for command in sharding.iter().chain(&["delete test/kv:2"]) {
+        upgrade.refused(&format!("group {command}"), "NOT_FINALIZED");
+    }
+    let resharding = format!("plugin upload test/ledger@1 {} {as_ada}", component("ledger-memory").display());
+    upgrade.refused(&resharding, "NOT_FINALIZED");
 
     upgrade.run("cluster finalize --timeout 2min");
+    upgrade.run(&resharding);
     upgrade.run(&upload);
+    // The client of `test/kv` continues in the session that it opened on the previous release.
+    sharding.iter().for_each(|command| upgrade.run(&format!("group {command} --timeout 2min")));
+    upgrade.refused("group split test/kv --at m --timeout 2min", "RESHARDING_REFUSED");
     upgrade.cluster.create("config", "config").await;
     let publish = json!({ "publish": { "config": { "data_id": "app" } } });
     upgrade.run(&format!("submit test/config {publish}\ncontent {as_ada}"));

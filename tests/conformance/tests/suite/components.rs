@@ -64,6 +64,13 @@ pub(crate) fn compiled(path: &Path) -> Subject {
     Subject { plugin, digest, limits: GroupLimits::default() }
 }
 
+/// Whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.
+pub(crate) fn range_interfaces(language: &str, name: &str) -> (bool, bool) {
+    let checked =
+        engine().check(&fs::read(folder().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap();
+    (checked.imports_range, checked.has_resharding)
+}
+
 /// The script of a plugin.
 pub(crate) fn script(name: &str) -> Script {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("{name}.toml"));

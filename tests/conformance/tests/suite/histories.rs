@@ -199,6 +199,7 @@ fn run(what: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
                 Outcome::Reply(_) => "reply".to_owned(),
                 Outcome::Rejection(_) => "rejection".to_owned(),
                 Outcome::Trapped(trap) => trap.kind.to_string(),
+                Outcome::Range(refusal) => refusal.to_string(),
                 Outcome::Frozen => "frozen".to_owned(),
                 Outcome::Retention(answer) => format!("{answer:?}"),
                 Outcome::Full => "full".to_owned(),

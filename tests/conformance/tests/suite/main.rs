@@ -13,6 +13,7 @@ mod gateways;
 mod histories;
 mod naming_expiry;
 mod random;
+mod resharding;
 mod scripts;
 mod typed;
 

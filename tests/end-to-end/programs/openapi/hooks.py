@@ -50,6 +50,12 @@ def fit_together(operation, body):
             body["maxStalenessMs"] = body.get("maxStalenessMs") or 1
         case "Groups.Create":
             body |= {"nodes": [int(NODE)], "replicas": 1, "witnesses": 0, "witnessNodes": []}
+            if sharding := body.get("sharding"):
+                body["sharding"] = {"partitioning": sharding["partitioning"]}
+        case "Groups.Shard":
+            # The other operations need their group unsharded. A size must be 0 or above a minimum.
+            body["name"] = f"{TENANT}/lost-range"
+            (body.get("policy") or {}).pop("splitBytes", None)
         case "Groups.Reconfigure":
             # An empty request is refused, and arbitrary limits would break the other operations on this group.
             body["execution"] = 2
@@ -108,6 +114,11 @@ def before_call(context, case, **kwargs):
     if "session" in case.path_parameters:
         # The pattern cannot exclude 20-digit numbers that exceed 64 bits.
         case.path_parameters["session"] = f"1.{NOBODY}"
+    if "key" in case.query:
+        case.query |= {"key": case.query["key"][:100]}
+        case.query.pop("key_hex", None)
+    elif "key_hex" not in case.query:
+        case.query.pop("before", None)
     if "timeout_ms" in case.query:
         case.query["timeout_ms"] = 5000
     if "Quorate-Ticket" in case.headers:

@@ -1,7 +1,8 @@
 """Calls every operation of /openapi.json once so that it succeeds, and has schemathesis check each answer.
 
 Arguments: the address of a node, the number of one that is gone for good, and two versions of a plugin. The group
-test/lost had a replica on both nodes, and test/wide one on every node.
+test/lost had a replica on both nodes, and test/wide one on every node. The only range of test/lost-range was on the
+node that is gone.
 """
 
 import pathlib
@@ -37,7 +38,7 @@ def call(operation, body=None, path=None, query=None, **more):
     return answer
 
 
-def json(operation, **fields):
+def json(operation, /, **fields):
     return call(operation, body=fields).json()
 
 
@@ -82,7 +83,8 @@ for version, file in [("test", PLUGIN), ("next", SECOND), ("unused", PLUGIN)]:
 json("Plugins.Remove", reference="test/counter@unused")
 assert json("Plugins.List", tenant="test")["plugins"]
 group = "test/count"
-json("Groups.Create", name=group, plugin="test/counter@test", replicas=1, limits={"eventRetentionMs": "3600000"})
+# The node waits only for a replica of its own to start.
+json("Groups.Create", name=group, plugin="test/counter@test", nodes=[1], limits={"eventRetentionMs": "3600000"})
 assert json("Groups.List", tenant="test")["groups"]
 
 place = {"tenant": "test", "group": "count"}
@@ -128,6 +130,26 @@ assert json("Placement.Plan", drainNode=GONE)["drain"]["moves"]
 assert "rebalance" in json("Placement.Plan", rebalance={"tenant": "test"})
 assert json("Placement.Explain", name=group)["placement"]["lead"] == "zone=b"
 json("Placement.History", group=group, count=1)
+
+json("Monitor.RecordBackup", scope=group, archivedUntilMs=str(int(time.time() * 1000)))
+for listed in ["Problems", "Nodes", "Groups", "Backups", "Plugins", "Tokens"]:
+    assert json(f"Monitor.{listed}")[listed.lower()]
+for method in ["Consumers", "Tenants", "Audit", "Permissions", "Metrics", "Report"]:
+    json(f"Monitor.{method}")
+for method in ["Replicas", "GroupMetrics", "Logs"]:
+    json(f"Monitor.{method}", name=group)
+fork = {"source": group, "name": "test/copy"}
+fork["operation"] = json("Forks.Fork", **fork)["operation"]
+until("the fork is complete", lambda: "group" in json("Forks.Fork", **fork))
+json("Groups.Delete", name="test/copy", purge=True)
+
+sharded = "test/lost-range"
+json("Groups.ReplaceRange", name=json("Groups.Ranges", name=sharded)["ranges"][0]["name"], acceptLoss=True)
+assert json("Groups.Shard", name=sharded, policy={"fixed": True})["sharding"]["policy"]["fixed"]
+for method in ["Groups.Split", "Groups.Merge"]:
+    json(method, name=sharded, at="bQ==")
+    until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
+json("Groups.StopResharding", name=sharded)
 
 # One of its nodes can never prepare it.
 json("Groups.Upgrade", name="test/wide", plugin="test/counter@next")

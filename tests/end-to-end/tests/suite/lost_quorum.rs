@@ -23,6 +23,7 @@ async fn a_node_that_is_left_alone_says_so() {
         request: b"get".as_slice().into(),
         consistency: Consistency::Linearizable.into(),
         max_staleness_ms: 0,
+        route: None,
     });
     let refused =
         CommandsClient::new(cluster.channel(1).await).query(request).await.expect_err("no majority");

@@ -51,6 +51,9 @@ async fn every_operation_does_what_the_document_says() {
     cluster.upload("counter").await;
     cluster.create("wide", "counter").await;
     cluster.create_on("lost", "counter", &[1, GONE]).await;
+    cluster.upload("kv").await;
+    let create = format!("group create test/lost-range --plugin test/kv@1 --ordered --nodes {GONE}");
+    crate::retained_events::json(&cluster, &create);
     cluster.node_mut(GONE).kill();
     let address = format!("http://{}", cluster.node(1).address());
 

@@ -20,11 +20,12 @@ const MAJORITY_LOST: [&str; 1] = ["docs/operate/trouble.md"];
 /// What a tenant has, on one node.
 const TENANTS: [&str; 1] = ["docs/operate/tenants.md"];
 /// Pages on plugins, on one node.
-const PLUGINS: [&str; 9] = [
+const PLUGINS: [&str; 10] = [
     "docs/sofajraft.md",
     "plugins/counter/README.md",
     "plugins/kv/README.md",
     "plugins/lock/README.md",
+    "docs/kv.md",
     "plugins/queue/README.md",
     "plugins/naming/README.md",
     "plugins/config/README.md",
@@ -43,7 +44,8 @@ const NOT_RUN: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages of which nothing is run here, and why.
-const ELSEWHERE: [(&str, &str); 13] = [
+const ELSEWHERE: [(&str, &str); 14] = [
+    ("docs/sharding.md", "`ranges` follows it"),
     ("docs/plugins/calling.md", "`typed_commands` follows it"),
     ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),
     ("docs/operate/backup.md", "`backups::manual` follows it"),

@@ -10,7 +10,7 @@ fn arguments<'a>(group: &'a str, survivors: &'a str) -> [&'a str; 6] {
 }
 
 /// Tries until the survivors are sure that the others are gone.
-async fn recovered(cluster: &Cluster, node: u64, group: &str, survivors: &str) {
+pub(crate) async fn recovered(cluster: &Cluster, node: u64, group: &str, survivors: &str) {
     wait::until(&format!("{group} is recovered"), || async {
         let output = quorate(cluster.node(node).address(), &arguments(group, survivors), "");
         match output.code {

@@ -6,7 +6,7 @@ use std::{fs, os::unix::fs::MetadataExt};
 
 fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
     let mut arguments: Vec<_> = line.split(' ').collect();
-    if !line.starts_with("client generate") {
+    if !line.starts_with("client generate") && !line.starts_with("plugin test") {
         arguments.push("--timeout=2min");
     }
     quorate_in(cluster.folder(), &cluster.addresses().join(","), &arguments, input)
@@ -74,6 +74,32 @@ async fn methods_are_called_by_name() {
     assert_eq!([&answer["outcome"], &answer["reply"]], [&json!("reply"), &json!(42)]);
     expect(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
     expect(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
+    calls_follow_a_split(&cluster);
+    resharding_is_tested(&cluster);
+}
+
+fn calls_follow_a_split(cluster: &Cluster) {
+    run(cluster, "call demo/tally fill route=zoë name=n start=0 count=1 value=moved");
+    run(cluster, "group shard demo/tally");
+    run(cluster, "group split demo/tally --at m");
+    expect(cluster, "call demo/tally get route=zoë name=n number=0", 0, "moved");
+    run(cluster, "call demo/tally remove route=zoë name=n number=0");
+    expect(cluster, "call demo/tally add name=7 amount=1", 0, "43\n");
+    expect(cluster, "call demo/tally add name=7 amount=2 --idempotency-key k", 0, "42\n");
+    expect(cluster, "call demo/tally whoami --key zoë", 2, "the plugin declares its routing keys");
+}
+
+fn resharding_is_tested(cluster: &Cluster) {
+    for (plugin, key, code, text) in [
+        ("ledger-memory", "a", 0, "slices moved"),
+        ("ledger-memory", "!kept", 1, "kept state"),
+        ("counter", "a", 1, "does not export `resharding`"),
+    ] {
+        let script = format!("[[case]]\nname = 'a'\nsteps = [{{ key = '{key}', apply = 'add {key} 1' }}]");
+        fs::write(cluster.folder().join("tests.toml"), script).expect("written");
+        fs::copy(component(plugin), cluster.folder().join("tested.wasm")).expect("copied");
+        expect(cluster, "plugin test tested.wasm --resharding", code, text);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

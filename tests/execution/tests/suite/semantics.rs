@@ -118,7 +118,7 @@ fn log() -> Vec<EntryBody> {
     let commands = ["count", "t", "count", "ff", "count"].map(Bytes::from);
     let in_session = |(sequence, bytes): (u64, Bytes)| {
         let ticket = Ticket { session: SessionId { term: 1, number: 1 }, sequence, answered_below: 1 };
-        Command::Apply { bytes, ticket: Some(ticket), caller: None }
+        Command::ticketed(bytes, Some(ticket))
     };
     let once: Vec<Command> = (1..).zip(commands.clone()).map(in_session).collect();
     vec![

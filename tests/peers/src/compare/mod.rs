@@ -45,7 +45,7 @@ pub(crate) struct Arguments {
     seconds: u32,
     /// Workload: OPERATION:callers:N, put:pipeline:N or OPERATION:rate:N (per second), where OPERATION is put, or one
     /// of the reads linearizable, lease, bounded and local. Quorate and etcd also support OPERATION:poisson:N, and
-    /// the operation mixed-PERCENT (linearizable reads among puts)
+    /// all but dragonboat the operation mixed-PERCENT (linearizable reads among puts)
     #[arg(long = "load", value_name = "LOAD", value_delimiter = ',', default_values = LOADS)]
     loads: Vec<Load>,
     /// Run Quorate together with one other system, pausing them alternately for short intervals. Ratios then stay

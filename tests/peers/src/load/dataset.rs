@@ -6,6 +6,8 @@ use std::{fmt::Display, io::Write};
 
 /// Bytes from this one up need no quoting in a `kv` command.
 const FIRST_PLAIN_BYTE: u8 = b'#';
+/// Added to the numbers of sharded keys, which gives them equal lengths.
+const FIRST_SHARDED_KEY: usize = 100_000_000_000;
 /// The maximum length of `put KEY `.
 const PREFIX_BYTES_MAX: usize = 32;
 
@@ -14,12 +16,25 @@ pub(crate) struct Dataset {
     /// If set, keys are drawn uniformly from this many, and every value is random. Otherwise, callers cycle
     /// through [`KEYS`] keys with a constant value.
     pub(crate) random_keys: Option<usize>,
+    /// If set, the keys are spread over this many ranges, have 16 bytes, and are all written before the workload.
+    pub(crate) ranges: Option<usize>,
     pub(crate) value_bytes: usize,
 }
 
 impl Dataset {
     pub(crate) fn keys(self) -> usize {
         self.random_keys.unwrap_or(KEYS)
+    }
+
+    /// The number in the name of a key.
+    pub(super) fn number(self, key: usize) -> usize {
+        key + self.ranges.map_or(0, |_| FIRST_SHARDED_KEY)
+    }
+
+    /// The keys at which the second and later ranges start, if the keys are sharded.
+    pub(crate) fn borders(self) -> Option<Vec<String>> {
+        let ranges = self.ranges?;
+        Some((1..ranges).map(|range| format!("key-{}", self.number(range * self.keys() / ranges))).collect())
     }
 
     /// The key of a caller's operation with this sequence number.
@@ -57,11 +72,14 @@ mod tests {
     #[test]
     fn random_values_differ_and_use_every_byte_that_needs_no_quoting() {
         fastrand::seed(1);
-        let dataset = Dataset { random_keys: Some(10), value_bytes: 10_000 };
+        let dataset = Dataset { random_keys: Some(10), ranges: None, value_bytes: 10_000 };
         let command = dataset.put_command(7);
         assert_ne!(command, dataset.put_command(7));
         let value = command.strip_prefix(b"put key-7 ").expect("a put");
         assert!(value.iter().copied().collect::<BTreeSet<_>>().into_iter().eq(b'#'..=u8::MAX));
-        assert_eq!(Dataset { random_keys: None, value_bytes: 3 }.put_command(7), b"put key-7 vvv");
+        assert_eq!(
+            Dataset { random_keys: None, ranges: None, value_bytes: 3 }.put_command(7),
+            b"put key-7 vvv"
+        );
     }
 }

@@ -61,13 +61,14 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
     Ok(())
 }
 
-/// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group.
+/// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group, or all keys of a sharded one.
 async fn fill<S: Store>(store: &S) -> Result<()> {
     wait::until("a put succeeds", PATIENCE, async || {
         if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
     })
     .await?;
-    let puts = stream::iter(1..KEYS).map(|key| store.ask(key, Operation::Put, key));
+    let keys = store.dataset().ranges.map_or(KEYS, |_| store.dataset().keys());
+    let puts = stream::iter(1..keys).map(|key| store.ask(key, Operation::Put, key));
     let succeeded = puts.buffer_unordered(FILL_IN_FLIGHT).all(async |done| done).await;
     ensure!(succeeded, "failed to write all keys");
     Ok(())

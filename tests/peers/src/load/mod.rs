@@ -43,6 +43,8 @@ pub(crate) struct Arguments {
     protocol: Protocol,
     #[arg(long)]
     random_keys: Option<usize>,
+    #[arg(long)]
+    ranges: Option<usize>,
     #[arg(long, default_value_t = 0)]
     seed: u64,
     #[arg(long, default_value_t = 1)]
@@ -57,7 +59,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
     let Arguments { protocol, random_keys, seed, connections, groups, value_bytes, .. } = *arguments;
-    let dataset = Dataset { random_keys, value_bytes };
+    let dataset = Dataset { random_keys, ranges: arguments.ranges, value_bytes };
     match protocol {
         Protocol::Quorate => {
             let store = quorate::Store::new(&addresses, connections, groups, dataset)?;

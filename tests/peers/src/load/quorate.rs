@@ -119,9 +119,15 @@ impl generator::Store for Store {
     async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let (client, group) =
             (&self.clients[caller % self.clients.len()], &self.groups[key % self.groups.len()]);
+        let key = self.dataset.number(key);
+        let routed = self.dataset.ranges.map(|_| client.group(group).for_key(format!("key-{key}")));
         let consistency = match operation {
             Operation::Put => {
-                let submitted = client.submit(group, self.dataset.put_command(key)).await;
+                let command = self.dataset.put_command(key);
+                let submitted = match &routed {
+                    Some(range) => range.submit_at_most_once(command).await,
+                    None => client.submit(group, command).await,
+                };
                 return submitted.is_ok_and(|submitted| is_reply(&submitted.outcome));
             }
             Operation::Linearizable | Operation::Mixed(_) => Consistency::Linearizable,
@@ -129,7 +135,11 @@ impl generator::Store for Store {
             Operation::Bounded => Consistency::Bounded { max_staleness: STALENESS },
             Operation::Local => Consistency::Local,
         };
-        let read = client.query(group, format!("get key-{key}"), consistency).await;
+        let request = format!("get key-{key}");
+        let read = match &routed {
+            Some(range) => range.query(request, consistency).await,
+            None => client.query(group, request, consistency).await,
+        };
         read.is_ok_and(|queried| is_reply(&queried.outcome))
     }
 

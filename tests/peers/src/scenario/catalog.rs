@@ -9,7 +9,7 @@ use crate::{
     },
     systems::{
         Setup, Shape,
-        System::{self, Dragonboat, Etcd, Sofajraft},
+        System::{self, Dragonboat, Etcd, Rheakv, Sofajraft},
     },
 };
 use clap::ValueEnum;
@@ -18,6 +18,9 @@ use std::time::Duration;
 const PRELOADED_KEYS: usize = 500_000;
 /// The key space of the scenarios that only write.
 const WRITTEN_KEYS: usize = 100_000;
+/// The number of regions and the size of values in RheaKV's published benchmark.
+const RANGES: usize = 24;
+const RANGES_VALUE_BYTES: u32 = 16;
 const ROUND_TRIP: Duration = Duration::from_millis(30);
 
 /// Scenarios run in this order, so those that can share a cluster are adjacent. The latency scenarios come
@@ -44,6 +47,8 @@ pub(crate) enum Scenario {
     /// Writes from 1,000 callers to 1,000 groups; against dragonboat
     #[value(name = "groups-1000")]
     Groups1000,
+    /// 90% writes of 16 bytes from 1,000 callers to 24 ranges; against RheaKV with 24 regions
+    Ranges,
     /// CPU time by thread in groups-100, and the core count at which each serial thread saturates
     Threads,
     /// Disk usage and bytes written for loading 1.1 GB
@@ -79,6 +84,7 @@ impl Scenario {
     pub(crate) fn plan(self, base: &Shape) -> Option<Plan> {
         let empty = Setup { random_keys: Some(WRITTEN_KEYS), ..Setup::default() };
         let preloaded = Setup { random_keys: Some(PRELOADED_KEYS), preload: true, ..empty };
+        let sharded = Setup { ranges: Some(RANGES), ..empty };
         let distant = Setup { round_trip: Some(ROUND_TRIP), ..empty };
         let (operation, arrival, protocol, connections, groups, setup, peer) = match self {
             // etcd is faster over one connection than over several.
@@ -88,12 +94,15 @@ impl Scenario {
             Self::Clients => (Put, Callers(64), Quorate, 16, 1, empty, Sofajraft),
             Self::Groups100 | Self::Threads => (Put, Callers(1_000), Quorate, 1, 100, empty, Dragonboat),
             Self::Groups1000 => (Put, Callers(1_000), Quorate, 1, 1_000, empty, Dragonboat),
+            Self::Ranges => (Mixed(10), Callers(1_000), Quorate, 1, 1, sharded, Rheakv),
             Self::Wan50 => (Put, Poisson(50), Unary, 1, 1, distant, Etcd),
             Self::Wan1000 => (Put, Poisson(1_000), Unary, 1, 1, distant, Etcd),
             Self::Load | Self::All => return None,
         };
+        let value_bytes = if self == Self::Ranges { RANGES_VALUE_BYTES } else { base.value_bytes };
         // With a common seed, a scenario would read the keys that the previous one left in the caches.
-        let shape = Shape { connections, groups, protocol, setup, seed: self as u64, ..base.clone() };
+        let shape =
+            Shape { value_bytes, connections, groups, protocol, setup, seed: self as u64, ..base.clone() };
         let name = self.to_possible_value()?.get_name().to_owned();
         Some(Plan { name, load: Load { operation, arrival }, shape, peer })
     }
@@ -112,7 +121,7 @@ mod tests {
         let clusters: Vec<String> = plans.chunk_by(Plan::shares_cluster_with).map(names).collect();
         assert_eq!(
             clusters.join(" "),
-            "wan-50,wan-1000 unary,http,reads clients groups-100 groups-1000 threads"
+            "wan-50,wan-1000 unary,http,reads clients groups-100 groups-1000 ranges threads"
         );
     }
 }

@@ -15,6 +15,8 @@ use std::time::Instant;
 
 /// How long a JVM runs the workload alone before it is measured, so that its JIT compiler finishes.
 const JVM_WARM_UP_SECONDS: u32 = 25;
+/// With many regions, the compiler competes with hundreds of threads.
+const SHARDED_JVM_WARM_UP_SECONDS: u32 = 60;
 const WARM_UP_SECONDS: u32 = 1;
 /// The uninterrupted turn that measures the latency of a throughput workload.
 const LATENCY_SECONDS: u32 = 1;
@@ -42,7 +44,9 @@ pub(super) async fn compare(
         let generators = [clusters[0].generator(&plan.shape)?, clusters[1].generator(&plan.shape)?];
         let mut pair = Pair { plan, clusters: &clusters, generators };
         if matches!(other.system(), System::Sofajraft | System::Rheakv) {
-            pair.alone(1, JVM_WARM_UP_SECONDS).await?;
+            let seconds =
+                plan.shape.setup.ranges.map_or(JVM_WARM_UP_SECONDS, |_| SHARDED_JVM_WARM_UP_SECONDS);
+            pair.alone(1, seconds).await?;
         }
         pair.together(WARM_UP_SECONDS).await?;
         let mut rounds = Vec::new();

@@ -1,7 +1,7 @@
 //! SOFAJRaft, and RheaKV on top of it.
 
 use super::{
-    Nodes, Started,
+    Nodes, Shape, Started,
     processes::{Processes, addresses},
     tools,
 };
@@ -57,24 +57,25 @@ impl Java {
         Ok(library.trim_end_matches(".jar").to_owned())
     }
 
-    fn java(&self, class: &str) -> Result<Command> {
+    fn java(&self, class: &str, shape: &Shape) -> Result<Command> {
         let mut command = Command::new("java");
         command.args(OPENED.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
+        command.args(shape.dataset().borders().map(|borders| format!("-Dborders={}", borders.join(","))));
         command.arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error").arg("--class-path");
         command.arg(tools::cache()?.join("java").join(self.module).join("lib/*"));
         command.arg(format!("quorate.peers.{class}"));
         Ok(command)
     }
 
-    pub(super) fn start(self) -> Result<Started> {
+    pub(super) fn start(self, shape: &Shape) -> Result<Started> {
         let nodes = Processes::start(|ports, number, data| {
-            let mut command = self.java(self.node)?;
+            let mut command = self.java(self.node, shape)?;
             command.arg(data).arg(ports.address(number)).arg(addresses(ports, 1));
             Ok(command)
         })?;
         let addresses = addresses(nodes.ports(), 1);
         Ok(Started::new(Nodes::Peer(nodes), move |shape| {
-            let mut load = self.java(self.load)?;
+            let mut load = self.java(self.load, shape)?;
             load.arg(&addresses).arg(shape.value_bytes.to_string());
             if let Some(keys) = shape.setup.random_keys {
                 load.args([keys.to_string(), shape.connections.to_string()]);

@@ -89,17 +89,20 @@ impl System {
         match self {
             Self::Quorate => quorate::start(shape).await,
             Self::Etcd => etcd::start(shape).await,
-            Self::Sofajraft => java::SOFAJRAFT.start(),
-            Self::Rheakv => java::RHEAKV.start(),
+            Self::Sofajraft => java::SOFAJRAFT.start(shape),
+            Self::Rheakv => java::RHEAKV.start(shape),
             Self::Dragonboat => dragonboat::start(shape),
         }
     }
 
     /// Whether the system's load generator implements the workload.
     pub(crate) fn supports(self, load: Load) -> bool {
-        let is_rust_only =
-            matches!(load.operation, Operation::Mixed(_)) || matches!(load.arrival, Arrival::Poisson(_));
-        !is_rust_only || matches!(self, Self::Quorate | Self::Etcd)
+        let is_poisson = matches!(load.arrival, Arrival::Poisson(_));
+        match self {
+            Self::Quorate | Self::Etcd => true,
+            Self::Sofajraft | Self::Rheakv => !is_poisson,
+            Self::Dragonboat => !is_poisson && !matches!(load.operation, Operation::Mixed(_)),
+        }
     }
 
     /// What it does in place of an operation that it lacks: the next that promises as much.

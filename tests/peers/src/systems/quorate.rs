@@ -5,7 +5,7 @@ use crate::load::{Protocol, group, submit_all};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_client::{Client, ClientConfig, ClientError, CreateGroupRequest};
+use quorate_client::{Client, ClientConfig, ClientError, CreateGroupRequest, Partitioning, ShardingOptions};
 use quorate_cluster::{Cluster, Node, Settings};
 use std::{env, fs, process::Command, time::Duration};
 
@@ -57,7 +57,8 @@ pub(super) async fn start(shape: &Shape) -> Result<Started> {
     let component = fs::read(&component).with_context(|| format!("cannot read {}", component.display()))?;
     client.upload_plugin(PLUGIN, component, |_| {}).await?;
     let replicas = u32::try_from(settings.nodes)?;
-    let creates = stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas));
+    let creates =
+        stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas, shape));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
     if shape.setup.preload {
         let dataset = shape.dataset();
@@ -83,10 +84,21 @@ fn delay(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Proxy>> {
     Ok(proxies)
 }
 
-async fn create(client: &Client, number: usize, replicas: u32) -> Result<(), ClientError> {
+async fn create(client: &Client, number: usize, replicas: u32, shape: &Shape) -> Result<(), ClientError> {
     let (name, plugin) = (group(number), PLUGIN.to_owned());
+    let sharding = shape.dataset().borders().map(|borders| ShardingOptions {
+        partitioning: Partitioning::Ordered.into(),
+        split_at: borders.into_iter().map(Into::into).collect(),
+        ..ShardingOptions::default()
+    });
     client
-        .create_group(CreateGroupRequest { name, plugin, replicas, ..CreateGroupRequest::default() })
+        .create_group(CreateGroupRequest {
+            name,
+            plugin,
+            replicas,
+            sharding,
+            ..CreateGroupRequest::default()
+        })
         .await
         .map(|_| ())
 }
@@ -97,6 +109,7 @@ pub(super) fn load_in_rust(protocol: Protocol, addresses: &str, shape: &Shape) -
     load.args(["load", "--connections", &shape.connections.to_string()]);
     load.args(["--groups", &shape.groups.to_string(), "--seed", &shape.seed.to_string()]);
     load.args(shape.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
+    load.args(shape.setup.ranges.map(|ranges| format!("--ranges={ranges}")));
     let protocol = protocol.to_possible_value().context("the protocol has no name")?;
     load.args([protocol.get_name(), addresses, &shape.value_bytes.to_string()]);
     Ok(load)

@@ -40,6 +40,8 @@ pub(crate) struct Setup {
     pub(crate) random_keys: Option<usize>,
     /// Whether every key is written first (Quorate with one group, and etcd).
     pub(crate) preload: bool,
+    /// See [`Dataset::ranges`] (Quorate and RheaKV).
+    pub(crate) ranges: Option<usize>,
     /// The round-trip time added between nodes (Quorate and etcd).
     pub(crate) round_trip: Option<Duration>,
     /// The number of nodes and replicas, if not three (Quorate).
@@ -48,7 +50,11 @@ pub(crate) struct Setup {
 
 impl Shape {
     pub(crate) fn dataset(&self) -> Dataset {
-        Dataset { random_keys: self.setup.random_keys, value_bytes: self.value_bytes as usize }
+        Dataset {
+            random_keys: self.setup.random_keys,
+            ranges: self.setup.ranges,
+            value_bytes: self.value_bytes as usize,
+        }
     }
 }
 

@@ -4,18 +4,28 @@
 mod apply;
 #[path = "../../../../plugins/kv/src/command.rs"]
 mod command;
+#[path = "../../../../plugins/kv/src/expiry.rs"]
+mod expiry;
 #[path = "../../../../plugins/kv/src/keys.rs"]
 mod keys;
+#[path = "../../../../plugins/kv/src/layout.rs"]
+mod layout;
 #[path = "../../../../plugins/kv/src/leaders.rs"]
 mod leaders;
+#[path = "../../../../plugins/kv/src/pages.rs"]
+mod pages;
 #[path = "../../../../plugins/kv/src/query.rs"]
 mod query;
+#[path = "../../../../plugins/kv/src/resharding.rs"]
+mod resharding;
 
 use command::Command;
 use query::Query;
 use quorate_guest::{
-    Callback, Context, Host, Lifecycle, Rejection, Reply, Store, StoreMachine, StoreUpgrade, StoreView,
+    Callback, Context, Host, Lifecycle, Rejection, Release, Reply, SnapshotReader, Store, StoreMachine,
+    StoreResharding, StoreTimers, StoreUpgrade, StoreView,
 };
+use std::io;
 
 /// The machine.
 #[derive(Debug, Default)]
@@ -26,8 +36,25 @@ impl StoreMachine for SecondKv {
         Ok(Command::parse(command)?.apply(context, store)?)
     }
 
-    fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        Ok(Query::parse(request)?.answer(store)?)
+    fn query(&self, host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
+        Ok(Query::parse(request)?.answer(host, store)?)
+    }
+}
+
+impl StoreTimers for SecondKv {
+    fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
+        expiry::fired(context, store);
+        Ok(())
+    }
+}
+
+impl StoreResharding for SecondKv {
+    fn release(&self, context: &Context, store: &mut Store, release: &mut Release) -> io::Result<Vec<u8>> {
+        resharding::release(context, store, release)
+    }
+
+    fn adopt(&self, context: &Context, store: &mut Store, slice: &mut SnapshotReader) -> io::Result<()> {
+        resharding::adopt(context, store, slice)
     }
 }
 
@@ -42,11 +69,14 @@ impl StoreUpgrade for SecondKv {
 
     /// Panics, after it has changed much, where the key `trap-migrate` is set.
     fn migrate(&self, store: &mut Store, from: u32) -> Result<(), String> {
-        store.put(keys::entry(b"migrated-from"), from.to_string());
-        let traps = store.get(keys::entry(b"trap-migrate")).is_some();
+        let key = keys::entry(&layout::slot(store, b"migrated-from"));
+        if store.bounds().contains(&store.position_of(b"migrated-from")) {
+            store.put(key, from.to_string());
+        }
+        let traps = store.get(keys::entry(&layout::slot(store, b"trap-migrate"))).is_some();
         assert!(!traps, "a migration that traps, as asked");
         Ok(())
     }
 }
 
-quorate_guest::export_store_machine!(SecondKv, lifecycle, upgrade);
+quorate_guest::export_store_machine!(SecondKv, lifecycle, timers, resharding, upgrade);

@@ -79,7 +79,7 @@ impl Simulation {
 
     /// A majority of the voters of a group go down. Their disks are lost for this group, but for one of them
     /// now and then, which comes back when the group has gone on without it.
-    pub(super) fn lose_majority(&mut self, group: GroupId) {
+    pub(crate) fn lose_majority(&mut self, group: GroupId) {
         let is_settled = self.catalog().group(group).is_some_and(|group| group.change.is_none());
         let current = self.configuration(group).filter(|current| !current.is_joint());
         let is_free = is_settled && self.disaster.is_none() && !self.is_hurt(group);
@@ -258,6 +258,7 @@ impl Simulation {
         let Some(log_terms) = self.local(id, group).map(|local| local.log_terms.clone()) else { return };
         let lost = self.checks.recovered(group, |index| log_terms.term_at(index), log_terms.begins());
         self.coverage.entries_lost += lost;
+        self.range_recovered(group, self.disaster.as_ref().map_or(0, |disaster| disaster.epoch), lost > 0);
         self.history.end_era(group);
         self.sessions.end_era(group);
         self.reads.end_era(group);

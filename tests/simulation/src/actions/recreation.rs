@@ -46,8 +46,7 @@ impl Simulation {
             return;
         };
         let ticket = Some(Ticket { session, sequence: 1, answered_below: 0 });
-        let request =
-            self.tell_about(leader, group, Command::Apply { bytes: "time".into(), ticket, caller: None });
+        let request = self.tell_about(leader, group, Command::ticketed("time", ticket));
         self.recreation.old_tickets.insert(request, session);
     }
 

@@ -215,7 +215,7 @@ impl Simulation {
                 continue;
             }
             let cursor = match messages.next() {
-                Some(WatchMessage::Event { event, cursor }) if event == *expected => cursor,
+                Some(WatchMessage::Event { event, cursor, .. }) if event == *expected => cursor,
                 message => return Err(format!("the watcher expects {expected:?}, and gets {message:?}")),
             };
             self.coverage.retained_events_read += 1;

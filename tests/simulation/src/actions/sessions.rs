@@ -208,11 +208,7 @@ impl Simulation {
     }
 
     fn attempt(&mut self, node: NodeId, group: GroupId, ticket: Ticket, command: Bytes) {
-        let request = self.tell_about(
-            node,
-            group,
-            Command::Apply { bytes: command, ticket: Some(ticket), caller: None },
-        );
+        let request = self.tell_about(node, group, Command::ticketed(command, Some(ticket)));
         let Ticket { session, sequence, .. } = ticket;
         self.sessions.attempts.insert(request, Attempt { session, sequence });
     }

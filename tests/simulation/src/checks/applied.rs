@@ -117,6 +117,7 @@ impl Checks {
         point: &AppliedPoint,
         limits: &GroupLimits,
     ) {
+        let is_sharded = self.is_sharded;
         self.check(group, |checks| {
             let reference = &mut checks.reference;
             let index = point.index;
@@ -131,6 +132,15 @@ impl Checks {
             if index != next {
                 let what = format!("{who}: entry {index} is applied, and nobody has applied entry {next}");
                 return Err((Invariant::AppliedOnce, what));
+            }
+            if is_sharded {
+                reference.applied.push(Applied {
+                    point: point.clone(),
+                    calls,
+                    state: 0,
+                    retention: RetentionModel::default(),
+                });
+                return Ok(());
             }
             if !group.is_catalog() {
                 let applied = reference.model.apply(body, &calls, point);
@@ -157,6 +167,7 @@ impl Checks {
     /// A replica stands at this point without having applied up to there just now: it was opened, or it has
     /// loaded a snapshot. `state` is a number for its numbers, where they can be seen.
     pub(crate) fn stands_at(&mut self, group: GroupId, who: &str, point: &AppliedPoint, state: Option<u64>) {
+        let state = state.filter(|_| !self.is_sharded);
         self.check(group, |checks| {
             // A joining replica is at index 0 until it receives a snapshot.
             if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
@@ -191,6 +202,7 @@ impl Checks {
         let point = &snapshot.info.header.point;
         let index = point.index;
         self.stands_at(group, who, point, None);
+        let has_model = !group.is_catalog() && !self.is_sharded;
         self.check(group, |checks| {
             let content = fingerprint(&snapshot.content);
             let known = *checks.reference.snapshots.entry(index).or_insert(content);
@@ -205,7 +217,7 @@ impl Checks {
             let saved = snapshot.content.len().min(usize::try_from(saved_bytes).unwrap_or(usize::MAX));
             let Some(applied) = checks.reference.at(saved_at) else { return Ok(()) };
             if kind == MachineKind::Memory
-                && !group.is_catalog()
+                && has_model
                 && text_fingerprint(&snapshot.content.slice(..saved)) != Some(applied.state)
             {
                 let what = format!("{who}: the snapshot at entry {index} is not the state there");
@@ -222,6 +234,15 @@ impl Checks {
         let mut calls =
             entries.flat_map(|entry| (0..).map(|ordinal| (entry.point.index, ordinal)).zip(&entry.calls));
         calls.find(|(place, call)| *place > after && !call.events.is_empty()).map(|(place, _)| place)
+    }
+
+    /// The points of a group's current history, in order.
+    pub(crate) fn points(&self, group: GroupId) -> impl Iterator<Item = &AppliedPoint> {
+        self.groups
+            .get(&group)
+            .into_iter()
+            .flat_map(|checks| &checks.reference.applied)
+            .map(|applied| &applied.point)
     }
 
     /// A number for how a group stands: for traces.

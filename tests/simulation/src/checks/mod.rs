@@ -153,6 +153,12 @@ invariants! {
     Restraint = "brief faults move no replica";
     /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
     DecisionsCease = "placement converges";
+    /// At most one range serves a position, and only a resharding in flight takes it away, into a slice.
+    OneOwner = "each position has one owner";
+    /// A key's state continues where its previous range left it.
+    RangesEqualModel = "ranges equal an unsharded model";
+    /// A key's time never falls, and rises when the key moves. Its deadlines fire once, and not early.
+    KeyTime = "a key's time and deadlines move with it";
     /// Without faults a cluster heals and serves.
     Available = "a cluster without faults serves";
     /// Nothing panics.
@@ -194,6 +200,8 @@ pub(crate) struct Checks {
     fenced: BTreeSet<(GroupId, ReplicaId)>,
     corruption: Corruption,
     lifecycles: Lifecycles,
+    /// Whether the groups are ranges, which have one model together instead of one each.
+    pub(crate) is_sharded: bool,
     pub(crate) step: u64,
     violation: Option<Violation>,
 }
@@ -227,6 +235,11 @@ impl Checks {
             }
             self.violate(invariant, format!("group {group}: {what}"));
         }
+    }
+
+    /// The committed entries of a group.
+    pub(crate) fn bodies(&self, group: GroupId) -> impl Iterator<Item = &quorate_replica::EntryBody> {
+        self.groups.get(&group).into_iter().flat_map(|checks| checks.committed.bodies())
     }
 
     /// How far an operation that begins now must see.

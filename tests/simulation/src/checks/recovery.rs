@@ -13,11 +13,11 @@ impl Checks {
         term_at: impl Fn(u64) -> Option<u64>,
         begins: u64,
     ) -> u64 {
-        let mut lost = 0;
+        let (mut lost, has_model) = (0, !self.is_sharded);
         self.check(group, |checks| {
             let end = checks.committed.first_missing(&term_at, begins);
             lost = checks.committed.cut(end);
-            checks.reference.cut(end, checks.committed.bodies())?;
+            checks.reference.cut(end, checks.committed.bodies().filter(|_| has_model))?;
             checks.finished = checks.finished.min(end - 1);
             Ok(())
         });

@@ -25,6 +25,10 @@ impl Checks {
     /// A leader stamps an entry, while clocks drift by no more than this. As long as all replicas know the
     /// time, nothing but what elapses changes it, whoever leads.
     pub(crate) fn stamped(&mut self, group: GroupId, stamp: Stamp, drift_ppm_max: u64) {
+        // An adoption can advance a range's time.
+        if self.is_sharded && !group.is_catalog() {
+            return;
+        }
         self.check(group, |checks| {
             let before = checks.stamp.filter(|before| before.losses == stamp.losses);
             if before.is_some_and(|before| stamp.term < before.term) {

@@ -107,7 +107,8 @@ impl Simulation {
                 sick = Some(format!("group {group}: {why}\n{}", self.describe(group)));
             }
         }
-        sick.or_else(|| self.leftovers().filter(|_| self.plan.members_by_catalog))
+        sick.or_else(|| self.unsettled_ranges())
+            .or_else(|| self.leftovers().filter(|_| self.plan.members_by_catalog))
     }
 
     fn sickness_of(&mut self, group: GroupId, recovery: &mut Recovery) -> Option<String> {
@@ -165,7 +166,7 @@ impl Simulation {
         if let Some(why) = self.unsettled(group).or_else(|| self.unversioned(group)) {
             return Some(why);
         }
-        if group.is_catalog() {
+        if group.is_catalog() || self.has_ranges() {
             return None;
         }
         if let Some(why) = self.missing_local_snapshot(group) {

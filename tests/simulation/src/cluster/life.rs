@@ -95,7 +95,7 @@ impl Simulation {
             cluster: "simulated".to_owned(),
             listed: self.plan.listed(),
             labels: match self.settings.scenario {
-                Scenario::General => Labels::default(),
+                Scenario::General | Scenario::Ranges => Labels::default(),
                 Scenario::Placement => self.placement.profile.labels(id),
             },
         };

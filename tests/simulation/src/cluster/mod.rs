@@ -18,6 +18,7 @@ use crate::{
     placement::Placement,
     plan::Plan,
     random::Randoms,
+    ranges::Ranges,
     report::{Coverage, Outcome, Settings},
     trace::Trace,
 };
@@ -62,6 +63,7 @@ pub(crate) struct Simulation {
     pub(crate) recreation: Recreation,
     pub(crate) backups: Backups,
     pub(crate) placement: Placement,
+    pub(crate) ranges: Ranges,
     /// Watchers that will resume.
     pub(crate) disconnected: Vec<Watcher>,
     pub(crate) retained_watchers: RetainedWatchers,
@@ -106,6 +108,10 @@ impl Simulation {
             placement.profile.adapt(&mut plan);
             without.extend(placement.profile.excluded_faults());
         }
+        let mut ranges = Ranges::new(settings.seed);
+        if settings.scenario == Scenario::Ranges {
+            without.extend(ranges.adapt(&mut plan));
+        }
         let faults = Faults::draw(settings.seed, &without);
         plan.backups = plan.backups.filter(|_| faults.has(FaultKind::Backups));
         let mut simulation = Self {
@@ -123,6 +129,7 @@ impl Simulation {
             recreation: Recreation::default(),
             backups: Backups::default(),
             placement,
+            ranges,
             disconnected: Vec::new(),
             retained_watchers: RetainedWatchers::new(),
             transfers: Transfers::default(),
@@ -149,7 +156,12 @@ impl Simulation {
         for id in simulation.plan.node_ids() {
             simulation.add_node(id);
         }
-        simulation.push(Duration::ZERO, Event::Act);
+        if simulation.has_ranges() {
+            simulation.checks.is_sharded = true;
+            simulation.tick_ranges();
+        } else {
+            simulation.push(Duration::ZERO, Event::Act);
+        }
         simulation.push(UNDISTURBED, Event::Upset);
         if simulation.plan.backups.is_some() {
             simulation.push(Duration::ZERO, Event::BackupRound);
@@ -178,12 +190,17 @@ impl Simulation {
         if self.checks.violation().is_none() {
             self.heal();
         }
-        if self.checks.violation().is_none() && self.end_stalled() && self.checks.violation().is_none() {
+        if self.checks.violation().is_none()
+            && !self.has_ranges()
+            && self.end_stalled()
+            && self.checks.violation().is_none()
+        {
             self.heal();
         }
         if self.checks.violation().is_none() {
             self.checks.check_promises();
             self.verify_archive();
+            self.check_range_restores();
             let (histories, undecided) = self.history.check(&mut self.checks);
             self.coverage.histories += histories;
             self.coverage.histories_undecided += undecided;
@@ -272,6 +289,7 @@ impl Simulation {
             Event::BackupRound => self.backup_round(),
             Event::Driver { node, event } => self.handle_driver_event(node, *event),
             Event::OperatePlacement => self.operate_placement(),
+            Event::Ranges(event) => self.handle_range_event(*event),
             Event::Act => self.act(),
             Event::Upset => self.upset(),
             // Of a life that is over.

@@ -120,6 +120,7 @@ impl SnapshotIndex {
         match self.bug {
             Some(Bug::SnapshotWithoutMembers) => *configuration = Configuration::default(),
             Some(Bug::SnapshotWithoutSessions) => tables.sessions = tables.without_rows().sessions,
+            Some(Bug::SnapshotWithoutOutgoing) => tables.outgoing = tables.without_rows().outgoing,
             Some(Bug::SnapshotWithoutEvents) => tables.events = None,
             Some(Bug::SnapshotWithoutKeys) => tables.keys = tables.without_rows().keys,
             _ => {}

@@ -146,6 +146,7 @@ fn sample(group: GroupId, now: Duration) -> GroupSample {
     GroupSample {
         group,
         term: 1,
+        range: None,
         bytes: around(GROUP_BYTES),
         command_time: Duration::from_micros(around(GROUP_LOAD_MICROS_PER_SECOND) * now.as_secs()),
         query_time: Duration::from_micros(around(GROUP_LOAD_MICROS_PER_SECOND) * now.as_secs()),

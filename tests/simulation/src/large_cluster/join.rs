@@ -1,7 +1,7 @@
 //! Executes plans after a node has joined, until none remains.
 
 use super::cluster::ZONES;
-use quorate_placement::{ClusterFacts, NodeFigures, PlanOptions, plan};
+use quorate_placement::{ClusterFacts, PlanOptions, plan};
 use quorate_types::{NodeId, PlacementAction};
 
 /// The planner has failed to converge after this many plans.
@@ -66,7 +66,8 @@ pub(super) fn balance(mut facts: ClusterFacts, new_node: NodeId) -> Result<Join,
     Err(format!("the planner still decides {PLANS_MAX} plans after node {new_node} joined"))
 }
 
-fn deviation_percent(nodes: &[NodeFigures], figure: impl Fn(&NodeFigures) -> u64) -> f64 {
+/// The largest deviation of a node's figure from the mean of all nodes.
+pub fn deviation_percent<Node>(nodes: &[Node], figure: impl Fn(&Node) -> u64) -> f64 {
     let mean = nodes.iter().map(&figure).sum::<u64>() as f64 / nodes.len() as f64;
     nodes.iter().map(|node| (figure(node) as f64 - mean).abs() * 100.0 / mean).fold(0.0, f64::max)
 }

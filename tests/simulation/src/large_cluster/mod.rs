@@ -5,7 +5,7 @@
 mod cluster;
 mod join;
 
-pub use join::Join;
+pub use join::{Join, deviation_percent};
 
 use cluster::{Cluster, ZONES};
 use quorate_placement::{PlanOptions, plan};

@@ -7,7 +7,7 @@ mod versions;
 
 pub(crate) use versions::{Compiled, VERSIONS, Versions, digest, reference, state_version, with_digest};
 
-use crate::{disk::lock, random::mix, trace::fingerprint};
+use crate::{disk::lock, random::mix, ranges::FLAW, trace::fingerprint};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -16,7 +16,7 @@ use quorate_replica::{
         Outcome, Plugin, StoreView, Trap, TrapKind,
     },
 };
-use quorate_replica_testing::NativePlugin;
+use quorate_replica_testing::{CounterPlugin, NativePlugin};
 use quorate_types::{Caller, ExecutionVersion, MachineKind, Position};
 use std::{
     io::{Read, Write},
@@ -32,6 +32,8 @@ type SharedInstance = Arc<Mutex<Box<dyn Instance>>>;
 #[derive(Clone)]
 pub(crate) struct HeldPlugin {
     plugin: NativePlugin,
+    /// Takes the place of `plugin` in the ranges scenario.
+    counters: Option<CounterPlugin>,
     version: u32,
     /// The execution version that decides the cost of its calls.
     costs: ExecutionVersion,
@@ -48,6 +50,7 @@ impl HeldPlugin {
     fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, of: &Versions) -> Self {
         Self {
             plugin: NativePlugin::new(kind).on(execution),
+            counters: of.are_counters.then(|| CounterPlugin { flaw: Some(FLAW), ..CounterPlugin::new(kind) }),
             costs: of.always_execution.unwrap_or(execution),
             version,
             is_full: of.is_full.clone(),
@@ -108,6 +111,10 @@ impl Plugin for HeldPlugin {
         true
     }
 
+    fn reshards(&self) -> bool {
+        self.counters.is_some()
+    }
+
     fn has_room(&self) -> bool {
         !self.is_full.load(Ordering::Relaxed)
     }
@@ -118,6 +125,9 @@ impl Plugin for HeldPlugin {
         }
         if self.fails.load(Ordering::Relaxed) {
             return Err(HostFault::because("the engine starts no instance"));
+        }
+        if let Some(counters) = &self.counters {
+            return counters.start(group, limits);
         }
         let shared = Arc::new(Mutex::new(self.plugin.start(group, limits)?));
         if !self.observing.load(Ordering::Relaxed) && self.kind() == MachineKind::Memory {

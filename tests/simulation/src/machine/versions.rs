@@ -50,6 +50,8 @@ pub(crate) struct Versions {
     pub(super) always: Option<u32>,
     /// A bug: all code runs under this execution version.
     pub(super) always_execution: Option<ExecutionVersion>,
+    /// Whether they are versions of the ranges scenario's plugin.
+    pub(crate) are_counters: bool,
 }
 
 impl Versions {
@@ -60,7 +62,7 @@ impl Versions {
         always_execution: Option<ExecutionVersion>,
     ) -> Self {
         let (observing, fails, applying) = Default::default();
-        Self { compiled, is_full, observing, fails, applying, always, always_execution }
+        Self { compiled, is_full, observing, fails, applying, always, always_execution, are_counters: false }
     }
 
     /// All versions of one kind, already compiled.

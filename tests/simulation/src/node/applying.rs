@@ -133,6 +133,9 @@ impl Simulation {
                 let query = format!("get k{}", asked.key).into();
                 self.observe(id, group, ObserveWork::Query { point, request: Some(request), query });
             }
+            ApplyEffect::Query { point, who: Caller::Range(request) } => {
+                self.serve_range_read(request, &point);
+            }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::Reached(_) => self.refreshed(id),
             ApplyEffect::Refused { who: Caller::Client(request), .. } => self.history.refused(request),
@@ -192,6 +195,9 @@ impl Simulation {
             self.check_decisions(&applied.entry.body, point.index);
         }
         if !self.is_excused(id, group) {
+            if self.has_ranges() && point.index > self.checks.applied_up_to(group) {
+                self.check_range_entry(id, group, &applied, &point);
+            }
             let calls: Vec<Call> = applied.result.commands.clone();
             self.checks.applied(group, &format!("node {id}"), &applied.entry.body, calls, &point, &limits);
         }
@@ -220,6 +226,7 @@ impl Simulation {
         };
         let is_corrupted = self.is_corrupted(id, group);
         for (request, answer) in applied.into_answers(|output| self.publish_events(id, group, &output)) {
+            self.answer_range_call(request, &answer, point.range.as_ref());
             self.answer_driver(id, request, &answer);
             match answer {
                 // What the machine answers is worth nothing. That the command is in the log is true all the

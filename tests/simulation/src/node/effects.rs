@@ -8,6 +8,7 @@ use crate::{
     events::Event,
     network::{arrivals, delay},
     planted::Bug,
+    ranges::Reply,
 };
 use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, ReadMode, Request, RequestId, Role};
 use quorate_node::{RoleChange, applying::Answer, requests::Unanswered, requests_of};
@@ -130,6 +131,7 @@ impl Simulation {
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.refused += 1;
                 self.sessions.lost(request);
+                self.end_range_call(request, Reply::Failed);
                 self.refresh_refused(id, request);
                 self.recovery_refused(request, &reason);
                 match self.unanswered(request, reason) {
@@ -143,6 +145,7 @@ impl Simulation {
             }
             Effect::ReadReady { group, request, index } => {
                 let asker = self.answered(request);
+                self.confirm_range_read(request, index);
                 if self.is_refresh(id, request) {
                     let who = Caller::Client(request);
                     self.work(id, group, ApplyInput::Read { index, who, wants_state: false });

@@ -128,6 +128,8 @@ pub(crate) type ApplyInput = quorate_node::applying::ApplyInput<Caller>;
 pub(crate) enum Caller {
     /// A client that reads, or the node itself, which wants to know how the catalog stands.
     Client(RequestId),
+    /// A query or a barrier of the ranges scenario.
+    Range(RequestId),
     /// Another replica, for the state.
     Transfer { transfer: u64, message: Box<RaftMessage> },
     /// Somebody who wants a snapshot to be taken.

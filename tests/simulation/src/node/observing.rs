@@ -107,7 +107,7 @@ impl Simulation {
         });
         let Some(local) = self.local(id, group) else { return };
         let Some(plugin) = local.plugin.clone() else { return };
-        match plugin.observe(|| local.observer.query(point, query, None)) {
+        match plugin.observe(|| local.observer.query(point, query, None, None)) {
             QueryOutcome::Answered(call) => {
                 self.coverage.queries += 1;
                 if let Some(request) = request.filter(|_| self.is_corrupted(id, group)) {
@@ -144,7 +144,7 @@ impl Simulation {
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
         // It would go on with the instance that it has.
         local.observer.release();
-        let asked = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None));
+        let asked = plugin.fail(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(asked, QueryOutcome::Failed(_)) {
             self.coverage.observers_renewed += 1;
             let (life, after) = (self.node(id).life, self.random.work.below(BUSY_MS_MAX));

@@ -54,6 +54,7 @@ impl Simulation {
             initial_plugin: catalog_digest(),
             plugins: Arc::new(NoOtherPlugins),
             freeze_after_traps: 0,
+            range: None,
         };
         if let Err(error) = self.open(id, spec, None) {
             self.checks.violate(Invariant::ReplicasRun, format!("node {id}, the catalog: {error}"));
@@ -66,9 +67,11 @@ impl Simulation {
         let always = wanted.filter(|_| self.settings.bug == Some(Bug::VersionOfCatalog));
         let always_execution =
             (self.settings.bug == Some(Bug::ExecutionOfCatalog)).then_some(group.execution);
+        let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
-        let versions =
+        let mut versions =
             Versions::new(running.compiled.clone(), running.is_full.clone(), always, always_execution);
+        versions.are_counters = has_ranges;
         let Some(held) = versions.held(code) else { return Ok(()) };
         let spec = ReplicaSpec {
             info: group.info(),
@@ -79,6 +82,7 @@ impl Simulation {
             initial_plugin: group.initial_plugin,
             plugins: Arc::new(versions),
             freeze_after_traps: group.freeze_after_traps,
+            range: group.initial_range(),
         };
         self.open(id, spec, Some(held))
     }

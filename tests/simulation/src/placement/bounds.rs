@@ -80,6 +80,9 @@ fn admit(
         }
         PlacementAction::CancelMove => moves.retain(|other| other.group != group),
         PlacementAction::TransferLeader { .. } | PlacementAction::SetCatalogVoters(_) => {}
+        PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
+            return Err("the group is not sharded".into());
+        }
     }
     Ok(())
 }

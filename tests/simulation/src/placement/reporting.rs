@@ -59,6 +59,7 @@ impl Simulation {
         led.map(|(&group, local)| GroupSample {
             group,
             term: local.term,
+            range: None,
             bytes: profile.bytes_at(group, self.placement.sizes_fixed_at.unwrap_or(self.now)),
             command_time: cpu_time(profile.workload(group).command_load),
             query_time: cpu_time(profile.workload(group).query_load),

@@ -215,6 +215,32 @@ bugs! {
     NoMargin = "no-margin";
     /// Leaders are transferred to voters with a lower priority.
     IgnorePriorities = "ignore-priorities";
+    /// A slice is sent to its target before its release is committed.
+    AdoptUncommitted = "adopt-uncommitted";
+    /// A source takes a slice back when its target does not answer.
+    ReturnOnTimeout = "return-on-timeout";
+    /// A recovered range keeps the bounds that its surviving log has.
+    RecoveredKeepsBounds = "recovered-keeps-bounds";
+    /// A command's key is checked when it is proposed, and not when it is applied.
+    BoundsAtProposalOnly = "bounds-at-proposal-only";
+    /// A query's key is checked before it waits for its read index.
+    BoundsBeforeReadIndex = "bounds-before-read-index";
+    /// A slice is adopted again together with the next one.
+    AdoptTwice = "adopt-twice";
+    /// Snapshots do not hold the data of the outgoing slice.
+    SnapshotWithoutOutgoing = "snapshot-without-outgoing";
+    /// A late release takes effect after its resharding was closed.
+    ReleaseAfterClose = "release-after-close";
+    /// A retry is redirected although its session has the outcome.
+    BoundsBeforeSession = "bounds-before-session";
+    /// A redirect is not kept as the answer to its ticket.
+    ForgetWrongRange = "forget-wrong-range";
+    /// An emptied range is deleted while it has sessions.
+    DeleteWithSessions = "delete-with-sessions";
+    /// An adoption does not advance the target's time past the release.
+    AdoptBeforeStamp = "adopt-before-stamp";
+    /// A watch passes on events without waiting for a key's previous range.
+    MergeWithoutRound = "merge-without-round";
 }
 
 impl Bug {
@@ -228,6 +254,19 @@ impl Bug {
             | Self::TrustOwnView
             | Self::NoMargin
             | Self::IgnorePriorities => Scenario::Placement,
+            Self::AdoptUncommitted
+            | Self::ReturnOnTimeout
+            | Self::RecoveredKeepsBounds
+            | Self::BoundsAtProposalOnly
+            | Self::BoundsBeforeReadIndex
+            | Self::AdoptTwice
+            | Self::SnapshotWithoutOutgoing
+            | Self::ReleaseAfterClose
+            | Self::BoundsBeforeSession
+            | Self::ForgetWrongRange
+            | Self::DeleteWithSessions
+            | Self::AdoptBeforeStamp
+            | Self::MergeWithoutRound => Scenario::Ranges,
             _ => Scenario::General,
         }
     }
@@ -273,6 +312,10 @@ impl Bug {
             Self::TrustOwnView => Some(PlantedBug::TrustOwnView),
             Self::NoMargin => Some(PlantedBug::NoMargin),
             Self::IgnorePriorities => Some(PlantedBug::IgnorePriorities),
+            Self::ReturnOnTimeout => Some(PlantedBug::ReturnOnTimeout),
+            Self::RecoveredKeepsBounds => Some(PlantedBug::RecoveredKeepsBounds),
+            Self::DeleteWithSessions => Some(PlantedBug::DeleteWithSessions),
+            Self::MergeWithoutRound => Some(PlantedBug::MergeWithoutRound),
             _ => None,
         }
     }

@@ -15,7 +15,7 @@ use tonic::codegen::http::{StatusCode, request::Parts};
 impl Http {
     pub(super) async fn scrape(&self, parts: &Parts) -> Result<Answer, Refused> {
         self.find_asker(parts, Act::ReadMetrics).await?;
-        let _one_at_a_time = self.scraping.lock().await;
+        let _one_at_a_time = self.api.scraping.lock().await;
         let own = self.families();
         let write = |mut families: Vec<Family>| {
             families.extend(own);

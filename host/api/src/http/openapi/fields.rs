@@ -1,8 +1,11 @@
 //! What fields of requests hold beyond their types, so that programs made from the document find out before
 //! they send it. A test with requests made from the document holds it to what a node takes.
 
-use crate::{PAGE_SIZE_MAX, tenancy::WEIGHTS, validate};
-use quorate_catalog::limits::DELETE_RETENTION_MS_MAX;
+use crate::{
+    BACKUP_TIME_MS_MAX, METRIC_NAMES_MAX, PAGE_SIZE_MAX, ranges::requests::SPLIT_MILLICORES_MAX,
+    tenancy::WEIGHTS, validate,
+};
+use quorate_catalog::limits::{DELETE_RETENTION_MS_MAX, RANGES_MAX, RESHARDING_DELAY_MS_MAX};
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{
     ConsumerName, IdempotencyKey, LabelKey, LabelValue, Labels, NAME_PART_BYTES_MAX, VERSION_BYTES_MAX,
@@ -11,6 +14,8 @@ use quorate_types::{
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
+/// The optional suffix that names a range.
+const RANGE: &str = "(:(0|[1-9][0-9]{0,18}))?";
 /// The longest name of a token, in bytes.
 const TOKEN_NAME_BYTES_MAX: usize = 63;
 
@@ -54,6 +59,11 @@ fn version() -> String {
 /// The name of a tenant, or what stands behind it in the name of a group.
 pub(super) fn name() -> Value {
     json!({ "type": "string", "pattern": format!("^{}$", part()) })
+}
+
+/// The name of a group or of a range, without the tenant.
+pub(super) fn group_or_range() -> Value {
+    json!({ "type": "string", "pattern": format!("^{}{RANGE}$", part()) })
 }
 
 /// A plugin's name and version, without the tenant.
@@ -131,6 +141,17 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("CreateConsumerRequest" | "AcknowledgeRequest" | "DeleteConsumerRequest", "name") => {
             Rule::required().with(consumer())
         }
+        ("SearchGroupsRequest", "plugin") => {
+            Rule::said(pattern(format!("^({0}/{0}(@{1})?)?$", part(), version())))
+        }
+        ("RecordBackupRequest", "scope") => Rule::said(pattern(format!("^({0}(/{0})?)?$", part()))),
+        ("RecordBackupRequest", "archived_until_ms" | "overdue_after_ms") => {
+            Rule::range(0..=BACKUP_TIME_MS_MAX)
+        }
+        ("ForkGroupRequest", "source") => rule("DeleteGroupRequest", "name"),
+        ("ForkGroupRequest", "name") => rule("CreateGroupRequest", "name"),
+        ("GetMetricsRequest", "names") => Rule::said(json!({ "maxItems": METRIC_NAMES_MAX })),
+        ("GetGroupLogsRequest", "count") => Rule::range(0..=number(PAGE_SIZE_MAX)),
         ("AcknowledgeRequest", "cursor") => Rule::required().with(json!({ "minLength": 1 })),
         (_, "idempotency_key") => Rule::said(pattern(format!("^[ -~]{{0,{}}}$", IdempotencyKey::BYTES_MAX))),
         ("LimitMax", "name") => {
@@ -138,18 +159,20 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
             Rule::required().with(json!({ "enum": names }))
         }
         ("PlacementHistoryRequest", "group") => {
-            Rule::said(pattern(format!("^({0}/{0}(~(0|[1-9][0-9]{{0,18}}))?)?$", part())))
+            Rule::said(pattern(format!("^({0}/{0}{RANGE}(~(0|[1-9][0-9]{{0,18}}))?)?$", part())))
         }
-        ("CreateGroupRequest", "name") | (_, "group") => {
-            Rule::required().with(pattern(format!("^{0}/{0}$", part())))
+        (_, "group") => Rule::required().with(pattern(format!("^{0}/{0}{RANGE}$", part()))),
+        ("CreateGroupRequest", "name") => Rule::required().with(pattern(format!("^{0}/{0}$", part()))),
+        (_, "name") => {
+            Rule::required().with(pattern(format!("^{0}/{0}{RANGE}(~(0|[1-9][0-9]{{0,18}}))?$", part())))
         }
-        (_, "name") => Rule::required().with(pattern(format!("^{0}/{0}(~(0|[1-9][0-9]{{0,18}}))?$", part()))),
         ("DeleteRetentionRequest", "retention_ms") => Rule::range(0..=DELETE_RETENTION_MS_MAX),
         (_, "plugin") => Rule::required().with(pattern(format!("^{0}/{0}@{1}$", part(), version()))),
         ("CreateTokenRequest", "role")
         | ("SetSecurityRequest", "step")
         | ("SetCheckpointsRequest", "checkpoints")
         | ("SetNodeUseRequest", "use")
+        | ("ShardingOptions", "partitioning")
         | ("Ticket" | "KeepSessionRequest" | "CloseSessionRequest", "session") => Rule::required(),
         ("Ticket", "sequence") => Rule { is_required: true, ..Rule::range(1..=u64::MAX) },
         ("QueryRequest", "max_staleness_ms") => Rule::range(0..=validate::STALENESS_MS_MAX),
@@ -158,14 +181,19 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
             Rule::range(1..=u64::MAX).with(json!({ "maxItems": validate::REPLICAS_MAX, "uniqueItems": true }))
         }
         (_, "page_size") | ("PlacementHistoryRequest", "count") => Rule::range(0..=number(PAGE_SIZE_MAX)),
-        ("NodeStatusRequest", "page_token") => Rule::said(pattern("^[0-9]{0,19}$".to_owned())),
+        ("NodeStatusRequest" | "ListRangesRequest", "page_token") => {
+            Rule::said(pattern("^[0-9]{0,19}$".to_owned()))
+        }
         ("SetPriorityRequest", "priority") => Rule::range(0..=validate::PRIORITY_MAX.into()),
-        ("RecoverGroupRequest", "accept_loss") => Rule::required().with(json!({ "const": true })),
+        (_, "accept_loss") => Rule::required().with(json!({ "const": true })),
         ("RecoverGroupRequest", "survivor_nodes") => {
             Rule::required().with(json!({ "minItems": 1, "uniqueItems": true }))
         }
         ("Quotas", "commands_per_second_max" | "fuel_per_second_max") => Rule::range(1..=u64::MAX),
         ("Quotas", "weight") => Rule::range((*WEIGHTS.start()).into()..=(*WEIGHTS.end()).into()),
+        ("ShardingOptions", "ranges") => Rule::range(0..=number(RANGES_MAX)),
+        ("ShardingPolicy", "split_millicores") => Rule::range(0..=SPLIT_MILLICORES_MAX),
+        ("ShardingPolicy", "split_after_ms" | "merge_after_ms") => Rule::range(0..=RESHARDING_DELAY_MS_MAX),
         ("GroupLimits", name) => Rule { range: limit(name), ..Rule::default() },
         _ => placement_rule(message, field),
     }

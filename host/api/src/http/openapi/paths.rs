@@ -2,6 +2,7 @@
 
 use super::{content, fields};
 use crate::validate;
+use quorate_types::ROUTING_KEY_BYTES_MAX;
 use serde_json::{Map, Value, json};
 
 /// The id of a session, and a command of it.
@@ -12,6 +13,32 @@ const TICKET: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
 pub(super) fn operations() -> Map<String, Value> {
     let part = |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
     let said = |place: &str, name: &str, text: &str, schema: Value| json!({ "name": name, "in": place, "description": text, "schema": schema });
+    let group =
+        || json!({ "name": "group", "in": "path", "required": true, "schema": fields::group_or_range() });
+    let key = || {
+        said(
+            "query",
+            "key",
+            "The routing key as UTF-8 text, which selects the range of a sharded group",
+            json!({ "type": "string", "maxLength": ROUTING_KEY_BYTES_MAX }),
+        )
+    };
+    let key_hex = || {
+        said(
+            "query",
+            "key_hex",
+            "The routing key in hexadecimal, instead of `key`",
+            json!({ "type": "string", "pattern": "^([0-9a-fA-F]{2})*$" }),
+        )
+    };
+    let before = || {
+        said(
+            "query",
+            "before",
+            "Select the range that owns the keys directly below the routing key",
+            json!({ "type": "boolean" }),
+        )
+    };
     let text = || json!({ "type": "string" });
     let number = |min: u64, max: u64| json!({ "type": "integer", "minimum": min, "maximum": max });
     let bytes =
@@ -38,7 +65,10 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Submits the body as a command. Retry automatically only with an `Idempotency-Key` or a `Quorate-Ticket`: after a timeout, a broken connection or a proxy's error, the command may have been applied.",
                 "parameters": [
                     part("tenant"),
-                    part("group"),
+                    group(),
+                    key(),
+                    key_hex(),
+                    before(),
                     said("header", "Idempotency-Key",
                         "Identifies the command, bare or as a quoted string. For the group's `idempotency_retention_ms`, a retry receives the first outcome. Cannot be combined with `Quorate-Ticket`", fields::key_header()),
                     said("header", "Quorate-Ticket",
@@ -57,7 +87,10 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Sends the body to the plugin as a read-only query.",
                 "parameters": [
                     part("tenant"),
-                    part("group"),
+                    group(),
+                    key(),
+                    key_hex(),
+                    before(),
                     said("query", "consistency",
                         "The read consistency; linearizable by default", json!({ "type": "string", "enum": ["linearizable", "lease", "bounded", "local"] })),
                     said("query", "max_staleness_ms",
@@ -74,7 +107,7 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Streams the plugin's events as server-sent events. By default, the stream starts after the newest event. At most one of `after`, `after_index`, `from_oldest` and `consumer` may be given.",
                 "parameters": [
                     part("tenant"),
-                    part("group"),
+                    group(),
                     said("query", "topic",
                         "Return only events with this topic; can be repeated", text()),
                     said("query", "after", "Start after this cursor, which is the ID of an event", text()),
@@ -111,7 +144,7 @@ pub(super) fn operations() -> Map<String, Value> {
             json!({ "post": {
                 "operationId": "openSession",
                 "description": "Opens a session. The session ID is the first part of each `Quorate-Ticket`.",
-                "parameters": [part("tenant"), part("group"), said("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
+                "parameters": [part("tenant"), group(), said("query", "timeout_ms", "The session expires after this many milliseconds without use; 60000 by default", number(0, u64::MAX))],
                 "responses": { "201": { "description": "The session ID", "content": told() }, "default": error() },
             }}),
         ),
@@ -122,7 +155,7 @@ pub(super) fn operations() -> Map<String, Value> {
                 "description": "Closes a session.",
                 "parameters": [
                     part("tenant"),
-                    part("group"),
+                    group(),
                     json!({ "name": "session", "in": "path", "required": true, "schema": { "type": "string", "pattern": SESSION } }),
                 ],
                 "responses": { "200": { "description": "Closed", "content": told() }, "default": error() },

@@ -38,7 +38,15 @@ pub(super) fn vitals(node: u64) -> NodeVitals {
 
 pub(super) fn sample(group: GroupId) -> GroupSample {
     let idle = Duration::ZERO;
-    GroupSample { group, term: 1, bytes: 0, command_time: idle, query_time: idle, priorities: Vec::new() }
+    GroupSample {
+        group,
+        term: 1,
+        bytes: 0,
+        command_time: idle,
+        query_time: idle,
+        priorities: Vec::new(),
+        range: None,
+    }
 }
 
 pub(super) struct TestNode {
@@ -48,9 +56,9 @@ pub(super) struct TestNode {
     pub(super) is_cut_off_from_driver: bool,
 }
 
-pub(super) struct Cluster {
-    pub(super) now: Duration,
-    pub(super) catalog: CatalogState,
+pub(crate) struct Cluster {
+    pub(crate) now: Duration,
+    pub(crate) catalog: CatalogState,
     pub(super) driver: Driver,
     nodes: BTreeMap<NodeId, TestNode>,
     /// Each group's leader and measurements.
@@ -65,7 +73,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Each group is led by its first node. The catalog's voters are pinned to nodes 1 to 3.
-    pub(super) fn new(nodes: u64, groups: &[[u64; 3]]) -> Self {
+    pub(crate) fn new(nodes: u64, groups: &[[u64; 3]]) -> Self {
         let now = Duration::from_secs(10_000);
         let mut cluster = Self {
             now,
@@ -144,7 +152,7 @@ impl Cluster {
         self.apply(Change::Placement(change))
     }
 
-    fn apply(&mut self, change: Change) -> CatalogReply {
+    pub(crate) fn apply(&mut self, change: Change) -> CatalogReply {
         let command = CatalogCommand { actor: "test".into(), change, requester: None };
         self.catalog.apply(Position { time_ms: millis(self.now), ..Position::default() }, &command).unwrap()
     }

@@ -1,7 +1,8 @@
 //! The driver against a real catalog, real reporters and the real planner.
 
-mod cluster;
+pub(crate) mod cluster;
 mod leaders;
 mod liveness;
 mod moves;
+mod ranges;
 mod reporter;

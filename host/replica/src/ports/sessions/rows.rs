@@ -34,7 +34,7 @@ struct ReplyRow {
     time_ms: u64,
     #[prost(fixed32, tag = "4")]
     fingerprint: u32,
-    #[prost(oneof = "OutcomeRow", tags = "5, 6, 7")]
+    #[prost(oneof = "OutcomeRow", tags = "5, 6, 7, 9")]
     outcome: Option<OutcomeRow>,
     /// Since level 13.
     #[prost(string, optional, tag = "8")]
@@ -49,6 +49,9 @@ enum OutcomeRow {
     Rejection(Bytes),
     #[prost(uint32, tag = "7")]
     Trapped(u32),
+    /// Since level 16.
+    #[prost(message, tag = "9")]
+    WrongRange(()),
 }
 
 fn session_key(id: SessionId) -> BytesMut {
@@ -76,6 +79,7 @@ impl Kept {
             KeptOutcome::Reply(bytes) => OutcomeRow::Reply(bytes.clone()),
             KeptOutcome::Rejection(bytes) => OutcomeRow::Rejection(bytes.clone()),
             KeptOutcome::Trapped(kind) => OutcomeRow::Trapped(kind.code().into()),
+            KeptOutcome::WrongRange => OutcomeRow::WrongRange(()),
         };
         let row = ReplyRow {
             index,
@@ -94,6 +98,7 @@ impl Kept {
         let outcome = match outcome.ok_or_else(|| damaged("a stored reply has no outcome"))? {
             OutcomeRow::Reply(bytes) => KeptOutcome::Reply(bytes),
             OutcomeRow::Rejection(bytes) => KeptOutcome::Rejection(bytes),
+            OutcomeRow::WrongRange(()) => KeptOutcome::WrongRange,
             OutcomeRow::Trapped(code) => {
                 let kind = u8::try_from(code).ok().and_then(TrapKind::of_code);
                 KeptOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)

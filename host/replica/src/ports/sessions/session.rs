@@ -1,6 +1,9 @@
-use crate::ports::{Outcome, Trap, TrapKind};
+use crate::{
+    ports::{Outcome, Trap, TrapKind},
+    range::RangeGate,
+};
 use bytes::Bytes;
-use quorate_types::{Caller, Position};
+use quorate_types::{Caller, Position, RangeRefusal};
 use std::collections::BTreeMap;
 
 /// What an answer that is kept costs beside its bytes.
@@ -37,6 +40,8 @@ pub(crate) enum KeptOutcome {
     Reply(Bytes),
     Rejection(Bytes),
     Trapped(TrapKind),
+    /// The client may have sent the command to another range since, so this range must never apply it.
+    WrongRange,
 }
 
 impl Session {
@@ -77,7 +82,9 @@ impl Kept {
             // A copy: what the machine gave may be a part of something larger.
             Outcome::Reply(bytes) => KeptOutcome::Reply(Bytes::copy_from_slice(bytes)),
             Outcome::Rejection(bytes) => KeptOutcome::Rejection(Bytes::copy_from_slice(bytes)),
+            Outcome::Range(RangeRefusal::WrongRange(_)) => KeptOutcome::WrongRange,
             Outcome::Trapped(Trap { kind: TrapKind::EntryFull, .. })
+            | Outcome::Range(_)
             | Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)
@@ -96,8 +103,9 @@ impl Kept {
         self.owner.is_none() || self.owner == caller.map(Caller::to_string)
     }
 
-    pub(crate) fn outcome(self) -> Outcome {
+    pub(crate) fn outcome(self, gate: &RangeGate) -> Outcome {
         match self.outcome {
+            KeptOutcome::WrongRange => Outcome::Range(gate.wrong_range()),
             KeptOutcome::Reply(bytes) => Outcome::Reply(bytes),
             KeptOutcome::Rejection(bytes) => Outcome::Rejection(bytes),
             KeptOutcome::Trapped(kind) => {
@@ -111,7 +119,7 @@ impl Kept {
     pub(crate) fn bytes(&self) -> u64 {
         let bytes = match &self.outcome {
             KeptOutcome::Reply(bytes) | KeptOutcome::Rejection(bytes) => bytes.len(),
-            KeptOutcome::Trapped(_) => 0,
+            KeptOutcome::Trapped(_) | KeptOutcome::WrongRange => 0,
         };
         let bytes = bytes + self.owner.as_ref().map_or(0, String::len);
         u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(KEPT_FRAME_BYTES)

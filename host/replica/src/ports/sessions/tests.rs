@@ -95,7 +95,7 @@ fn an_answer_is_repeated_until_the_client_says_that_it_has_it() {
     for (sequence, answer) in (1..).zip(&answers) {
         let Turn::Repeat(kept) = kit.begin(session, sequence, 0, 200) else { panic!("not a repeat") };
         assert_eq!(kept.position.index, 9);
-        match (kept.outcome(), answer) {
+        match (kept.outcome(&crate::range::RangeGate::default()), answer) {
             (Outcome::Trapped(again), Outcome::Trapped(first)) => assert_eq!(again.kind, first.kind),
             (again, first) => assert_eq!(again, *first),
         }

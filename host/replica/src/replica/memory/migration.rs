@@ -85,7 +85,7 @@ impl MemoryMachine {
         };
         let source = writer.read_back().map_err(ReplicaFault::while_doing("reading a snapshot back"))?;
         let lent = LentReader::new(source, u64::MAX);
-        let mut instance = ApplyInstance::start(next)?;
+        let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
         let loaded =
             instance.load(point.position(), lent.source()).map_err(ReplicaFault::while_doing(doing))?;
         if let Err(failure) = loaded {
@@ -115,7 +115,7 @@ fn save_migrated(
         return Ok(Err(failure));
     }
     let (_, source) = open_state(start, point.index)?;
-    let mut instance = ApplyInstance::start(next)?;
+    let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
     let migrated = instance.migrate_memory(point.position(), from, source);
     match migrated.map_err(ReplicaFault::while_doing("migrating the state"))? {
         Ok(()) => save(next, instance, point),

@@ -10,10 +10,11 @@ use crate::{
     checkpoint_policy::Growth,
     digest::ReplayDigest,
     execution::{
-        self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Replay, Skipped,
-        Task,
+        self, ApplyInstance, Base, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
+        Skipped, Task,
     },
     ports::{AppliedPoint, Call, CallFailure, Full, Outcome, PendingTimers},
+    range::RangeChange,
 };
 use quorate_types::Position;
 use std::sync::Arc;
@@ -144,6 +145,19 @@ impl MemoryMachine {
         Ok(calls)
     }
 
+    /// Records a call of a range order, which a rebuild must reproduce.
+    pub(super) fn note_call(&mut self, position: Position, call: &Call) {
+        self.done.add(position, call);
+    }
+
+    /// Gives the instance its new bounds, and records the change for rebuilds.
+    pub(super) fn range_changed(&mut self, index: u64, change: RangeChange) {
+        if let Some(instance) = &mut self.instance {
+            instance.set_range(&change.range);
+        }
+        Arc::make_mut(&mut self.skipped).add_range_change(index, change);
+    }
+
     /// Has a successor that follows apply this entry too, all of which is done.
     pub(super) fn entry_applied(
         &mut self,
@@ -159,7 +173,7 @@ impl MemoryMachine {
     /// Gives the instance, which is made again if the last command trapped or the group slept: from its base
     /// and what came behind it, up to but without `position`. `entry` is the one that is being applied, of
     /// which the history need not know yet.
-    fn instance_before(
+    pub(super) fn instance_before(
         &mut self,
         start: &ReplicaStart,
         position: Position,

@@ -24,7 +24,7 @@ fn plain(command: &str) -> Command {
 
 fn once(session: SessionId, sequence: u64, command: &str) -> Command {
     let ticket = Some(Ticket { session, sequence, answered_below: 0 });
-    Command::Apply { bytes: Bytes::copy_from_slice(command.as_bytes()), ticket, caller: None }
+    Command::ticketed(Bytes::copy_from_slice(command.as_bytes()), ticket)
 }
 
 fn commands(time_ms: u64, commands: &[&str]) -> EntryBody {
@@ -228,6 +228,7 @@ fn session_command(random: &mut Random) -> Command {
                 bytes: command.into(),
                 ticket: Some(Ticket { session, sequence, answered_below }),
                 caller: None,
+                routing: crate::Routing::Unrouted,
             }
         }
     }

@@ -117,6 +117,7 @@ fn call_text(call: &Call) -> String {
         Outcome::Frozen => "frozen".into(),
         Outcome::Retention(answer) => format!("{answer:?}"),
         Outcome::Full => "full".into(),
+        Outcome::Range(refusal) => format!("{refusal:?}"),
         Outcome::Session(answer) => format!("{answer:?}"),
     };
     let Call { fuel, events, timers, logs, .. } = call;

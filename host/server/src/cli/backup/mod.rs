@@ -7,10 +7,11 @@ pub(crate) mod options;
 pub(crate) mod progress;
 pub(crate) mod restore;
 pub(crate) mod run;
+mod status;
 pub(crate) mod time;
 mod verify;
 
-use super::{exit::Exit, failure::Failure, output::Output};
+use super::{exit::Exit, failure::Failure, output::Output, security::ClusterArguments};
 use clap::Subcommand;
 use quorate_backup::BackupError;
 use quorate_proto::reason;
@@ -42,6 +43,10 @@ pub(crate) enum BackupCommand {
     Verify(verify::VerifyArguments),
     /// Restore a group, a tenant or a cluster from an archive.
     Restore(Box<restore::RestoreArguments>),
+    /// Show the latest backup of each scope, as recorded in the cluster.
+    Status(ClusterArguments),
+    /// Stop tracking a scope's backups, so that they are not reported as overdue. The archive is not changed.
+    Forget(status::ForgetArguments),
     /// Create encryption keys for archives.
     #[command(subcommand)]
     Key(key::KeyCommand),
@@ -54,6 +59,8 @@ pub(super) async fn run(command: BackupCommand, output: Output) -> Result<Exit, 
         BackupCommand::List(arguments) => list::run(&arguments, output).await?,
         BackupCommand::Verify(arguments) => verify::run(&arguments, output).await?,
         BackupCommand::Restore(arguments) => restore::run(*arguments, output).await?,
+        BackupCommand::Status(arguments) => status::show(&arguments.server, output).await?,
+        BackupCommand::Forget(arguments) => status::forget(&arguments, output).await?,
         BackupCommand::Key(command) => key::run(command, output)?,
     }
     Ok(Exit::Done)

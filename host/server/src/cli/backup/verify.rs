@@ -10,7 +10,7 @@ use crate::cli::{
     replay::ScratchArguments,
 };
 use clap::Args;
-use quorate_backup::{BackupError, plan::ResolveError, replay::verify_history};
+use quorate_backup::{BackupError, plan::ResolveError, replay::verify_history, restore::Selecting};
 use serde::Serialize;
 
 const HELP: &str = "\
@@ -63,6 +63,13 @@ pub(super) async fn run(arguments: &VerifyArguments, output: Output) -> Result<(
                 Err(error) => report.problems.push(error.context(&history.id).into()),
             }
         }
+        let selecting = Selecting {
+            archive: &archive,
+            inventory: &inventory,
+            replay: &arguments.scratch.options(),
+            progress: &progress,
+        };
+        report.problems.extend(selecting.verify_sharded(&scope).await.into_iter().map(Failure::from));
     }
     output.print(&report)?;
     report.problems.into_iter().next().map_or(Ok(()), Err)

@@ -151,8 +151,9 @@ impl Report for DevReport {
             .map(|address| format!("Nacos clients can connect to {address}.\n"))
             .unwrap_or_default();
         let running = format!(
-            "A single-node cluster is running at {}. Its data is in {}. Press Ctrl-C to stop it.\n\
-             Anyone who can reach that address has full access.\n{nacos}",
+            "A single-node cluster is running at {0}. Its data is in {1}. Press Ctrl-C to stop it.\n\
+             Anyone who can reach that address has full access.\n\
+             The console is at http://{0}/console/\n{nacos}",
             self.address,
             self.folder.display()
         );
@@ -188,6 +189,7 @@ mod tests {
         for part in [
             "127.0.0.1:7300",
             "data",
+            "http://127.0.0.1:7300/console/",
             "quorate plugin example",
             "quorate group create",
             "quorate submit",

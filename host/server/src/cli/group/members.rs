@@ -140,6 +140,11 @@ pub(super) async fn run(command: MembersCommand, output: Output) -> Result<(), F
 async fn list(arguments: &MembersListArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let gathered = gather(&client, &arguments.name.to_string()).await?;
+    if gathered.group.sharding.is_some() {
+        let name = &gathered.group.name;
+        let message = format!("group {name} is sharded, and each of its ranges has its own members");
+        return Err(super::ranges::failure(quorate_proto::errors::RANGE_REQUIRED, name, message));
+    }
     let mut report = MembersReport::new(&gathered.group, &gathered.replicas);
     if arguments.alive {
         report.only_alive();

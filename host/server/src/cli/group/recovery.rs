@@ -152,7 +152,7 @@ pub(super) async fn run(arguments: &RecoverArguments, output: Output) -> Result<
         let ended = recover_all(&client, vec![group], survivors, patience).await?;
         return ended.into_iter().try_for_each(|(_, recovery)| print_one(recovery, output));
     }
-    let groups = lost_groups(&client.list_all_groups(None).await?, &arguments.names, survivors);
+    let groups = lost_groups(&client.list_groups_and_ranges(None, true).await?, &arguments.names, survivors);
     let report = RecoveriesReport::new(recover_all(&client, groups, survivors, patience).await?);
     output.print(&report)?;
     report.failure().map_or(Ok(()), Err)

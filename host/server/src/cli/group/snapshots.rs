@@ -1,6 +1,6 @@
 //! `quorate group snapshot` and `quorate group checkpoints`
 
-use super::GroupNameArguments;
+use super::{GroupNameArguments, ranges::expand};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotsCommand {
-    /// Take a snapshot of a group now.
+    /// Take a snapshot of a group now, or of each range of a sharded group.
     Snapshot(GroupNameArguments),
     /// Choose how a plugin with in-memory state saves it: inline or in the background.
     Checkpoints(CheckpointsArguments),
@@ -48,9 +48,11 @@ impl Report for SnapshotReport {
 
 async fn snapshot(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let name = arguments.name.to_string();
-    let taken = client.snapshot_group(&name).await?;
-    output.print(&SnapshotReport { name, index: taken.index, size_bytes: taken.size_bytes })
+    for name in expand(&client, &arguments.name).await? {
+        let taken = client.snapshot_group(&name).await?;
+        output.print(&SnapshotReport { name, index: taken.index, size_bytes: taken.size_bytes })?;
+    }
+    Ok(())
 }
 
 /// `quorate group checkpoints`

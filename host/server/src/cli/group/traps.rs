@@ -1,6 +1,6 @@
 //! What is done about commands that trap: `quorate group poison` and `quorate group unfreeze`
 
-use super::GroupNameArguments;
+use super::{GroupNameArguments, ranges::expand};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
@@ -43,7 +43,9 @@ impl Report for UnfrozenReport {
 async fn unfreeze(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = arguments.name.to_string();
-    client.unfreeze_group(&name).await?;
+    for range in expand(&client, &arguments.name).await? {
+        client.unfreeze_group(&range).await?;
+    }
     output.print(&UnfrozenReport { name })
 }
 
@@ -83,6 +85,8 @@ impl Report for PoisonReport {
 async fn poison(arguments: &PoisonArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let (name, freeze_after_traps) = (arguments.name.to_string(), arguments.freeze_after);
-    client.set_poison_policy(&name, freeze_after_traps).await?;
+    for range in expand(&client, &arguments.name).await? {
+        client.set_poison_policy(&range, freeze_after_traps).await?;
+    }
     output.print(&PoisonReport { name, freeze_after_traps })
 }

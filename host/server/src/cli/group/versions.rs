@@ -1,6 +1,6 @@
 //! The version that a group runs: `quorate group upgrade`, `rollback` and `history`
 
-use super::{Gathered, GroupNameArguments, gather};
+use super::{Gathered, GroupNameArguments, gather, ranges::expand};
 use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
@@ -96,7 +96,9 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     };
     let tries = &arguments.verify;
     if tries.verify || tries.verify_only {
-        verify(&client, &arguments.name, plugin, tries.accept_differences, output).await?;
+        for range in expand(&client, &arguments.name).await? {
+            verify(&client, &arguments.name, &range, plugin, tries.accept_differences, output).await?;
+        }
     }
     if tries.verify_only {
         return Ok(());
@@ -109,14 +111,15 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
 /// Reports what a version does in a copy of the group, and fails if that is not what the version before did.
 async fn verify(
     client: &Client,
-    name: &GroupName,
+    group: &GroupName,
+    name: &str,
     plugin: &PluginReference,
     accepts_differences: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    let tried = client.verify_upgrade(&name.to_string(), &plugin.to_string()).await?;
-    let compatibility = compatibility::compare(client, name, plugin).await;
-    let report = VerificationReport::new(name.to_string(), plugin.to_string(), tried).with(&compatibility);
+    let tried = client.verify_upgrade(name, &plugin.to_string()).await?;
+    let compatibility = compatibility::compare(client, group, plugin).await;
+    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), tried).with(&compatibility);
     output.print(&report)?;
     if let Some(why) = report.activation_failure() {
         let message = format!("{plugin} failed to migrate the state of {name}: {why}");
@@ -214,7 +217,10 @@ async fn finish(
                 reason::UPGRADE_FAILED,
                 format!("{name} still runs {}: {why}", group.plugin),
             )
-            .cause("the switch to the new version failed, and nothing was changed")
+            .cause(match group.sharding {
+                Some(_) => "a range failed to switch; `quorate group ranges` shows the version of each",
+                None => "the switch to the new version failed, and nothing was changed",
+            })
             .cure("upload a version that can migrate the state, and upgrade to it"));
         }
         if let Some(report) = report.filter(|report| !report.is_under_way()) {

@@ -13,7 +13,7 @@ use clap::{ArgGroup, Args};
 use quorate_backup::{
     BackupError,
     archive::Archive,
-    plan::{History, Scope, Selector, Target},
+    plan::{History, ResolveError, Scope, Selector, Target},
     replay::{ReplayOptions, Span},
 };
 use quorate_machine::CodeCacheConfig;
@@ -34,7 +34,7 @@ Examples:
 pub(crate) struct ReplayArguments {
     #[command(flatten)]
     pub(super) source: SourceArguments,
-    /// The group: tenant/name, or tenant/name~ID for an earlier group of that name.
+    /// The group: tenant/name, tenant/name:ID for a range, or tenant/name~ID for an earlier group of that name.
     #[arg(value_name = "GROUP")]
     group: GroupName,
     /// The first entry to replay. With --bisect: an index at which the answer was still correct. [default: the start
@@ -81,7 +81,11 @@ impl ScratchArguments {
     /// Shares compiled code with `quorate plugin check`.
     pub(crate) fn options(&self) -> ReplayOptions {
         let cache = |folder| CodeCacheConfig { folder, owner: None, bytes_max: COMPILED_BYTES_MAX };
-        ReplayOptions { scratch: self.scratch.clone(), code_cache: compiled_folder().map(cache) }
+        ReplayOptions {
+            scratch: self.scratch.clone(),
+            code_cache: compiled_folder().map(cache),
+            engine: None,
+        }
     }
 }
 
@@ -91,6 +95,15 @@ impl ReplayArguments {
         let inventory = archive.inventory(&Scope::Group(self.group.base())).await?;
         let selector = |target| Selector { target, ..self.point.selector(self.group.clone()) };
         let end = self.to.map_or_else(|| self.point.target(), Target::Index);
+        if end == Target::Latest && self.from.or(self.since).is_none() {
+            // The log from before the group was sharded must not pass for its latest state.
+            let ranges = inventory
+                .range_histories(archive.selected_cluster(), &selector(end))
+                .map_err(BackupError::from)?;
+            if !ranges.moments().is_empty() {
+                return Err(BackupError::from(ResolveError::Sharded(self.group.clone())).into());
+            }
+        }
         let Some(start) = self.from.map(Target::Index).or(self.since.map(Target::Time)) else {
             let end = archive.resolve_in(&inventory, &selector(end)).await?;
             return Ok((end.history, Span { after: end.range.first, last: end.index }));

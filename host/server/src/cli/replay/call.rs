@@ -157,6 +157,7 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Trapped(trap) => {
                 Self::Trapped { trap: trap_name(trap.kind), message: trap.message.clone() }
             }
+            Outcome::Range(_) => skipped("the range did not serve its routing key"),
             Outcome::Frozen => skipped("the group was frozen"),
             Outcome::Full => skipped("the tenant was at its quota"),
             Outcome::Session(SessionAnswer::Refused(refusal)) => skipped(&refusal.to_string()),

@@ -84,8 +84,9 @@ fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> R
             Ok(if differences == 0 { Exit::Done } else { Exit::Failed })
         }
         Mode::Bisect(request, search) => {
-            let Bisection { initial, changes } =
-                context.bisect(span, &request, search, |change| output.print(&Line::change(&change)))?;
+            let Bisection { initial, changes } = context.bisect(span, &request, search, |change| {
+                output.print(&Line::change(&change, context.is_range()))
+            })?;
             let (initial, every) = (OutcomeReport::from(&initial), search == Search::Every);
             output.print(&Line::summary(span, Totals::Searched { initial, changes, every }))?;
             Ok(Exit::Done)

@@ -5,9 +5,12 @@ use crate::cli::{
     exit::Exit,
     output::{Report, count},
 };
-use quorate_backup::replay::{Change, Span};
+use quorate_backup::{
+    plan::time_text,
+    replay::{Change, Span},
+};
 use quorate_replica::{
-    CheckpointResult, EntryBody, Order,
+    CheckpointResult, EntryBody, Order, RangeOrder,
     ports::Call,
     replayer::{Difference, ReplayedCall, ReplayedEntry},
 };
@@ -42,6 +45,9 @@ pub(super) enum Line {
         before: OutcomeReport,
         after: OutcomeReport,
         restore_index: u64,
+        /// For a range, which is restored with its group and therefore by time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        restore_time_ms: Option<u64>,
         /// The entry's other commands, which a restore to `restore_index` also omits.
         other_commands: u64,
     },
@@ -86,7 +92,7 @@ impl Line {
         }
     }
 
-    pub(super) fn change(Change { entry, answer }: &Change<'_>) -> Self {
+    pub(super) fn change(Change { entry, answer }: &Change<'_>, is_range: bool) -> Self {
         let heading = match &answer.cause {
             Some(call) => Heading::of_call(entry, call.ordinal, &call.input),
             None => {
@@ -100,6 +106,12 @@ impl Line {
             before: (&answer.before).into(),
             after: (&answer.after).into(),
             restore_index: entry.entry.index - 1,
+            restore_time_ms: entry
+                .entry
+                .body
+                .time_ms()
+                .filter(|_| is_range)
+                .map(|time| time.saturating_sub(1)),
             other_commands: entry.plugin_calls().filter(|call| Some(call.ordinal) != cause).count() as u64,
         }
     }
@@ -125,8 +137,22 @@ fn describe(entry: &ReplayedEntry) -> Option<String> {
             format!("trap policy: freeze after {}", count((*traps).into(), "trap", "traps"))
         }
         Order::Full { .. } => "quota reached".to_owned(),
+        Order::Range(order) => describe_range_order(order),
         Order::Room => "below the quota again".to_owned(),
     })
+}
+
+fn describe_range_order(order: &RangeOrder) -> String {
+    match order {
+        RangeOrder::Shard => "the group becomes a range".to_owned(),
+        RangeOrder::Release(release) => {
+            format!("release slice {} to range {}", release.slice.number, release.target)
+        }
+        RangeOrder::Adopt(part) => format!("adopt {} from range {}", part.slice.bounds, part.slice.source),
+        RangeOrder::Settle { slice, .. } => format!("settle slice {}", slice.number),
+        RangeOrder::Close { resharding } => format!("end of resharding {resharding}"),
+        RangeOrder::SetBounds(order) => format!("set the bounds to {}", order.bounds),
+    }
 }
 
 impl Report for Line {
@@ -142,13 +168,15 @@ impl Report for Line {
                 heading,
                 side("recorded ", recorded.as_ref()).chain(side("candidate", candidate.as_ref())),
             ),
-            Self::Change { heading, before, after, restore_index, other_commands } => {
+            Self::Change { heading, before, after, restore_index, restore_time_ms, other_commands } => {
+                let point = restore_time_ms.map_or_else(
+                    || format!("--index {restore_index}"),
+                    |time| format!("--at {}", time_text(time)),
+                );
                 let mut lines = vec![
                     format!("before  {before}"),
                     format!("after   {after}"),
-                    format!(
-                        "To restore the state before it, run `quorate backup restore` with --index {restore_index}."
-                    ),
+                    format!("To restore the state before it, run `quorate backup restore` with {point}."),
                 ];
                 if *other_commands > 0 {
                     let others = count(*other_commands, "other command", "other commands");

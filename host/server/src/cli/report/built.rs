@@ -55,6 +55,9 @@ pub(crate) struct TestReport {
     pub(crate) steps: usize,
     /// What all commands and timers burnt.
     pub(crate) fuel: u64,
+    /// With `--resharding`: the number of slices that moved between ranges.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) slices: Option<usize>,
     /// What the plugin printed and logged. People are told while it is tested.
     pub(crate) logs: Vec<StepLines>,
 }
@@ -71,8 +74,10 @@ pub(crate) struct StepLines {
 
 impl Report for TestReport {
     fn human(&self) -> String {
-        let Self { file, cases, steps, fuel, .. } = self;
-        format!("{} passed: {cases} cases with {steps} steps, using {fuel} fuel", file.display())
+        let Self { file, cases, steps, fuel, slices, .. } = self;
+        let moved =
+            slices.map(|slices| format!("; {slices} slices moved between ranges")).unwrap_or_default();
+        format!("{} passed: {cases} cases with {steps} steps, using {fuel} fuel{moved}", file.display())
     }
 }
 

@@ -8,6 +8,9 @@ use serde::Serialize;
 pub(crate) enum EventReport {
     /// The plugin emitted something.
     Event {
+        /// In a sharded group, the ID of the range whose log has the command.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        range: Option<u64>,
         /// The index of the command's entry.
         index: u64,
         /// The command's place in the entry.
@@ -33,6 +36,7 @@ impl From<Event> for EventReport {
     fn from(event: Event) -> Self {
         let position = event.position.unwrap_or_default();
         Self::Event {
+            range: event.range,
             index: position.index,
             ordinal: position.ordinal,
             time_ms: position.time_ms,
@@ -46,10 +50,11 @@ impl From<Event> for EventReport {
 impl Report for EventReport {
     fn human(&self) -> String {
         match self {
-            Self::Event { index, ordinal, topic, payload, .. } => {
+            Self::Event { range, index, ordinal, topic, payload, .. } => {
                 // A topic is the plugin's text as well, and may not move the cursor.
                 let topic = Payload(topic.clone().into());
-                format!("{index}.{ordinal} {topic}: {payload}")
+                let range = range.map(|range| format!("{range}:")).unwrap_or_default();
+                format!("{range}{index}.{ordinal} {topic}: {payload}")
             }
             Self::Missed { count: 0 } => "missed an unknown number of events".to_owned(),
             Self::Missed { count } => format!("missed {count} events: this watcher was too slow"),

@@ -4,6 +4,7 @@ use super::{
     members::role_name,
     or_dash,
     placement::{Note, Preferences},
+    ranges::ShardingRow,
     replica::time,
     some_node,
 };
@@ -36,6 +37,8 @@ pub(crate) struct GroupRow {
     detached: Option<Detached>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source: Option<Source>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sharding: Option<ShardingRow>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     alarms: Vec<AlarmRow>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -105,6 +108,7 @@ impl From<v1::Group> for GroupRow {
             detached: Detached::of(&group),
             source: Source::of(&group),
             id: group.id,
+            sharding: group.sharding.map(Into::into),
             plugin_digest: hex(&group.plugin_digest),
             leader_node: some_node(group.leader_node),
             paused: group.paused,
@@ -151,6 +155,9 @@ impl GroupRow {
     }
 
     fn nodes(&self) -> String {
+        if let Some(sharding) = &self.sharding {
+            return sharding.brief();
+        }
         self.members.iter().map(|member| member.node.to_string()).collect::<Vec<_>>().join(",")
     }
 }
@@ -158,11 +165,15 @@ impl GroupRow {
 impl Report for GroupRow {
     fn human(&self) -> String {
         format!(
-            "created group {} (ID {}), running {} on {} {}",
+            "created group {} (ID {}), running {} {} {}",
             self.name,
             self.id,
             self.plugin,
-            if self.members.len() == 1 { "node" } else { "nodes" },
+            match self.members.len() {
+                0 => "in",
+                1 => "on node",
+                _ => "on nodes",
+            },
             self.nodes()
         )
     }
@@ -266,14 +277,18 @@ impl Report for GroupReport {
         let checkpoints = group.checkpoints.map(|mode| format!(", {mode} checkpoints")).unwrap_or_default();
         let mut text = format!(
             "group   {} (ID {})\nplugin  {} ({} machine{checkpoints}, execution version {}, sha256 \
-             {})\nleader  {}\n",
+             {})\n{}\n",
             group.name,
             group.id,
             group.plugin,
             group.kind,
             group.execution,
             group.plugin_digest,
-            group.leader_node.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
+            match (&group.sharding, group.leader_node) {
+                (Some(sharding), _) => format!("ranges  {sharding}"),
+                (None, Some(node)) => format!("leader  node {node}"),
+                (None, None) => "leader  none".to_owned(),
+            },
         );
         let _ = writeln!(text, "placed  {}", group.placement);
         if let Some(source) = &group.source {
@@ -324,7 +339,14 @@ impl Report for GroupReport {
         for node in &self.silent_nodes {
             let _ = writeln!(text, "node {node} did not answer");
         }
-        let _ = write!(text, "\n{}\n\nlimits", self.membership.text());
+        let _ = match group.sharding {
+            Some(_) => write!(
+                text,
+                "\n`quorate group ranges {}` lists the ranges\n\nlimits of each range",
+                group.name
+            ),
+            None => write!(text, "\n{}\n\nlimits", self.membership.text()),
+        };
         let width = group.limits.keys().map(|name| name.len()).max().unwrap_or_default();
         for (name, value) in &group.limits {
             let _ = write!(text, "\n  {name:<width$}  {value}");

@@ -11,6 +11,7 @@ mod members;
 mod node;
 pub(crate) mod placement;
 mod plugin;
+pub(crate) mod ranges;
 mod replica;
 mod retained;
 mod summary;

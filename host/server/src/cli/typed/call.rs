@@ -48,6 +48,9 @@ pub(crate) struct CallArguments {
     /// For a command: apply it once for this key, such as order-17. A repeat prints the first outcome.
     #[arg(long, value_name = "KEY", requires = "method", conflicts_with = "consistency")]
     idempotency_key: Option<IdempotencyKey>,
+    /// The routing key, for a sharded group whose plugin declares none. Otherwise it comes from the arguments.
+    #[arg(long, value_name = "KEY", requires = "method")]
+    key: Option<String>,
     /// For a query: the read consistency level. [default: linearizable]
     #[arg(long, value_enum)]
     consistency: Option<ConsistencyArgument>,
@@ -90,12 +93,20 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
     let inapplicable = |option: &str| {
         usage(format!("{option} does not apply to the {} {name}", method.kind)).cure("omit the option")
     };
+    let key = match (request::routing_key(&description, method, &request), &arguments.key) {
+        (Some(_), Some(_)) => return Err(inapplicable("--key").cause("the plugin declares its routing keys")),
+        (derived, given) => derived.or_else(|| given.clone()),
+    };
+    let handle = key.clone().map_or_else(|| client.group(&group), |key| client.group(&group).for_key(key));
     let answer = match (method.kind, &arguments.idempotency_key) {
         (MethodKind::Query, Some(_)) => return Err(inapplicable("--idempotency-key")),
-        (MethodKind::Query, None) => Answer::of_query(client.query(&group, request, consistency).await?),
+        (MethodKind::Query, None) => Answer::of_query(handle.query(request, consistency).await?),
         _ if arguments.consistency.is_some() => return Err(inapplicable("--consistency")),
-        (_, Some(key)) => {
-            Answer::of_command(client.group(&group).submit_with_key(key.as_str(), request).await?)
+        (_, Some(key)) => Answer::of_command(handle.submit_with_key(key.as_str(), request).await?),
+        (_, None) if key.is_some() => {
+            let submitted = handle.submit(request).await?;
+            client.close().await;
+            Answer::of_command(submitted)
         }
         (_, None) => Answer::of_command(submit::submit_once(&client, &group, request).await?),
     };

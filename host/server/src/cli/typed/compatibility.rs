@@ -5,10 +5,9 @@
 
 use super::describe;
 use crate::cli::failure::Failure;
-use bytes::Bytes;
 use quorate_client::{Client, Consistency, MachineKind, Outcome};
 use quorate_proto::reason;
-use quorate_schema::{BreakingChange, DESCRIBE_QUERY, Description, breaking_changes};
+use quorate_schema::{BreakingChange, Description, breaking_changes};
 use quorate_types::{GroupName, PluginReference};
 
 /// The result of comparing two versions' descriptions.
@@ -40,9 +39,7 @@ async fn running(client: &Client, name: &GroupName) -> Result<Option<Description
     if group.kind() != MachineKind::Store {
         return Ok(None);
     }
-    let answer =
-        client.query(&group.name, Bytes::from_static(DESCRIBE_QUERY), Consistency::Linearizable).await;
-    match answer.map(|answer| answer.outcome) {
+    match describe::outcome(client, &group.name, Consistency::Linearizable).await {
         Ok(Outcome::Reply(json)) => if_typed(describe::parse(&group.name, &json)),
         Ok(Outcome::Rejection(_)) => Ok(None),
         // The group may be paused, or its limits may be too low for the query.

@@ -6,7 +6,7 @@ use crate::cli::{
 };
 use bytes::Bytes;
 use quorate_api::ApiError;
-use quorate_client::{Client, Consistency, Outcome};
+use quorate_client::{Client, ClientError, Consistency, Outcome};
 use quorate_proto::reason;
 use quorate_replica::ports::{self, GroupLimits};
 use quorate_runtime::RequestError;
@@ -16,9 +16,25 @@ use quorate_script::ScriptReplica;
 /// How much of a plugin's text an error message quotes.
 const QUOTED_CHARS_MAX: usize = 500;
 
+/// Sends `$describe`. It gets a routing key only if the group needs one, because older nodes do not support keys.
+pub(super) async fn outcome(
+    client: &Client,
+    group: &str,
+    consistency: Consistency,
+) -> Result<Outcome, ClientError> {
+    let request = Bytes::from_static(DESCRIBE_QUERY);
+    let answer = match client.query(group, request.clone(), consistency).await {
+        Err(error) if error.reason == reason::KEY_REQUIRED => {
+            client.group(group).for_key("").query(request, consistency).await
+        }
+        answer => answer,
+    };
+    Ok(answer?.outcome)
+}
+
 /// Returns the group's reply to `$describe`.
 pub(crate) async fn query(client: &Client, group: &str, consistency: Consistency) -> Result<Bytes, Failure> {
-    match client.query(group, Bytes::from_static(DESCRIBE_QUERY), consistency).await?.outcome {
+    match outcome(client, group, consistency).await? {
         Outcome::Reply(json) => Ok(json),
         Outcome::Rejection(text) => Err(untyped(group, "was rejected", &String::from_utf8_lossy(&text))),
         Outcome::Trapped { message, .. } => Err(trapped(group, &message)),

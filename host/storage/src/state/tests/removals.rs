@@ -138,7 +138,7 @@ fn in_sessions(number: u64) -> Vec<Command> {
     vec![
         Command::CloseSession { session: session(number - 1) },
         Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS_MIN, scope: 0 },
-        Command::Apply { bytes: Bytes::new(), ticket: Some(ticket), caller: None },
+        Command::ticketed(Bytes::new(), Some(ticket)),
     ]
 }
 

@@ -2,10 +2,10 @@ use super::{GUARD, config};
 use crate::connection::{Client, Target};
 use futures::stream::BoxStream;
 use quorate_proto::peer::v1::{
-    AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, FetchPluginRequest, LaneFrame,
-    LaneWelcome, MeetReply, MeetRequest, PluginFrame, PushPluginReply, ReportReply, ReportRequest,
-    ShareQuotasReply, ShareQuotasRequest, SnapshotFrame, SnapshotReply, TroublesReply, TroublesRequest,
-    peer_server::Peer,
+    AttestReply, AttestRequest, ChangeCatalogReply, ChangeCatalogRequest, EventsFrame, EventsReply,
+    FetchPluginRequest, LaneFrame, LaneWelcome, MeetReply, MeetRequest, PluginFrame, PushPluginReply,
+    RangeReply, RangeRequest, ReportReply, ReportRequest, ShareQuotasReply, ShareQuotasRequest,
+    SnapshotFrame, SnapshotReply, TroublesReply, TroublesRequest, peer_server::Peer,
 };
 use std::sync::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -41,6 +41,7 @@ pub(in crate::tests) struct ScriptedLane {
 impl Peer for Script {
     type ExchangeStream = tokio_stream::wrappers::ReceiverStream<Result<LaneWelcome, Status>>;
     type SendSnapshotStream = tokio_stream::wrappers::UnboundedReceiverStream<Result<SnapshotReply, Status>>;
+    type EventsStream = BoxStream<'static, Result<EventsReply, Status>>;
     type FetchPluginStream = BoxStream<'static, Result<PluginFrame, Status>>;
 
     async fn exchange(
@@ -55,6 +56,17 @@ impl Peer for Script {
             None => return Err(Status::unimplemented("no lanes in this test")),
         }
         Ok(Response::new(receiver.into()))
+    }
+
+    async fn call_range(&self, _: Request<RangeRequest>) -> Result<Response<RangeReply>, Status> {
+        Err(Status::unimplemented("no ranges in this test"))
+    }
+
+    async fn events(
+        &self,
+        _: Request<Streaming<EventsFrame>>,
+    ) -> Result<Response<Self::EventsStream>, Status> {
+        Err(Status::unimplemented("no events in this test"))
     }
 
     async fn send_snapshot(

@@ -22,7 +22,7 @@ pub(super) fn all() -> Vec<Scenario> {
 }
 
 /// A query result whose payload is its index.
-fn state(index: u64) -> Action {
+pub(super) fn state(index: u64) -> Action {
     Outcome(outcome::Result::Reply(index.to_string().into()), index)
 }
 

@@ -2,6 +2,7 @@
 
 mod batches;
 mod follow;
+mod ranges;
 mod reasons;
 mod requests;
 mod retries;
@@ -22,6 +23,7 @@ async fn run(name: &'static str) {
         security::all(),
         watches::all(),
         sessions::all(),
+        ranges::all(),
         reasons::all(),
         follow::all(),
         batches::all(),

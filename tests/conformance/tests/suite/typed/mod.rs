@@ -4,6 +4,7 @@ mod javascript_runtime;
 mod methods;
 pub(crate) mod probe;
 mod python_library;
+mod resharding;
 mod scheduler;
 mod tables;
 
@@ -21,6 +22,10 @@ macro_rules! languages {
                 tables::lists_ten_thousand_rows_with_the_default_fuel
                 tables::uses_the_specified_layout
                 tables::migrates_the_rows_of_every_route
+                resharding::moves_rows_and_scheduled_calls
+                resharding::stores_rows_by_position
+                resharding::rejects_misrouted_requests
+                resharding::refuses_to_strand_pairs
                 scheduler::runs_more_calls_than_there_are_timers
                 scheduler::replaces_and_cancels_calls
                 scheduler::retries_failed_calls_without_blocking_others

@@ -15,6 +15,7 @@ mod retained;
 mod run;
 mod s3_server;
 mod secrets;
+mod sharded;
 mod undelete;
 mod workload;
 

@@ -11,11 +11,15 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn handle(fixture: &Fixture, name: &str) -> GroupHandle {
+pub(super) fn handle(fixture: &Fixture, name: &str) -> GroupHandle {
     fixture.cluster.client(ClientConfig::default()).expect("a client").group(name).with_deadline(TIMEOUT)
 }
 
-async fn read(group: &GroupHandle, start: WatchStart, count: usize) -> Result<Vec<Event>, ClientError> {
+pub(super) async fn read(
+    group: &GroupHandle,
+    start: WatchStart,
+    count: usize,
+) -> Result<Vec<Event>, ClientError> {
     let (mut watch, mut events) = (group.watch(WatchOptions::default().start(start)).await?, Vec::new());
     while events.len() < count {
         match timeout(TIMEOUT, watch.next()).await.expect("an event in time").expect("an open watch")? {

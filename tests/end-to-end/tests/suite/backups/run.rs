@@ -7,7 +7,7 @@ use std::fs;
 
 const RUN: &str = "backup run ARCHIVE --cluster --poll-interval 100ms --metrics-listen 127.0.0.1:0";
 /// No scheduled base interferes with the log.
-const LOG_ONLY: &str = "--continuous --every 100years";
+pub(super) const LOG_ONLY: &str = "--continuous --every 100years";
 const SHORT_LOGS: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 0\n";
 
 async fn fixture(nodes: u64, configuration: &str) -> Fixture {
@@ -23,13 +23,13 @@ async fn logged(service: &Background, text: &str, times: usize) {
 }
 
 /// Starts a service, and waits for its first complete backup.
-async fn start(fixture: &Fixture, options: &str) -> Background {
+pub(super) async fn start(fixture: &Fixture, options: &str) -> Background {
     let service = fixture.spawn(&format!("{RUN} {options}"));
     logged(&service, "completed a backup", 1).await;
     service
 }
 
-async fn stop(service: Background) {
+pub(super) async fn stop(service: Background) {
     let output = service.terminate().await;
     assert_eq!(output.code, 0, "{output:?}");
 }

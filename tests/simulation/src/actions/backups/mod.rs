@@ -138,5 +138,6 @@ fn history_of(catalog: &CatalogState, group: &Group) -> Option<HistoryId> {
         name: group.name.base(),
         group: group.id,
         epoch: group.epoch,
+        sharded: group.range.as_ref().map(|range| range.sharded),
     })
 }

@@ -8,7 +8,6 @@ use quorate_backup::{
     plan::time_text,
     restore::{RestoreReport, RestoredGroup},
 };
-use quorate_client::MemberRole;
 use quorate_proto::reason;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -20,6 +19,9 @@ pub(crate) struct RestoredGroupReport {
     id: u64,
     plugin: String,
     replicas: u64,
+    /// Only for a sharded group. `source` then has the name, ID and index of the first range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ranges: Option<u32>,
     start_index: u64,
     source: Source,
     state_bytes: u64,
@@ -43,21 +45,31 @@ struct Source {
 
 impl From<RestoredGroup> for RestoredGroupReport {
     fn from(
-        RestoredGroup { group, state_bytes, retained, overdue_timers, replaced, warnings }: RestoredGroup,
+        RestoredGroup {
+            group,
+            replicas,
+            ranges_until_ms,
+            state_bytes,
+            retained,
+            overdue_timers,
+            replaced,
+            warnings,
+        }: RestoredGroup,
     ) -> Self {
         let source = group.source.unwrap_or_default();
         Self {
             name: group.name,
             id: group.id,
             plugin: group.plugin,
-            replicas: group.members.iter().filter(|member| member.role() == MemberRole::Voter).count() as u64,
+            replicas,
+            ranges: group.sharding.map(|sharding| sharding.ranges),
             start_index: group.start_index,
             source: Source {
                 cluster: source.cluster,
                 id: source.group,
                 name: source.name,
                 index: source.index,
-                time_ms: source.time_ms,
+                time_ms: ranges_until_ms.unwrap_or(source.time_ms),
             },
             state_bytes,
             retained_events: retained.events,
@@ -85,8 +97,14 @@ impl Report for RestoredGroupReport {
         let Self { name, id, plugin, source, .. } = self;
         let time =
             if source.time_ms == 0 { String::new() } else { format!(" ({})", time_text(source.time_ms)) };
+        let origin = match (self.ranges, source.name.split_once(':')) {
+            (Some(ranges), Some((whole, _))) => {
+                format!("{} of {whole}", count(ranges.into(), "range", "ranges"))
+            }
+            _ => format!("{} at index {}", source.name, source.index),
+        };
         let mut lines = vec![
-            format!("created {name} (ID {id}) from {} at index {}{time}", source.name, source.index),
+            format!("created {name} (ID {id}) from {origin}{time}"),
             format!(
                 "{}, {}, plugin {plugin}",
                 size(self.state_bytes),

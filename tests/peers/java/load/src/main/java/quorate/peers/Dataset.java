@@ -7,8 +7,17 @@ import java.util.concurrent.ThreadLocalRandom;
  * and every value is random and as long as {@code constant}.
  */
 record Dataset(int randomKeys, byte[] constant) {
+    /** Whether the keys are spread over regions. They then have 16 bytes, and all are written before the workload. */
+    static final boolean SHARDED = System.getProperty("borders") != null;
+
+    private static final long FIRST_KEY = SHARDED ? 100_000_000_000L : 0;
+
+    static String name(int key) {
+        return "key-" + (FIRST_KEY + key);
+    }
+
     String key(int number) {
-        return randomKeys > 0 ? "key-" + ThreadLocalRandom.current().nextInt(randomKeys) : LoadGenerator.key(number);
+        return name(randomKeys > 0 ? ThreadLocalRandom.current().nextInt(randomKeys) : number % LoadGenerator.KEYS);
     }
 
     byte[] value() {

@@ -47,28 +47,26 @@ public final class LoadGenerator {
         byte[] value = "v".repeat(Integer.parseInt(arguments[1])).getBytes();
         Dataset dataset = new Dataset(arguments.length > 2 ? Integer.parseInt(arguments[2]) : 0, value);
         for (Client client : clients) {
-            waitUntilReady(client, value);
+            write(client, 0, 1, value);
         }
-        CompletableFuture<?>[] puts = IntStream.range(1, KEYS)
-            .mapToObj(number -> clients.get(0).put(key(number), value))
-            .toArray(CompletableFuture[]::new);
-        CompletableFuture.allOf(puts).get(ANSWER_SECONDS, TimeUnit.SECONDS);
+        int keys = Dataset.SHARDED ? dataset.randomKeys() : KEYS;
+        for (int first = 0; first < keys; first += KEYS) {
+            write(clients.get(0), first, Math.min(first + KEYS, keys), value);
+        }
         for (Scanner loads = new Scanner(System.in); loads.hasNextLine();) {
             figures.println(new Measurement(clients, Load.parse(loads.nextLine()), dataset).run());
         }
     }
 
-    static String key(int number) {
-        return "key-" + number % KEYS;
-    }
-
-    /** Until a put is done: there may be no leader yet. */
-    private static void waitUntilReady(Client client, byte[] value) throws Exception {
+    /** Writes the keys from {@code first} to before {@code end}. Retries, because there may be no leader yet. */
+    private static void write(Client client, int first, int end, byte[] value) throws Exception {
         long begun = System.nanoTime();
         Exception last = null;
         while (System.nanoTime() - begun < PATIENCE_NANOS) {
             try {
-                if (client.put(key(0), value).get(ANSWER_SECONDS, TimeUnit.SECONDS)) {
+                var puts = IntStream.range(first, end).mapToObj(key -> client.put(Dataset.name(key), value)).toList();
+                CompletableFuture.allOf(puts.toArray(CompletableFuture[]::new)).get(ANSWER_SECONDS, TimeUnit.SECONDS);
+                if (puts.stream().allMatch(CompletableFuture::join)) {
                     return;
                 }
             } catch (RuntimeException | ExecutionException | TimeoutException error) {

@@ -2,7 +2,6 @@ package quorate.peers;
 
 import com.alipay.sofa.jraft.rhea.client.DefaultRheaKVStore;
 import com.alipay.sofa.jraft.rhea.client.RheaKVStore;
-import com.alipay.sofa.jraft.rhea.options.configured.MultiRegionRouteTableOptionsConfigured;
 import com.alipay.sofa.jraft.rhea.options.configured.PlacementDriverOptionsConfigured;
 import com.alipay.sofa.jraft.rhea.options.configured.RheaKVStoreOptionsConfigured;
 import java.util.Objects;
@@ -13,18 +12,14 @@ import java.util.concurrent.CompletableFuture;
  * {@link LoadGenerator#run}.
  */
 public final class RheaKvLoad implements Client {
-    /** The region that is there when none is configured. */
-    private static final long REGION = -1;
-
     private final RheaKVStore store = new DefaultRheaKVStore();
 
     private RheaKvLoad(String addresses) {
-        var region = MultiRegionRouteTableOptionsConfigured.newConfigured().withInitialServerList(REGION, addresses);
         var options = RheaKVStoreOptionsConfigured.newConfigured()
             .withClusterName(RheaKvStore.CLUSTER)
             .withPlacementDriverOptions(PlacementDriverOptionsConfigured.newConfigured()
                 .withFake(true)
-                .withRegionRouteTableOptionsList(region.config())
+                .withRegionRouteTableOptionsList(Regions.routes(addresses))
                 .config())
             .config();
         if (!store.init(options)) {

@@ -9,7 +9,7 @@ import com.alipay.sofa.jraft.rhea.options.configured.StoreEngineOptionsConfigure
 import java.io.OutputStream;
 
 /**
- * One store of three with one region, all as RheaKV has it by itself. Arguments: FOLDER OWN_ADDRESS
+ * One store of three with RheaKV's defaults, except for its {@link Regions}. Arguments: FOLDER OWN_ADDRESS
  * ALL_ADDRESSES. Ends with its standard input.
  */
 public final class RheaKvStore {
@@ -24,6 +24,9 @@ public final class RheaKvStore {
             .withRaftDataPath(arguments[0] + "/raft")
             .withServerAddress(PeerId.parsePeer(arguments[1]).getEndpoint())
             .config();
+        if (Dataset.SHARDED) {
+            engine.setRegionEngineOptionsList(Regions.engines(arguments[2]));
+        }
         var options = RheaKVStoreOptionsConfigured.newConfigured()
             .withClusterName(CLUSTER)
             .withInitialServerList(arguments[2])

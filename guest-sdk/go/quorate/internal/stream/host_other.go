@@ -1,6 +1,6 @@
 //go:build !wasm
 
-package memory
+package stream
 
 // A snapshot is there only in a component; what a machine has besides can be tested anywhere.
 const nowhere = "snapshots are available only in a component; run the plugin with `quorate plugin test`"

@@ -1,0 +1,167 @@
+//! Cuts random histories of splits and merges. One counter is both the time and every log's index.
+
+use super::*;
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    ops::Range,
+};
+
+const KEYS: u64 = 24;
+const SEEDS: u64 = 1_000;
+
+/// Key `n` is `n` bytes long, so key 0 is the start of the key space.
+fn key(number: u64) -> Vec<u8> {
+    (0..number).map(|_| b'k').collect()
+}
+
+fn bounds(keys: Range<u64>) -> Bounds {
+    Bounds {
+        start: key(keys.start).into(),
+        end: (keys.end < KEYS || keys.is_empty()).then(|| key(keys.end).into()),
+    }
+}
+
+#[derive(Default)]
+struct World {
+    random: DefaultHasher,
+    now: u64,
+    logs: BTreeMap<GroupId, Vec<Step>>,
+    /// The ranges that own keys, in order.
+    map: Vec<(GroupId, Range<u64>)>,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut world = Self { map: vec![(GroupId(0), 0..KEYS)], ..Self::default() };
+        seed.hash(&mut world.random);
+        world.log(0, None, 1);
+        (1..12).for_each(|id| world.reshard(GroupId(id)));
+        world
+    }
+
+    fn pick(&mut self, range: Range<u64>) -> u64 {
+        self.random.write_u8(0);
+        range.start + self.random.finish() % (range.end - range.start)
+    }
+
+    /// Logs the current keys of a range of the map, and returns its new generation.
+    fn log(&mut self, place: usize, outgoing: Option<(GroupId, Bounds)>, seen: u64) -> u64 {
+        let (group, keys) = self.map[place].clone();
+        let log = self.logs.entry(group).or_default();
+        let generation = log.last().map_or(0, |step| step.holding.generation).max(seen) + 1;
+        self.now += 1;
+        log.push(Step {
+            index: self.now,
+            time_ms: self.now,
+            holding: Holding { bounds: bounds(keys), outgoing, generation, slice: None },
+        });
+        generation
+    }
+
+    fn reshard(&mut self, unused: GroupId) {
+        let source = usize::try_from(self.pick(0..self.map.len() as u64)).unwrap();
+        let Range { start: mut goal, mut end } = self.map[source].1;
+        if source + 1 == self.map.len() || self.pick(0..2) == 0 {
+            goal = self.pick(goal..end);
+            self.map.insert(source + 1, (unused, end..end));
+            self.log(source + 1, None, 0);
+        }
+        while end > goal {
+            let border = self.pick(goal..end);
+            self.map[source].1.end = border;
+            let generation = self.log(source, Some((self.map[source + 1].0, bounds(border..end))), 0);
+            if self.pick(0..8) == 0 {
+                // The target refuses the slice.
+                (self.map[source].1.end, goal) = (end, end);
+            } else {
+                (self.map[source + 1].1.start, end) = (border, border);
+                self.log(source + 1, None, generation);
+            }
+            self.log(source, None, 0);
+        }
+        self.map.retain(|(_, keys)| !keys.is_empty());
+    }
+
+    fn holding_at(&self, group: GroupId, index: u64) -> Holding {
+        let log = &self.logs[&group];
+        log.iter().rfind(|step| step.index <= index).unwrap_or(&log[0]).holding.clone()
+    }
+
+    /// Archives a range from a random base at or before `instant`, up to a random entry at or after it.
+    fn archive(&mut self, group: GroupId, instant: u64) -> (GroupId, Timeline) {
+        let (base, last) = (self.pick(0..instant + 1), self.pick(instant..self.now + 1));
+        let steps = self.logs[&group].iter().filter(|step| base < step.index && step.index <= last);
+        (group, Timeline { initial: self.holding_at(group, base), steps: steps.cloned().collect(), last })
+    }
+
+    /// Checks the cut against the logs, without trusting its bounds.
+    fn assert_each_key_once(&self, cut: &Cut, seed: u64) {
+        for key in (0..KEYS).map(key) {
+            let holders = cut.pieces.iter().filter(|piece| {
+                let Holding { bounds, outgoing, .. } = self.holding_at(piece.group, piece.index);
+                let holds =
+                    bounds.contains(&key) || piece.returns_outgoing && outgoing.unwrap().1.contains(&key);
+                assert_eq!(holds, piece.bounds.contains(&key), "seed {seed}");
+                holds
+            });
+            assert_eq!(holders.count(), 1, "seed {seed}, key {}", key.len());
+        }
+    }
+}
+
+#[test]
+fn logs_that_share_an_instant_give_a_cut_that_loses_nothing_before_it() {
+    let (mut shortened, mut returned) = (0, 0);
+    for seed in 0..SEEDS {
+        let mut world = World::new(seed);
+        let instant = world.pick(1..world.now + 1);
+        let mut groups: Vec<_> = world.logs.keys().copied().collect();
+        groups.retain(|group| world.logs[group][0].index <= instant || world.pick(0..2) == 0);
+        let cut = latest(groups.into_iter().map(|group| world.archive(group, instant)).collect());
+        let cut = cut.unwrap_or_else(|| panic!("seed {seed} has no cut"));
+        world.assert_each_key_once(&cut, seed);
+        assert!(cut.pieces.iter().all(|piece| piece.index >= instant), "seed {seed}: {cut:?}");
+        shortened += u64::from(cut.omitted_from_ms.is_some());
+        returned += u64::from(cut.pieces.iter().any(|piece| piece.returns_outgoing));
+    }
+    assert!(shortened.min(returned) > SEEDS / 10, "{shortened} shortened, {returned} returned");
+}
+
+#[test]
+fn keys_do_not_skip_a_range_whose_log_lags() {
+    let holding = |bounds, generation| Holding { bounds, outgoing: None, generation, slice: None };
+    let timeline = |initial, next: Option<Holding>| Timeline {
+        initial,
+        steps: Vec::from_iter(next.map(|holding| Step { index: 5, time_ms: 5, holding })),
+        last: 9,
+    };
+    let released = Holding { outgoing: Some((GroupId(2), bounds(4..KEYS))), ..holding(bounds(0..4), 2) };
+    let timelines = [
+        timeline(released, Some(holding(bounds(0..4), 2))),
+        timeline(holding(Bounds::empty(), 0), None),
+        timeline(holding(Bounds::empty(), 0), Some(holding(bounds(4..KEYS), 5))),
+    ];
+    let cut = latest((1..).map(GroupId).zip(timelines).collect()).unwrap();
+    assert_eq!(
+        cut.pieces[0],
+        Piece { group: GroupId(1), index: 4, bounds: Bounds::all(), returns_outgoing: true }
+    );
+}
+
+#[test]
+fn unrelated_logs_give_an_exact_cover_or_no_cut() {
+    let mut found = 0;
+    for seed in 0..SEEDS {
+        let mut world = World::new(seed);
+        let groups: Vec<_> = world.logs.keys().copied().collect();
+        let timelines = groups.into_iter().map(|group| {
+            let instant = world.pick(1..world.now + 1);
+            world.archive(group, instant)
+        });
+        if let Some(cut) = latest(timelines.collect()) {
+            world.assert_each_key_once(&cut, seed);
+            found += 1;
+        }
+    }
+    assert!((1..SEEDS).contains(&found), "{found}");
+}

@@ -1,0 +1,183 @@
+//! Finds the times at which a sharded group may be restorable, and the ranges that it had then.
+
+use crate::{BaseName, History, Inventory, Range, ResolveError, Scope, Selector, Target};
+use quorate_types::{ClusterId, GroupId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A sharded group at one time. Only a [cut](crate::cut) shows whether its archived ranges are complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Moment {
+    /// The time.
+    pub time_ms: u64,
+    /// The ID of the sharded group.
+    pub sharded: GroupId,
+}
+
+/// A range whose archived log includes a [`Moment`].
+#[derive(Clone, Copy, Debug)]
+pub struct Member<'a> {
+    /// The range's history.
+    pub history: &'a History,
+    /// The restorable span that includes the moment.
+    pub span: Range,
+    /// The last base before the moment.
+    pub base: BaseName,
+}
+
+/// The archived ranges of the sharded groups that a selector matches.
+#[derive(Clone, Debug)]
+pub struct RangeHistories<'a> {
+    histories: Vec<&'a History>,
+    target: Target,
+    /// The point that the selector matches in a group that was not sharded.
+    unsharded: Option<Moment>,
+}
+
+impl Inventory {
+    /// Collects the ranges for a selector that names a whole group. An index or an epoch selects none.
+    ///
+    /// # Errors
+    /// Fails rather than choose between clusters.
+    pub fn range_histories(
+        &self,
+        cluster: Option<ClusterId>,
+        selector: &Selector,
+    ) -> Result<RangeHistories<'_>, ResolveError> {
+        let target = selector.target;
+        let is_whole = selector.name.range_id().is_none()
+            && selector.epoch.is_none()
+            && !matches!(target, Target::Index(_));
+        let all: Vec<_> = self
+            .histories_in(&Scope::Group(selector.name.clone()))
+            .filter(|history| is_whole && cluster.is_none_or(|cluster| cluster == history.id.cluster))
+            .collect();
+        let matching = all.iter().filter(|history| history.find(target).is_some());
+        let clusters: BTreeSet<_> = matching.map(|history| history.id.cluster).collect();
+        let (histories, others): (Vec<&History>, Vec<&History>) = (all.into_iter())
+            .filter(|history| clusters.is_empty() || clusters.contains(&history.id.cluster))
+            .partition(|history| history.id.sharded.is_some());
+        if !histories.is_empty() && clusters.len() > 1 {
+            return Err(ResolveError::Ambiguous(clusters.iter().map(|id| format!("cluster {id}")).collect()));
+        }
+        let unsharded =
+            others.iter().filter(|history| history.find(target).is_some()).filter_map(|history| {
+                Some(Moment {
+                    time_ms: history.point_before(target.time_ms().unwrap_or(u64::MAX))?,
+                    sharded: history.id.group,
+                })
+            });
+        Ok(RangeHistories { histories, target, unsharded: unsharded.max() })
+    }
+}
+
+impl<'a> RangeHistories<'a> {
+    /// The moments to try, newest first. Those that an unsharded group of the same name supersedes are left out.
+    #[must_use]
+    pub fn moments(&self) -> Vec<Moment> {
+        let (limit, mut moments) = (self.target.time_ms(), BTreeSet::new());
+        for history in &self.histories {
+            // Only a mark proves that an idle range still existed, so the timestamps of entries are no candidates.
+            let marks = history.marks.iter().map(|mark| mark.time_ms).filter(|_| !self.is_exact());
+            let times = marks.filter(|time| limit.is_none_or(|limit| *time <= limit)).chain(limit);
+            moments.extend(times.map(|time_ms| Moment { time_ms, sharded: history.id.whole() }));
+        }
+        moments.into_iter().rev().filter(|moment| Some(*moment) >= self.unsharded).collect()
+    }
+
+    /// The ranges whose logs include a moment; none if a backup service knew of a range that it had not archived so far.
+    ///
+    /// # Errors
+    /// Fails if an object that covers the moment is lost.
+    pub fn members(&self, Moment { time_ms, sharded }: Moment) -> Result<Vec<Member<'a>>, ResolveError> {
+        let histories = || self.histories.iter().copied().filter(|history| history.id.whole() == sharded);
+        let followed_until_ms = histories().filter_map(|history| history.followed_ms).max();
+        let mut members = BTreeMap::new();
+        for history in histories() {
+            match self.span_at(history, time_ms)? {
+                // As for any group, the earlier epoch was still serving at a time that two epochs cover.
+                Some(span) => _ = members.entry(history.id.group).or_insert((history, span)),
+                None if history.followed_ms.is_some_and(|own| own < time_ms)
+                    && Some(time_ms) <= followed_until_ms =>
+                {
+                    return Ok(Vec::new());
+                }
+                None => {}
+            }
+        }
+        let members = members.into_values().filter_map(|(history, span)| {
+            let is_earlier = |base: &&BaseName| {
+                base.index == span.first || base.index <= span.last && base.time_ms <= time_ms
+            };
+            Some(Member { history, span, base: *history.bases.iter().rfind(is_earlier)? })
+        });
+        Ok(members.collect())
+    }
+
+    fn span_at(&self, history: &History, time_ms: u64) -> Result<Option<Range>, ResolveError> {
+        // A leader whose clock is ahead stamps a base later than the mark that follows it.
+        let mark = history.marks.iter().rfind(|mark| mark.time_ms == time_ms && !self.is_exact());
+        let found = history.find(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
+        found.transpose().map_err(|lost| ResolveError::Missing(history.id.clone(), lost))
+    }
+
+    fn is_exact(&self) -> bool {
+        matches!(self.target, Target::Time(_))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{HistoryId, Mark, ObjectName, Part};
+    use quorate_types::GroupName;
+
+    /// Adds a base of range `id` of sharded group 1, or of the unsharded group `id`.
+    fn back_up(
+        inventory: &mut Inventory,
+        id: u64,
+        is_range: bool,
+        time_ms: u64,
+        marked_ms: u64,
+    ) -> HistoryId {
+        let (name, group): (GroupName, _) = ("a/kv".parse().unwrap(), GroupId(id));
+        let name = if is_range { name.range(group) } else { name };
+        let cluster = "1".repeat(32).parse().unwrap();
+        let history = HistoryId { cluster, name, group, epoch: 0, sharded: is_range.then_some(GroupId(1)) };
+        let base = BaseName { index: time_ms, time_ms, end: time_ms, taken_ms: time_ms, state_bytes: 0 };
+        for part in [Part::Base(base), Part::Mark(Mark { index: time_ms, time_ms: marked_ms })] {
+            inventory.add(ObjectName::parse(&history.object(part).to_string()).unwrap(), 0);
+        }
+        history
+    }
+
+    fn moments(inventory: &Inventory, target: Target) -> Vec<(u64, Vec<u64>)> {
+        let ranges =
+            inventory.range_histories(None, &Selector::new("a/kv".parse().unwrap(), target)).unwrap();
+        let ids =
+            |moment| ranges.members(moment).unwrap().iter().map(|member| member.history.id.group.0).collect();
+        ranges.moments().into_iter().map(|moment| (moment.time_ms, ids(moment))).collect()
+    }
+
+    #[test]
+    fn each_backup_has_its_own_ranges_until_an_unsharded_group_takes_the_name() {
+        let mut inventory = Inventory::default();
+        for (id, time_ms, marked_ms) in [(1, 10, 20), (2, 12, 20), (2, 30, 40), (3, 45, 40)] {
+            back_up(&mut inventory, id, true, time_ms, marked_ms);
+        }
+        assert_eq!(moments(&inventory, Target::Latest), [(40, vec![2, 3]), (20, vec![1, 2])]);
+        back_up(&mut inventory, 4, false, 50, 60);
+        assert_eq!(moments(&inventory, Target::Latest), []);
+        assert_eq!(moments(&inventory, Target::Before(25)), [(25, vec![]), (20, vec![1, 2])]);
+        assert_eq!(moments(&inventory, Target::Time(15)), [(15, vec![1, 2])]);
+    }
+
+    #[test]
+    fn a_range_that_a_service_lags_on_is_not_taken_for_deleted() {
+        let mut inventory = Inventory::default();
+        for (id, time_ms) in [(1, 30), (2, 20)] {
+            let history = back_up(&mut inventory, id, true, 10, 10);
+            inventory.add_run_mark(&history, Mark { index: 10, time_ms });
+        }
+        assert_eq!(moments(&inventory, Target::Latest)[..2], [(30, vec![]), (20, vec![1, 2])]);
+    }
+}

@@ -1,0 +1,201 @@
+//! One backup of a sharded group: a base of each range, and all logs up to a common instant.
+//!
+//! Keys may move between ranges while the bases are taken, so the bases alone can miss a key or have it twice.
+
+use super::{
+    Capture, ExportOptions, GroupOutcome, SMALL_REQUESTS_MAX,
+    base::BaseRequest,
+    from_wire,
+    view::{Clock, SourceGroup, View, ViewOptions},
+};
+use crate::{
+    BackupError, Result,
+    plan::{
+        HistoryId, Inventory, Mark,
+        follow::{Fetched, Poll, Position},
+    },
+};
+use futures::{StreamExt, stream};
+use quorate_proto::errors;
+use quorate_types::{GroupId, GroupName};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
+
+/// The interval at which the logs of exported ranges are archived while other ranges are being exported.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
+/// A backup fails if new ranges or gaps have appeared this many times.
+const ROUNDS_MAX: u32 = 64;
+/// How long consecutive failures are retried. A new range needs a moment to start, and a merged one to leave the map.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The outcome of each range.
+type Outcomes = Vec<(GroupName, GroupOutcome)>;
+
+struct ShardedBackup<'a> {
+    capture: &'a Capture,
+    inventory: &'a Inventory,
+    options: ExportOptions,
+    /// The name of the log holds.
+    holder: String,
+    /// The ranges that have a base, with their last archived entries.
+    archived: Mutex<BTreeMap<HistoryId, (Position, GroupOutcome)>>,
+}
+
+impl Capture {
+    /// Backs up the sharded group with this ID. `inventory` lists the bases that may still be current.
+    pub(super) async fn store_sharded(
+        &self,
+        sharded: GroupId,
+        inventory: &Inventory,
+        options: ExportOptions,
+    ) -> Result<Outcomes> {
+        let holder = format!("ranges-{sharded}-{}", std::process::id());
+        let backup = ShardedBackup { capture: self, inventory, options, holder, archived: Mutex::default() };
+        let mut failing_since = None;
+        for _ in 0..ROUNDS_MAX {
+            let view = self.read_view(ViewOptions { access: false, local: options.local }).await?;
+            match backup.round(&view, sharded).await {
+                Ok(Some(outcomes)) => return Ok(outcomes),
+                Ok(None) => failing_since = None,
+                Err(error) if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT => {
+                    return Err(error);
+                }
+                Err(_) => sleep(RETRY_DELAY).await,
+            }
+        }
+        Err(BackupError::new(errors::BACKUP_INCOMPLETE, "the group's ranges kept changing during the backup")
+            .with_remedy("repeat the backup, or use `quorate backup run`"))
+    }
+}
+
+impl ShardedBackup<'_> {
+    fn archived(&self) -> MutexGuard<'_, BTreeMap<HistoryId, (Position, GroupOutcome)>> {
+        self.archived.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn cursor(&self, range: &SourceGroup) -> Option<Position> {
+        self.archived().get(&range.history).map(|(cursor, _)| *cursor)
+    }
+
+    /// Exports the ranges that have no base. If there are none, the view's instant is after all bases, and archiving
+    /// the logs up to it completes the backup.
+    async fn round(&self, view: &View, sharded: GroupId) -> Result<Option<Outcomes>> {
+        let ranges: Vec<_> =
+            view.groups.iter().filter(|group| group.history.sharded == Some(sharded)).collect();
+        if ranges.is_empty() {
+            return Err(BackupError::new(errors::GROUP_NOT_FOUND, "the group was deleted during the backup"));
+        }
+        let new: Vec<_> = ranges.iter().copied().filter(|range| self.cursor(range).is_none()).collect();
+        if !new.is_empty() {
+            let bases =
+                self.for_each(&new, async |range, poll| self.store_base(range, poll, view.clock).await);
+            return tokio::select! {
+                stored = bases => stored.map(|()| None),
+                never = self.follow(&ranges) => match never {},
+            };
+        }
+        self.for_each(&ranges, async |range, poll| self.catch_up(range, poll).await).await?;
+        let archived: Option<Vec<_>> =
+            ranges.iter().map(|range| self.archived().get(&range.history).cloned()).collect();
+        let Some(archived) = archived else { return Ok(None) };
+        // A local export may be stale, and a deleted group's name may belong to a successor by now.
+        let time_ms = if self.options.local || ranges[0].is_deleted {
+            archived.iter().map(|(end, _)| end.time_ms).fold(0, u64::max)
+        } else {
+            // The final marks must be the newest, also if the bases were timed by another node's clock.
+            let taken = archived.iter().filter_map(|(_, outcome)| match outcome {
+                GroupOutcome::Exported(base) => Some(base.taken_ms),
+                _ => None,
+            });
+            taken.fold(view.catalog.time_ms, u64::max)
+        };
+        let mut outcomes = Vec::new();
+        for (range, (end, outcome)) in ranges.iter().zip(archived) {
+            self.capture.archive.write_mark(&range.history, Mark { index: end.index, time_ms }).await?;
+            outcomes.push((range.name.clone(), outcome));
+        }
+        Ok(Some(outcomes))
+    }
+
+    /// Polls the ranges, which renews their log holds, and runs `step` for each. A failure does not cancel the others.
+    async fn for_each(
+        &self,
+        ranges: &[&SourceGroup],
+        step: impl AsyncFn(&SourceGroup, &Poll) -> Result<()>,
+    ) -> Result<()> {
+        let cursors: Vec<_> = ranges.iter().map(|range| (*range, self.cursor(range))).collect();
+        let polls = self.capture.poll(&cursors, &self.holder).await;
+        let steps: Vec<_> = ranges.iter().zip(&polls).map(|(range, poll)| step(range, poll)).collect();
+        let results: Vec<_> = stream::iter(steps).buffer_unordered(SMALL_REQUESTS_MAX).collect().await;
+        results.into_iter().collect()
+    }
+
+    async fn follow(&self, ranges: &[&SourceGroup]) -> Infallible {
+        loop {
+            sleep(FOLLOW_INTERVAL).await;
+            // The final round reports a failure that persists.
+            let _ = self.for_each(ranges, async |range, poll| self.catch_up(range, poll).await).await;
+        }
+    }
+
+    async fn store_base(&self, range: &SourceGroup, poll: &Poll, clock: Clock) -> Result<()> {
+        let Self { capture, options, holder, .. } = self;
+        let archived = match self.unchanged(range, poll).await? {
+            Some(end) => (end, GroupOutcome::Unchanged(end.index)),
+            None => {
+                let sources = &if options.local { poll.newest_sources() } else { poll.sources() };
+                let request = BaseRequest {
+                    group: range,
+                    sources,
+                    options: *options,
+                    holder,
+                    clock,
+                    on_start: &|_| (),
+                };
+                let exported = capture.store_base(&request).await?;
+                (exported.end, GroupOutcome::Exported(exported))
+            }
+        };
+        self.archived().insert(range.history.clone(), archived);
+        Ok(())
+    }
+
+    /// The end of the newest base, if both its state and its sharding policy are current.
+    async fn unchanged(&self, range: &SourceGroup, poll: &Poll) -> Result<Option<Position>> {
+        let history = self.inventory.histories.get(&range.history).filter(|_| !self.options.full);
+        let index = self.capture.unchanged_index(history, poll).await?;
+        let Some(name) = index.and_then(|_| history?.newest_base()) else { return Ok(None) };
+        let base = self.capture.archive.read_base(&range.history, name).await?;
+        let is_current = base.description.group.is_some_and(|group| group.range == range.membership);
+        Ok(is_current.then(|| from_wire(&base.end)))
+    }
+
+    /// Archives the log up to the polled index. After a gap, the range needs a new base.
+    async fn catch_up(&self, range: &SourceGroup, poll: &Poll) -> Result<()> {
+        let goal = if self.options.local { Some(poll.newest().index) } else { poll.confirmed_index() };
+        while let Some(cursor) =
+            self.cursor(range).filter(|cursor| goal.is_none_or(|goal| cursor.index < goal))
+        {
+            let sources = poll.sources_after(cursor.index);
+            let no_leader =
+                || BackupError::new(errors::NO_QUORUM, format!("range {} has no leader", range.name));
+            if sources.is_empty() {
+                return Err(no_leader());
+            }
+            match self.capture.store_log(range, cursor, &sources).await? {
+                Fetched::All(end) | Fetched::Part(end) => {
+                    self.archived().entry(range.history.clone()).and_modify(|(cursor, _)| *cursor = end);
+                    goal.ok_or_else(no_leader)?;
+                }
+                Fetched::Gap | Fetched::Failed => _ = self.archived().remove(&range.history),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,68 @@
+//! Reads which keys a range held at each index.
+
+use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, run};
+use crate::{
+    Progress, Result,
+    archive::Archive,
+    plan::{
+        History,
+        cut::{Holding, Step, Timeline},
+        sharded::Member,
+    },
+};
+use quorate_replica::{EntryBody, Order};
+
+/// The timeline from a member's base up to index `last`. The plugin chooses the borders of slices, so the log is
+/// replayed, but only as far as it contains reshardings.
+pub(crate) async fn timeline(
+    archive: &Archive,
+    member: &Member<'_>,
+    last: u64,
+    options: &ReplayOptions,
+    progress: &Progress,
+) -> Result<Timeline> {
+    let history = archive.expand(member.history).await?;
+    let base = DecodedBase::read(archive, &history, member.base).await?;
+    let initial = Holding::of(base.header.point.range.as_deref());
+    let steps = match last_range_order(archive, &history, member.base.index + 1, last).await? {
+        Some(end) => {
+            run(archive, &history, options, progress, move |context| steps(context, &base, end)).await?
+        }
+        None => Vec::new(),
+    };
+    Ok(Timeline { initial, steps, last })
+}
+
+async fn last_range_order(
+    archive: &Archive,
+    history: &History,
+    first: u64,
+    last: u64,
+) -> Result<Option<u64>> {
+    let (mut log, mut found) = (archive.read_log(history, first, last)?, None);
+    while let Some(batch) = log.next().await? {
+        for entry in batch.entries.iter().filter(|entry| EntryBody::is_order(&entry.data)) {
+            if let Ok(EntryBody::Order { order: Order::Range(_), .. }) = EntryBody::decode(&entry.data) {
+                found = Some(entry.index);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn steps(context: &ReplayContext, base: &DecodedBase, last: u64) -> Result<Vec<Step>> {
+    let (mut replay, mut steps) = (Replay::start(context, base, last)?, Vec::new());
+    let mut previous = base.header.point.range.clone();
+    while replay.step()?.is_some() {
+        let point = replay.machine.replayer.applied();
+        if point.range != previous {
+            previous.clone_from(&point.range);
+            steps.push(Step {
+                index: point.index,
+                time_ms: point.time_ms,
+                holding: Holding::of(previous.as_deref()),
+            });
+        }
+    }
+    Ok(steps)
+}

@@ -1,0 +1,177 @@
+//! Resolves a name and a time to the archived state of a group, which may be sharded.
+
+use super::{Restorer, refused};
+use crate::{
+    BackupError, Progress, Result,
+    archive::{Archive, RestorePoint},
+    plan::{
+        HistoryId, Inventory, Scope, Selector, Target,
+        cut::{self, Piece, Timeline},
+        sharded::Member,
+        time_text,
+    },
+    replay::{ReplayOptions, timeline},
+};
+use quorate_proto::errors;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How far before a requested time a range's log may be cut, because its leader's clock differed from its neighbor's.
+const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+/// A restore warns if some ranges are archived for this much longer than the whole group.
+const UNUSED_MS_MAX: u64 = 30_000;
+
+/// The archived state from which a group is created.
+pub(super) enum Selection {
+    Single(Box<RestorePoint>),
+    Sharded(RangePoints),
+}
+
+/// A point in each range, which together hold every key exactly once.
+pub(super) struct RangePoints {
+    /// In key order, followed by the ranges without keys.
+    pub(super) ranges: Vec<(RestorePoint, Piece)>,
+    /// Every command that was acknowledged before this time is included.
+    pub(super) time_ms: u64,
+}
+
+impl Selection {
+    /// The points that hold keys.
+    pub(super) fn points(&self) -> Vec<&RestorePoint> {
+        match self {
+            Self::Single(point) => vec![point],
+            Self::Sharded(points) => points
+                .ranges
+                .iter()
+                .filter(|(_, piece)| !piece.bounds.is_empty())
+                .map(|(point, _)| point)
+                .collect(),
+        }
+    }
+}
+
+/// The timelines that have been read, by history and base index.
+type Timelines = BTreeMap<(HistoryId, u64), Timeline>;
+
+/// Finds restorable states in a listed archive. It needs no cluster.
+#[derive(Clone, Copy)]
+pub struct Selecting<'a> {
+    /// The archive.
+    pub archive: &'a Archive,
+    /// Its listing.
+    pub inventory: &'a Inventory,
+    /// The resources for replaying splits and merges.
+    pub replay: &'a ReplayOptions,
+    /// Receives a warning if a sharded group's newest backup is incomplete.
+    pub progress: &'a Progress,
+}
+
+impl Restorer {
+    pub(super) async fn select(
+        &self,
+        archive: &Archive,
+        inventory: &Inventory,
+        selector: &Selector,
+    ) -> Result<Selection> {
+        Selecting { archive, inventory, replay: &self.options.replay, progress: &self.progress }
+            .select(selector)
+            .await
+    }
+}
+
+impl Selecting<'_> {
+    /// Returns an error for each sharded group in `scope` whose archived ranges never cover all keys. Of the groups that
+    /// have had one name, only the last is checked, because retention removes the ranges of the others one by one.
+    pub async fn verify_sharded(self, scope: &Scope) -> Vec<BackupError> {
+        let ranges = self.inventory.histories_in(scope).filter(|history| history.id.sharded.is_some());
+        let groups: BTreeSet<_> = ranges.map(|range| (range.id.cluster, range.id.name.logical())).collect();
+        let mut errors = Vec::new();
+        for (cluster, name) in groups {
+            let selecting = Selecting { archive: &self.archive.of_cluster(cluster), ..self };
+            errors.extend(selecting.select(&Selector::new(name, Target::Latest)).await.err());
+        }
+        errors
+    }
+
+    async fn select(self, selector: &Selector) -> Result<Selection> {
+        let Self { archive, inventory, .. } = self;
+        let Selector { name, target, .. } = selector;
+        if name.range_id().is_some() {
+            let remedy = format!("restore {}, or inspect the range with `quorate replay`", name.logical());
+            return Err(refused(format!("{name} is only one range of a sharded group"), &remedy));
+        }
+        let histories = inventory.range_histories(archive.selected_cluster(), selector)?;
+        let (moments, mut timelines) = (histories.moments(), Timelines::new());
+        let (mut best, mut newest_ms) = (None::<RangePoints>, 0);
+        for &moment in &moments {
+            if best.as_ref().is_some_and(|best| best.time_ms >= moment.time_ms) {
+                break;
+            }
+            let members = histories.members(moment)?;
+            if !members.is_empty() || *target == Target::Latest {
+                newest_ms = newest_ms.max(moment.time_ms);
+            }
+            let points = self.cut(&members, moment.time_ms, *target, &mut timelines).await?;
+            best = points.into_iter().chain(best).max_by_key(|points| points.time_ms);
+        }
+        if let Target::Time(time_ms) = target {
+            best = best.filter(|best| time_ms.saturating_sub(best.time_ms) <= CLOCK_SKEW_MS_MAX);
+        }
+        let (time_ms, selection) = match best {
+            Some(points) => (points.time_ms, Selection::Sharded(points)),
+            None => {
+                let point = archive.resolve_in(inventory, selector).await;
+                let point =
+                    point.map_err(|error| if moments.is_empty() { error } else { not_covered(selector) })?;
+                (point.range.until_ms, Selection::Single(Box::new(point)))
+            }
+        };
+        if newest_ms.saturating_sub(time_ms) > UNUSED_MS_MAX {
+            let time = time_text(time_ms);
+            self.progress.warn(format!(
+                "the later backups of {name} lack some ranges; it is complete only up to {time}"
+            ));
+        }
+        Ok(selection)
+    }
+
+    async fn cut(
+        self,
+        members: &[Member<'_>],
+        time_ms: u64,
+        target: Target,
+        known: &mut Timelines,
+    ) -> Result<Option<RangePoints>> {
+        let (archive, mut timelines) = (self.archive, BTreeMap::new());
+        for member in members {
+            let key = (member.history.id.clone(), member.base.index);
+            if !known.contains_key(&key) {
+                let last = archive
+                    .index_at(member.history, member.span, target.time_ms().unwrap_or(u64::MAX))
+                    .await?;
+                known.insert(key.clone(), timeline(archive, member, last, self.replay, self.progress).await?);
+            }
+            timelines.insert(member.history.id.group, known[&key].clone());
+        }
+        let point = |piece: Piece| {
+            let &Member { history, span, .. } =
+                members.iter().find(|member| member.history.id.group == piece.group)?;
+            let base = history.base_for(piece.index)?;
+            Some((RestorePoint { history: history.clone(), range: span, base, index: piece.index }, piece))
+        };
+        Ok(cut::latest(timelines).and_then(|cut| {
+            let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));
+            Some(RangePoints { ranges: cut.pieces.into_iter().map(point).collect::<Option<_>>()?, time_ms })
+        }))
+    }
+}
+
+fn not_covered(Selector { name, target, .. }: &Selector) -> BackupError {
+    BackupError::new(
+        errors::BACKUP_POINT_NOT_COVERED,
+        format!("the archive does not cover all keys of {name} for {target}"),
+    )
+    .with_cause("a sharded group can be restored only to a time at which all its ranges are archived")
+    .with_remedy(
+        "see the ranges with `quorate backup list`; `--before TIME` selects the newest complete backup",
+    )
+}

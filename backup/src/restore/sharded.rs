@@ -1,0 +1,130 @@
+//! Restores a sharded group. All its ranges get their names at once.
+//!
+//! The cluster needs every range's plugin and limits before the first upload. Each state is therefore reconstructed
+//! twice, which needs scratch space for only one range at a time.
+
+use super::{
+    RestoredGroup, Restorer,
+    group::GroupPlan,
+    import::{Import, required},
+    plugins::Plugins,
+    selection::RangePoints,
+};
+use crate::{
+    BackupError, Result,
+    archive::{Archive, RestorePoint},
+    plan::cut::{Holding, Piece},
+    replay::ImportableState,
+};
+use quorate_proto::{
+    errors,
+    v1::{BeginShardedImportRequest, Bounds, ImportedRange},
+};
+use std::collections::BTreeSet;
+
+impl Restorer {
+    pub(super) async fn import_sharded(
+        &self,
+        archive: &Archive,
+        plan: &GroupPlan,
+        points: &RangePoints,
+    ) -> Result<RestoredGroup> {
+        let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
+        let prepared = self.prepare_ranges(&mut plugins, archive, plan, points, &mut restored.warnings);
+        let (request, ranges) = self.cancellable(prepared).await?;
+        restored.ranges_until_ms = Some(points.time_ms);
+
+        // Not cancellable: only the response names the group that an abort must delete.
+        let response = self.client.begin_sharded_import(request).await?;
+        let mut whole = Import::of(&self.client, &self.progress, required(response.group)?);
+        let transfer = async {
+            let mut uploads = Vec::new();
+            for (group, (point, piece)) in response.ranges.into_iter().zip(ranges) {
+                let mut import = Import::of(&self.client, &self.progress, group);
+                let state = self.range_state(archive, point, piece).await?;
+                uploads.push((self.upload(&mut import, plan, point, state, &mut restored).await?, import));
+            }
+            drop(plugins);
+            for (address, import) in &uploads {
+                restored.count_replicas(&required(import.finish(address).await?.group)?);
+            }
+            let address = uploads.pop().map(|(address, _)| address).unwrap_or_default();
+            whole.uploaded_to = Some(address.clone());
+            whole.finish(&address).await
+        };
+        let finished = match self.cancellable(transfer).await {
+            Ok(finished) => finished,
+            Err(error) => whole.abort(error).await?,
+        };
+        let mut seen = BTreeSet::new();
+        restored.warnings.retain(|warning| seen.insert(warning.clone()));
+        restored.complete(finished)
+    }
+
+    /// Publishes the plugins, and returns the request together with the ranges that it lists.
+    async fn prepare_ranges<'a>(
+        &self,
+        plugins: &mut Plugins,
+        archive: &Archive,
+        plan: &GroupPlan,
+        points: &'a RangePoints,
+        warnings: &mut Vec<String>,
+    ) -> Result<(BeginShardedImportRequest, Vec<&'a (RestorePoint, Piece)>)> {
+        let mut request = BeginShardedImportRequest {
+            replace: self.options.replace,
+            paused: plan.paused,
+            ..Default::default()
+        };
+        let (mut ranges, mut newest_ms, mut versions) = (Vec::new(), 0, BTreeSet::new());
+        for range @ (point, piece) in &points.ranges {
+            let state = self.range_state(archive, point, piece).await?;
+            let has_keys = !piece.bounds.is_empty();
+            if !has_keys && state.summary.tables.events.as_ref().is_none_or(|events| events.count() == 0) {
+                continue;
+            }
+            let membership =
+                state.description.group.as_ref().and_then(|group| group.range).unwrap_or_default();
+            if point.base.taken_ms >= newest_ms {
+                newest_ms = point.base.taken_ms;
+                (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
+            }
+            versions.extend(has_keys.then_some(state.summary.plugin));
+            let import = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
+            request.ranges.push(ImportedRange {
+                group: import.group,
+                execution: import.execution,
+                source: import.source,
+                bounds: has_keys
+                    .then(|| Bounds { start: piece.bounds.start.clone(), end: piece.bounds.end.clone() }),
+                manual: membership.manual,
+            });
+            ranges.push(range);
+        }
+        if versions.len() > 1 {
+            warnings.push(
+                "the ranges run different plugin versions; complete the upgrade with `quorate group upgrade`"
+                    .to_owned(),
+            );
+        }
+        Ok((request, ranges))
+    }
+
+    /// Reconstructs a range, and checks that it holds exactly the planned keys.
+    async fn range_state(
+        &self,
+        archive: &Archive,
+        point: &RestorePoint,
+        piece: &Piece,
+    ) -> Result<ImportableState> {
+        let state = self.state(archive, point, piece.returns_outgoing).await?;
+        let bounds = Holding::of(state.summary.range.as_deref()).bounds;
+        if bounds != piece.bounds {
+            let message = format!(
+                "{} holds {bounds} at index {}, instead of {}",
+                point.history.id, point.index, piece.bounds
+            );
+            return Err(BackupError::new(errors::REPLAY_DIVERGED, message));
+        }
+        Ok(state)
+    }
+}

@@ -1,0 +1,25 @@
+//! Copies of groups that a node makes on the client's behalf.
+
+use crate::{Client, ClientError, attempt::Attempt, failed::Failed, retry::Repeat};
+use quorate_proto::v1::{ForkGroupRequest, ForkGroupResponse};
+
+impl Client {
+    /// Starts to copy a group within the cluster, or waits for the copy that `request.operation` identifies.
+    ///
+    /// Until the response has a `group`, repeat the call with the response's `operation`.
+    ///
+    /// # Errors
+    /// Fails if the source does not exist or the name is in use. If the response to the first call is lost, that call
+    /// returns `OUTCOME_UNKNOWN` and is not retried.
+    pub async fn fork_group(&self, request: ForkGroupRequest) -> Result<ForkGroupResponse, ClientError> {
+        let repeat = if request.operation.is_empty() { Repeat::Once } else { Repeat::Harmless };
+        let run = |attempt: Attempt| {
+            let request = attempt.request(request.clone());
+            async move {
+                let response = attempt.forks().fork(request).await;
+                response.map_err(|status| Failed::of_feature(attempt.address(), &status, "forks"))
+            }
+        };
+        Ok(self.call(self.anywhere(repeat), run).await?.into_inner())
+    }
+}

@@ -1,0 +1,79 @@
+//! The commands of a pipeline that have a routing key.
+//!
+//! They cannot share a stream: a range may refuse one command while its key is moving, and accept the next one after
+//! the move was undone.
+
+use super::{stream::goes_on_behind, waiting::Waiting};
+use crate::{ClientError, GroupHandle};
+use bytes::Bytes;
+use std::{
+    collections::{HashMap, VecDeque, hash_map::Entry},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+use tokio::sync::{Notify, Semaphore};
+
+/// For each key with a command in flight, the commands that wait behind it.
+#[derive(Debug)]
+pub(super) struct KeyQueues {
+    group: GroupHandle,
+    queues: Mutex<HashMap<Bytes, VecDeque<Waiting>>>,
+    /// The pipeline's capacity. Closing it ends the pipeline.
+    capacity: Arc<Semaphore>,
+    emptied: Notify,
+}
+
+impl KeyQueues {
+    pub(super) fn new(group: GroupHandle, capacity: Arc<Semaphore>) -> Arc<Self> {
+        Arc::new(Self { group, queues: Mutex::default(), capacity, emptied: Notify::new() })
+    }
+
+    pub(super) fn push(self: &Arc<Self>, key: Bytes, waiting: Waiting) {
+        match self.queues().entry(key) {
+            Entry::Occupied(mut queue) => queue.get_mut().push_back(waiting),
+            Entry::Vacant(queue) => {
+                tokio::spawn(self.clone().run(queue.key().clone(), waiting));
+                queue.insert(VecDeque::new());
+            }
+        }
+    }
+
+    /// Waits until every command has a result.
+    pub(super) async fn drained(&self) {
+        while !self.queues().is_empty() {
+            self.emptied.notified().await;
+        }
+    }
+
+    async fn run(self: Arc<Self>, key: Bytes, first: Waiting) {
+        let (group, mut next) = (self.group.for_key(key.clone()), Some(first));
+        while let Some(waiting) = next {
+            let result = if self.capacity.is_closed() {
+                Err(ClientError::behind_failure())
+            } else {
+                group.submit_at_most_once(waiting.command.clone()).await
+            };
+            if !goes_on_behind(&result) {
+                self.capacity.close();
+            }
+            drop(waiting.tell(result));
+            next = self.pop(&key);
+        }
+    }
+
+    /// Takes the key's next command, or else removes its queue.
+    fn pop(&self, key: &Bytes) -> Option<Waiting> {
+        let mut queues = self.queues();
+        let next = queues.get_mut(key)?.pop_front();
+        if next.is_none() {
+            queues.remove(key);
+        }
+        if queues.is_empty() {
+            self.emptied.notify_one();
+        }
+        next
+    }
+
+    fn queues(&self) -> MutexGuard<'_, HashMap<Bytes, VecDeque<Waiting>>> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

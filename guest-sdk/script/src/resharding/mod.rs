@@ -1,0 +1,288 @@
+//! Runs a script on one range and on ranges that split and merge at random, and compares the two.
+
+mod ranges;
+
+pub use ranges::{MoveError, ScriptRanges};
+
+use crate::runner::{action, logged, shown};
+use crate::{Case, CaseFailure, Script, ScriptReplica, Step, Subject, data::Shown, typed};
+use bytes::Bytes;
+use quorate_replica::ports::{Call, GroupLimits, Outcome};
+use quorate_replica::{Random, ReplicaFault};
+use quorate_types::{Bounds, Caller, Partitioning};
+use ranges::WHOLE_STATE_BYTES;
+use serde_json::Value;
+
+/// How often a case runs for each partitioning.
+const SEEDS: u64 = 2;
+const RANGES_MAX: usize = 4;
+/// Requests for one position, a few, and all.
+const SLICE_BYTES: [u32; 3] = [1, 64, WHOLE_STATE_BYTES];
+/// How many positions the final check moves one by one.
+const FINAL_SLICES_MAX: usize = 16;
+/// How often the final check fires timers, which may set themselves again forever.
+const FINAL_TIMER_ROUNDS_MAX: usize = 16;
+
+/// Runs the cases with random splits and merges, which are the same in every run. Returns the number of moved slices.
+///
+/// # Errors
+/// Each case in which a move failed, or changed an outcome or an event.
+pub fn run_resharding(
+    subject: &Subject,
+    script: &Script,
+    partitionings: &[Partitioning],
+) -> Result<usize, Vec<CaseFailure>> {
+    // A correct `adopt` would otherwise postpone a timer that is almost due, and restart a timer's backoff.
+    let limits = GroupLimits { timer_delay_ms_min: 0, timer_retry_ms_max: 0, ..subject.limits.clone() };
+    let subject = Subject { limits, ..subject.clone() };
+    let (mut slices, mut failures) = (0, Vec::new());
+    for case in script.cases.iter().filter(|case| case.resharding) {
+        let runs = partitionings.iter().flat_map(|&partitioning| (0..SEEDS).map(move |_| partitioning));
+        match runs
+            .zip(1..)
+            .map(|(partitioning, seed)| run(&subject, case, partitioning, seed))
+            .sum::<Result<usize, _>>()
+        {
+            Ok(moved) => slices += moved,
+            Err(failure) => failures.push(failure),
+        }
+    }
+    if failures.is_empty() { Ok(slices) } else { Err(failures) }
+}
+
+fn run(subject: &Subject, case: &Case, partitioning: Partitioning, seed: u64) -> Result<usize, CaseFailure> {
+    let host = |fault| CaseFailure::Host { case: case.name.clone(), fault };
+    let failed = |when: String, error| match error {
+        MoveError::Plugin(why) => {
+            CaseFailure::Resharding { case: case.name.clone(), when, partitioning, why }
+        }
+        MoveError::Host(fault) => host(fault),
+    };
+    let mut comparison = Comparison::new(subject, partitioning, seed).map_err(host)?;
+    for (index, (step, _)) in case.steps.iter().enumerate() {
+        let done = comparison.step(step, case.keys.get(&index)).and_then(|()| comparison.move_at_random());
+        done.map_err(|error| failed(format!("step {} ({})", index + 1, action(step)), error))?;
+    }
+    comparison.finish().map_err(|error| failed("after the last step".into(), error))?;
+    Ok(comparison.sharded.slices())
+}
+
+#[derive(Clone, PartialEq)]
+struct Request {
+    bytes: Bytes,
+    key: Option<Bytes>,
+    caller: Option<Caller>,
+    is_query: bool,
+}
+
+impl Request {
+    fn send(&self, range: &mut ScriptReplica) -> Result<Vec<Call>, ReplicaFault> {
+        range.set_routing_key(self.key.clone());
+        range.set_caller(self.caller.clone());
+        if self.is_query {
+            Ok(vec![range.query(&self.bytes)?])
+        } else {
+            range.entry(vec![self.bytes.clone()])
+        }
+    }
+}
+
+/// One run of a case.
+struct Comparison {
+    /// A range that owns all positions, and never reshards.
+    reference: ScriptReplica,
+    sharded: ScriptRanges,
+    random: Random,
+    /// The description of a typed plugin.
+    description: Option<Value>,
+    caller: Option<Caller>,
+    /// The distinct requests so far.
+    requests: Vec<Request>,
+}
+
+impl Comparison {
+    fn new(subject: &Subject, partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
+        let mut reference = ranges::open(subject, partitioning, Bounds::all())?;
+        let description = match reference.query(&Bytes::from_static(br#"{"method":"$describe"}"#))?.outcome {
+            Outcome::Reply(json) => {
+                serde_json::from_slice(&json).ok().filter(|json: &Value| json["format"] == 1)
+            }
+            _ => None,
+        };
+        let sharded = ScriptRanges::new(subject, partitioning)?;
+        Ok(Self {
+            reference,
+            sharded,
+            random: Random::new(seed),
+            description,
+            caller: None,
+            requests: Vec::new(),
+        })
+    }
+
+    fn step(&mut self, step: &Step, key: Option<&Bytes>) -> Result<(), MoveError> {
+        match step {
+            Step::Apply(commands) => {
+                commands.iter().try_for_each(|command| self.request(command, key, false))?;
+            }
+            Step::Query(query) => self.request(query, key, true)?,
+            Step::Pass(milliseconds) => self.pass(*milliseconds)?,
+            Step::Caller(caller) => self.caller = Some(caller.clone()),
+            Step::Checkpoint | Step::Restart => self.restart()?,
+            // These do not change the case's state.
+            Step::Tell(_) | Step::Load { .. } | Step::Migrate { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn request(&mut self, bytes: &Bytes, key: Option<&Bytes>, is_query: bool) -> Result<(), MoveError> {
+        let key = key.cloned().or_else(|| Some(typed::routing_key(self.description.as_ref()?, bytes)));
+        let request = Request { bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
+        self.compare(&request)?;
+        if !self.requests.contains(&request) {
+            self.requests.push(request);
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, request: &Request) -> Result<(), MoveError> {
+        if request.key.is_none() {
+            self.sharded.merge_all()?;
+        }
+        self.align()?;
+        let owner = self.sharded.owner(request.key.as_deref().unwrap_or_default());
+        let (expected, found) =
+            (request.send(&mut self.reference)?, request.send(&mut self.sharded.ranges()[owner])?);
+        for (expected, found) in expected.iter().zip(&found) {
+            if expected.outcome != found.outcome && !(has_trapped(expected) && has_trapped(found)) {
+                return Err(MoveError::Plugin(format!(
+                    "{} gave {} without resharding, but {} with it{}",
+                    Shown(&request.bytes),
+                    shown(&expected.outcome),
+                    shown(&found.outcome),
+                    logged(&found.logs)
+                )));
+            }
+        }
+        compare_events("the command", &expected, &found)
+    }
+
+    fn pass(&mut self, milliseconds: u64) -> Result<(), MoveError> {
+        self.align()?;
+        let (expected, mut found) = (self.reference.pass(milliseconds)?, Vec::new());
+        for range in self.sharded.ranges() {
+            found.extend(range.pass(milliseconds)?);
+        }
+        if let Some(trap) = found.iter().find(|call| has_trapped(call))
+            && !expected.iter().any(has_trapped)
+        {
+            return Err(MoveError::Plugin(format!(
+                "a timer gave {} only with resharding",
+                shown(&trap.outcome)
+            )));
+        }
+        compare_events("timers", &expected, &found)
+    }
+
+    fn restart(&mut self) -> Result<(), MoveError> {
+        for range in self.sharded.ranges() {
+            if !range.restart()? {
+                return Err(MoveError::Plugin("a range reached a different state after a restart".into()));
+            }
+            range.checkpoint()?;
+        }
+        Ok(())
+    }
+
+    /// Gives all logs the same index and time, so that the next call draws the same random numbers in each.
+    fn align(&mut self) -> Result<(), ReplicaFault> {
+        let mut all: Vec<_> = self.sharded.ranges().iter_mut().chain([&mut self.reference]).collect();
+        let points = all.iter().map(|range| range.replica().applied());
+        let (index, time_ms) =
+            points.fold((0, 0), |last, point| (point.index.max(last.0), point.time_ms.max(last.1)));
+        all.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))
+    }
+
+    /// The time until the next timer is due, in milliseconds.
+    fn next_timer_ms(&self) -> Option<u64> {
+        let point = self.reference.replica().applied();
+        Some(point.timers.next_ms()?.saturating_sub(point.time_ms))
+    }
+
+    /// Splits, merges or shifts a border at the key of an earlier request, or by size.
+    fn move_at_random(&mut self) -> Result<(), MoveError> {
+        // A scheduled call that moves just after its dispatch correctly waits for its retry.
+        if self.next_timer_ms() == Some(0) {
+            return Ok(());
+        }
+        self.align()?;
+        let request = self.requests.get(self.random.length(self.requests.len()));
+        let key = request.and_then(|request| request.key.clone()).unwrap_or_default();
+        let position = self.reference.range().partitioning.position(&key);
+        let floor = if self.random.below(2) == 0 { position } else { Bytes::new() };
+        let bytes = SLICE_BYTES[self.random.length(SLICE_BYTES.len())];
+        let (source, count) = (self.sharded.owner(&key), self.sharded.ranges().len());
+        match self.random.below(5) {
+            0 | 1 if source + 1 < count => self.sharded.shift(source, &floor, bytes),
+            0..=3 if count < RANGES_MAX => self.sharded.split(source, &floor, bytes),
+            _ => self.sharded.take_back(source, &floor, bytes),
+        }
+    }
+
+    /// Moves all state to a new range, and repeats the queries before and after the remaining timers fire.
+    fn finish(&mut self) -> Result<(), MoveError> {
+        self.fire_timers_within(0)?;
+        self.sharded.merge_all()?;
+        self.sharded.split(0, &Bytes::new(), 1)?;
+        for _ in 0..FINAL_SLICES_MAX {
+            if self.sharded.ranges().len() > 1 {
+                self.sharded.shift(0, &Bytes::new(), 1)?;
+            }
+        }
+        self.sharded.merge_all()?;
+        self.restart()?;
+        self.repeat_queries()?;
+        self.fire_timers_within(u64::MAX)?;
+        self.repeat_queries().map_err(|error| match error {
+            MoveError::Plugin(why) => MoveError::Plugin(format!("after the timers fired, {why}")),
+            host @ MoveError::Host(_) => host,
+        })
+    }
+
+    fn fire_timers_within(&mut self, wait_ms_max: u64) -> Result<(), MoveError> {
+        for _ in 0..FINAL_TIMER_ROUNDS_MAX {
+            let Some(wait_ms) = self.next_timer_ms().filter(|wait_ms| *wait_ms <= wait_ms_max) else { break };
+            self.pass(wait_ms)?;
+        }
+        Ok(self.align()?)
+    }
+
+    fn repeat_queries(&mut self) -> Result<(), MoveError> {
+        self.requests
+            .clone()
+            .iter()
+            .filter(|request| request.is_query)
+            .try_for_each(|query| self.compare(query))
+    }
+}
+
+fn has_trapped(call: &Call) -> bool {
+    matches!(call.outcome, Outcome::Trapped(_))
+}
+
+/// Ignores the order, because different ranges have none.
+fn compare_events(source: &str, expected: &[Call], found: &[Call]) -> Result<(), MoveError> {
+    let sorted = [expected, found].map(|calls| {
+        let events = calls.iter().flat_map(|call| &call.events);
+        let mut events: Vec<_> =
+            events.map(|event| [event.topic.as_bytes(), b" ", &event.payload].concat()).collect();
+        events.sort_unstable();
+        events
+    });
+    if sorted[0] == sorted[1] {
+        return Ok(());
+    }
+    let [expected, found] = sorted
+        .map(|events| events.iter().map(|event| Shown(event).to_string()).collect::<Vec<_>>().join(", "));
+    Err(MoveError::Plugin(format!("{source} emitted [{expected}] without resharding, but [{found}] with it")))
+}

@@ -1,0 +1,170 @@
+//! `quorate.v1.Forks`. The node runs the same client code as `quorate group fork`, with the caller's token, so the
+//! export and the import are authorized, limited and audited as usual.
+
+use crate::{ApiError, api::Api, asks::asks, monitor::Call, validate};
+use quorate_backup::{
+    BackupError, Progress,
+    replay::ReplayOptions,
+    restore::{RestoreOptions, RestoredGroup, Restorer},
+};
+use quorate_catalog::Who;
+use quorate_client::{Client, ClientConfig};
+use quorate_proto::{errors, reason, v1};
+use quorate_runtime::RequestError;
+use quorate_types::GroupName;
+use std::{
+    collections::VecDeque,
+    fmt::Display,
+    fs,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+use tokio::{runtime::Builder, sync::watch, time::timeout};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status};
+use tonic_types::StatusExt;
+
+/// The number of forks whose results a node remembers.
+const OPERATIONS_MAX: usize = 32;
+
+asks! {
+    v1::ForkGroupRequest => ForkGroup, source by may_group, name by may_group;
+}
+
+/// Holds `None` while the fork runs.
+type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
+
+struct Operation {
+    /// The request that waits for this fork.
+    request: v1::ForkGroupRequest,
+    who: Who,
+    outcome: Outcome,
+}
+
+/// This node's latest forks, newest first.
+#[derive(Default)]
+pub(crate) struct Forks(Mutex<VecDeque<Operation>>);
+
+impl Forks {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Operation>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn find(&self, who: Who, request: &v1::ForkGroupRequest) -> Option<Outcome> {
+        let operations = self.lock();
+        let found = operations.iter().find(|operation| operation.who == who && operation.request == *request);
+        found.map(|operation| operation.outcome.clone())
+    }
+}
+
+#[tonic::async_trait]
+impl v1::forks_server::Forks for Api {
+    async fn fork(
+        &self,
+        request: Request<v1::ForkGroupRequest>,
+    ) -> Result<Response<v1::ForkGroupResponse>, Status> {
+        Call::serve(self, request, fork).await
+    }
+}
+
+async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkGroupResponse, ApiError> {
+    if request.operation.is_empty() {
+        start(&call, &mut request)?;
+    }
+    let owner = request.operation.split_once('-').and_then(|(node, _)| node.parse().ok());
+    let nodes = call.api.node.nodes.list();
+    if let Some(node) = nodes.iter().find(|node| Some(node.id.0) == owner && node.id != call.here()) {
+        return call
+            .forward(node, &request, call.deadline.remaining())
+            .await
+            .map_err(|status| relayed(&status));
+    }
+    let unknown =
+        || BackupError::new(errors::FORK_NOT_FOUND, "no fork matches the request and its operation");
+    let mut outcome = call.api.forks.find(call.asker.caller().who, &request).ok_or_else(unknown)?;
+    let mut response = v1::ForkGroupResponse { operation: request.operation, ..Default::default() };
+    if let Ok(ended) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
+        let result = ended.ok().and_then(|result| result.clone());
+        let restored = result.unwrap_or_else(|| Err(failed("the fork stopped unexpectedly")))?;
+        (response.group, response.warnings) = (Some(restored.group), restored.warnings);
+    }
+    Ok(response)
+}
+
+/// Starts the fork in the background, and sets the request's `operation`.
+fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError> {
+    let (source, name): (GroupName, GroupName) =
+        (validate::name("source", &request.source)?, validate::name("name", &request.name)?);
+    if call.api.node.tenants.known().record_named(&name).is_some() {
+        return Err(RequestError::NameTaken { name }.into());
+    }
+    let mut operations = call.api.forks.lock();
+    let is_running =
+        |Operation { outcome, .. }: &Operation| outcome.borrow().is_none() && outcome.has_changed().is_ok();
+    if operations.front().is_some_and(is_running) {
+        return Err(RequestError::Overloaded { queue: "the fork worker" }.into());
+    }
+    let (api, token, paused) = (call.api.clone(), call.token.clone(), request.paused);
+    let note = call.asker.note_act(&source);
+    let (sender, outcome) = watch::channel(None);
+    // A runtime of its own keeps the hashing and the file access on a background thread.
+    call.api.node.imports.spawn_fork(move |engine| {
+        let scratch = Some(api.node.config.current().data_folder.clone());
+        let replay = ReplayOptions { scratch, engine: Some(engine), code_cache: None };
+        let copy = copy(
+            &api,
+            token.as_deref(),
+            &source,
+            name,
+            RestoreOptions { paused, replay, ..Default::default() },
+        );
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(failed);
+        let result = runtime.and_then(|runtime| runtime.block_on(copy));
+        note.end(result.as_ref().err().map(|error| ApiError::from(error.clone()).reason()));
+        sender.send_replace(Some(result));
+    })?;
+    request.operation = format!("{}-{}", call.here(), call.api.node.rights.time_ms());
+    operations.push_front(Operation { request: request.clone(), who: call.asker.caller().who, outcome });
+    operations.truncate(OPERATIONS_MAX);
+    Ok(())
+}
+
+async fn copy(
+    api: &Api,
+    token: Option<&str>,
+    source: &GroupName,
+    name: GroupName,
+    options: RestoreOptions,
+) -> Result<RestoredGroup, BackupError> {
+    let client =
+        Client::lazy(api.node.nodes.list().into_iter().map(|node| node.address), ClientConfig::default())?;
+    if let Some(certificates) = &api.node.certificates {
+        client.replace_authorities(&fs::read(&certificates.settings().authorities).map_err(failed)?)?;
+    }
+    if let Some(token) = token {
+        client.replace_token(token)?;
+    }
+    let cancel = CancellationToken::new();
+    let restorer = Restorer::connect(client, options, Progress::default(), cancel.clone()).await?;
+    let mut fork = Box::pin(restorer.fork(source, name, false));
+    tokio::select! {
+        result = &mut fork => return result,
+        _ = api.gate.closed() => cancel.cancel(),
+    }
+    // A cancelled fork deletes its unfinished import.
+    fork.await
+}
+
+fn failed(error: impl Display) -> BackupError {
+    BackupError::new(errors::FORK_FAILED, error.to_string())
+}
+
+/// The error of the node that runs the fork.
+fn relayed(status: &Status) -> ApiError {
+    let message = status.message().to_owned();
+    let Some(mut info) = status.get_details_error_info() else {
+        return ApiError::AnswerLost { why: message };
+    };
+    let [cause, remedy] = [reason::metadata::CAUSE, reason::metadata::CURE]
+        .map(|key| info.metadata.remove(key).unwrap_or_default());
+    BackupError { reason: info.reason, message, cause, remedy }.into()
+}

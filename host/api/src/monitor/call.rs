@@ -1,0 +1,205 @@
+//! A call that this node answers with the help of others, which it calls with the client's token.
+
+use crate::{
+    ApiError,
+    api::Api,
+    asker::{Asker, CALLED_FROM, shown},
+    asks::{Act, Asks},
+    http::Callee,
+    validate,
+};
+use futures::future::{BoxFuture, join_all};
+use prost::Message;
+use quorate_catalog::{Anything, CatalogState, Group};
+use quorate_proto::{reason, v1};
+use quorate_runtime::{Deadline, ManagementPermit, NodeView, RequestError};
+use quorate_types::{GroupName, NodeId, TenantShares};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
+use tonic::{Code, Extensions, Request, Response, Status, metadata::MetadataValue};
+use tonic_types::StatusExt;
+
+/// The longest wait for another node.
+const NODE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The longest wait for a quorum of the catalog that appears to be reachable.
+const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// A unary method of this node's API.
+type Method<Asked, Answer> = fn(&Api, Request<Asked>) -> BoxFuture<'_, Result<Response<Answer>, Status>>;
+
+/// An authorized call.
+pub(crate) struct Call {
+    pub(crate) api: Api,
+    pub(crate) asker: Asker,
+    pub(crate) deadline: Deadline,
+    pub(crate) token: Option<String>,
+    extensions: Extensions,
+    /// The tenant or group that the request names.
+    subject: String,
+    is_stale: bool,
+    missing: Vec<v1::MissingNode>,
+}
+
+impl Call {
+    /// Authorizes a request, and passes it to `handler`.
+    pub(crate) fn serve<'a, Asked, Answer, Work>(
+        api: &'a Api,
+        request: Request<Asked>,
+        handler: fn(Self, Asked) -> Work,
+    ) -> BoxFuture<'a, Result<Response<Answer>, Status>>
+    where
+        Asked: Asks + Send + 'a,
+        Answer: Send + 'a,
+        Work: Future<Output = Result<Answer, ApiError>> + Send + 'a,
+    {
+        let (token, extensions) =
+            (shown(request.metadata()).map(str::to_owned), request.extensions().clone());
+        api.answer_to(request, move |asked, deadline, asker| {
+            let (subject, is_stale) = (asked.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
+            let api = api.clone();
+            handler(
+                Self { api, asker, deadline, token, extensions, subject, is_stale, missing: Vec::new() },
+                asked,
+            )
+        })
+    }
+
+    /// This node's ID.
+    pub(crate) fn here(&self) -> NodeId {
+        self.api.node.config.current().node
+    }
+
+    /// The current catalog, or this node's copy if no quorum confirms it. The response is then marked as stale.
+    pub(super) async fn catalog(&mut self) -> Result<Arc<CatalogState>, ApiError> {
+        let patience = self.patience(CATALOG_WAIT_MAX);
+        self.is_stale = self.is_stale || self.api.node.tenants.state(patience).await.is_err();
+        self.local_catalog()
+    }
+
+    /// This node's copy of the catalog.
+    pub(super) fn local_catalog(&self) -> Result<Arc<CatalogState>, ApiError> {
+        let state = self.api.node.tenants.known();
+        // In a newer state than the one that authorized the call, another tenant may have the name of the caller's.
+        self.asker.may(Anything)?;
+        Ok(state)
+    }
+
+    /// The named group, or the ranges of a sharded one.
+    pub(super) async fn groups_named(&mut self, name: &str) -> Result<Vec<Group>, ApiError> {
+        let name: GroupName = validate::name("name", name)?;
+        let find = |state: Arc<CatalogState>| match state.sharded_named(&name) {
+            Some(sharded) => Some(sharded.groups().filter_map(|id| state.group(id)).cloned().collect()),
+            None => state.group_named(&name).map(|group| vec![group.clone()]),
+        };
+        let found = match find(self.local_catalog()?) {
+            None => find(self.catalog().await?),
+            found => found,
+        };
+        Ok(found.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?)
+    }
+
+    /// The tenants' usage, which the catalog's leader tracks.
+    pub(super) async fn usage(&self) -> Option<TenantShares> {
+        if self.is_stale { None } else { self.api.node.quotas.used(self.patience(CATALOG_WAIT_MAX)).await }
+    }
+
+    /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
+    /// two nodes would wait for each other's.
+    pub(super) async fn admit(&self) -> Result<Option<ManagementPermit<'_>>, ApiError> {
+        self.api.pace(Act::NodeReport, &self.subject, &self.asker, self.deadline).await
+    }
+
+    pub(super) fn coverage(&self) -> v1::Coverage {
+        let time_ms = self.api.node.rights.time_ms();
+        v1::Coverage { node: self.here().0, time_ms, stale: self.is_stale, missing: self.missing.clone() }
+    }
+
+    /// The node with this ID or, for 0, the nodes that hold one of `groups`. Without groups, 0 selects all nodes.
+    pub(crate) fn nodes(&self, id: u64, groups: &[Group]) -> Result<Vec<NodeView>, ApiError> {
+        let mut nodes = self.api.node.nodes.list();
+        nodes.retain(|node| match id {
+            0 => groups.is_empty() || groups.iter().any(|group| group.replica_on(node.id).is_some()),
+            _ => node.id.0 == id,
+        });
+        if id != 0 && nodes.is_empty() {
+            return Err(RequestError::NodeNotFound { node: NodeId(id) }.into());
+        }
+        Ok(nodes)
+    }
+
+    /// Calls all `nodes` concurrently, and records those that fail as missing. `local` serves this node's request.
+    pub(super) async fn gather<Asked: Asks + Message, Answer: Message + Default>(
+        &mut self,
+        nodes: &[NodeView],
+        message: impl Fn(NodeId) -> Asked,
+        local: Method<Asked, Answer>,
+    ) -> BTreeMap<NodeId, Answer> {
+        let (call, wait) = (&*self, self.patience(NODE_WAIT_MAX).remaining());
+        let mut calls = Vec::new();
+        for node in nodes {
+            let message = message(node.id);
+            calls.push(timeout(wait, async move {
+                if node.id != call.here() {
+                    return call.forward(node, &message, wait).await;
+                }
+                let mut request = call.request(message, wait);
+                *request.extensions_mut() = call.extensions.clone();
+                local(&call.api, request).await.map(Response::into_inner)
+            }));
+        }
+        let (results, mut responses) = (join_all(calls).await, BTreeMap::new());
+        for (node, result) in nodes.iter().zip(results) {
+            match result.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
+                Ok(response) => _ = responses.insert(node.id, response),
+                Err(status) => self.missing.push(missing(node.id, &status)),
+            }
+        }
+        responses
+    }
+
+    /// Calls another node on behalf of the client.
+    pub(crate) async fn forward<Asked: Asks + Message, Answer: Message + Default>(
+        &self,
+        node: &NodeView,
+        message: &Asked,
+        wait: Duration,
+    ) -> Result<Answer, Status> {
+        let channel = self.api.channel_to(node.id, &node.address).filter(|_| node.reachable);
+        let channel = channel.ok_or_else(|| Status::unavailable("the node is unreachable"))?;
+        let mut request = self.request(message.encode_to_vec().into(), wait);
+        if let Some(from) = self.asker.caller().from {
+            let origin = MetadataValue::from_bytes(&self.api.node.nodes.pass_on(node.id, from));
+            request.metadata_mut().insert_bin(CALLED_FROM, origin);
+        }
+        let path = format!("/{}", Asked::ACT.method()).parse().expect("a method's name is a valid path");
+        let response = Callee::There(channel).ask(request, path).await?;
+        Answer::decode(response).map_err(|error| Status::internal(error.to_string()))
+    }
+
+    fn request<T>(&self, message: T, wait: Duration) -> Request<T> {
+        let mut request = Request::new(message);
+        request.set_timeout(wait);
+        if let Some(value) = self.token.as_ref().and_then(|token| format!("Bearer {token}").parse().ok()) {
+            request.metadata_mut().insert("authorization", value);
+        }
+        request
+    }
+
+    /// Leaves half of the remaining time for a partial response.
+    fn patience(&self, max: Duration) -> Deadline {
+        Deadline::after(max.min(self.deadline.remaining() / 2))
+    }
+}
+
+fn missing(node: NodeId, status: &Status) -> v1::MissingNode {
+    let info = status.get_details_error_info();
+    let (reason, message) = match (&info, status.code()) {
+        (_, Code::Unimplemented) => (reason::NODE_OUTDATED, "the node runs an earlier release"),
+        (Some(info), _) => (info.reason.as_str(), status.message()),
+        (None, Code::DeadlineExceeded | Code::Cancelled) => {
+            (reason::DEADLINE_EXCEEDED, "the node did not respond in time")
+        }
+        (None, _) => (reason::UNREACHABLE, "the node is unreachable"),
+    };
+    v1::MissingNode { node: node.0, reason: reason.to_owned(), message: message.to_owned() }
+}

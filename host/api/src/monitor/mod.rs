@@ -1,0 +1,75 @@
+//! `quorate.v1.Monitor`: views of the whole cluster, assembled from the catalog and from calls to the other nodes.
+
+mod access;
+mod backups;
+mod call;
+mod groups;
+mod logs;
+mod metrics;
+mod paging;
+mod problems;
+mod survey;
+
+pub(crate) use call::Call;
+
+use crate::{
+    api::Api,
+    asks::{asks, lists},
+};
+use quorate_proto::v1;
+use tonic::{Request, Response, Status};
+
+asks! {
+    v1::MonitorNodesRequest => MonitorNodes;
+    v1::ListReplicasRequest => ListReplicas, name by may_group;
+    v1::GetMetricsRequest => GetMetrics;
+    v1::GetGroupMetricsRequest => GetGroupMetrics, name by may_group;
+    v1::GetGroupLogsRequest => GetGroupLogs, name by may_group;
+    // A tenant also sees the shared plugins of others.
+    v1::SearchPluginsRequest => SearchPlugins;
+    v1::GetPermissionsRequest => GetPermissions;
+    // The handler checks the scope.
+    v1::RecordBackupRequest => RecordBackup;
+}
+
+lists! {
+    v1::ListProblemsRequest => ListProblems, tenant;
+    v1::SearchGroupsRequest => SearchGroups, tenant;
+    v1::SearchConsumersRequest => SearchConsumers, tenant;
+    v1::ListBackupsRequest => ListBackups, tenant;
+    v1::SearchTenantsRequest => SearchTenants, tenant;
+    v1::SearchTokensRequest => SearchTokens, tenant;
+    v1::SearchAuditRequest => SearchAudit, tenant;
+    v1::NodeReportRequest => NodeReport, tenant;
+}
+
+/// Implements the service from rows of the form `method(Request) -> Response = handler`.
+macro_rules! service {
+    ($($method:ident($request:ident) -> $response:ident = $handler:path;)+) => {
+        #[tonic::async_trait]
+        impl v1::monitor_server::Monitor for Api {
+            $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
+                Call::serve(self, request, $handler).await
+            })+
+        }
+    };
+}
+
+service! {
+    problems(ListProblemsRequest) -> ListProblemsResponse = problems::list;
+    nodes(MonitorNodesRequest) -> MonitorNodesResponse = survey::nodes;
+    groups(SearchGroupsRequest) -> SearchGroupsResponse = groups::search;
+    replicas(ListReplicasRequest) -> ListReplicasResponse = groups::replicas;
+    metrics(GetMetricsRequest) -> GetMetricsResponse = metrics::of_nodes;
+    group_metrics(GetGroupMetricsRequest) -> GetGroupMetricsResponse = metrics::of_group;
+    logs(GetGroupLogsRequest) -> GetGroupLogsResponse = logs::recent;
+    consumers(SearchConsumersRequest) -> SearchConsumersResponse = groups::consumers;
+    backups(ListBackupsRequest) -> ListBackupsResponse = backups::list;
+    record_backup(RecordBackupRequest) -> RecordBackupResponse = backups::record;
+    plugins(SearchPluginsRequest) -> SearchPluginsResponse = groups::plugins;
+    tenants(SearchTenantsRequest) -> SearchTenantsResponse = access::tenants;
+    tokens(SearchTokensRequest) -> SearchTokensResponse = access::tokens;
+    audit(SearchAuditRequest) -> SearchAuditResponse = access::audit;
+    permissions(GetPermissionsRequest) -> GetPermissionsResponse = access::permissions;
+    report(NodeReportRequest) -> NodeReportResponse = survey::report;
+}

@@ -1,0 +1,82 @@
+//! Collects the conditions that need attention.
+
+use super::{
+    Call, backups,
+    paging::{count, page},
+    survey::Survey,
+};
+use crate::{ApiError, access::is_of, convert};
+use quorate_proto::v1;
+use quorate_runtime::{
+    NodeView,
+    monitor::{Condition, Problem, quota_conditions},
+};
+use quorate_types::Level;
+
+pub(super) async fn list(
+    mut call: Call,
+    request: v1::ListProblemsRequest,
+) -> Result<v1::ListProblemsResponse, ApiError> {
+    let (state, usage) = (call.catalog().await?, call.usage().await.unwrap_or_default());
+    let survey = Survey::take(&mut call, &request.tenant, false).await;
+    let _permit = call.admit().await?;
+    let (coverage, observations) = (call.coverage(), survey.observations());
+    let sees_cluster = call.asker.only().is_none();
+
+    let mut conditions = Vec::new();
+    conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.here())));
+    conditions.extend((sees_cluster && state.level() < Level::READ).then_some(Condition::Unfinalized));
+    let scopes = backups::visible(&state, &request.tenant).map(|record| &record.scope);
+    conditions.extend(
+        scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),
+    );
+    for tenant in state.access().tenants().filter(|tenant| is_of(tenant.name.as_str(), &request.tenant)) {
+        let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
+        conditions.extend(quota_conditions(name, &tenant.quotas, state.usage(name), share));
+    }
+    for group in state.groups().filter(|group| is_of(group.name.tenant(), &request.tenant)) {
+        let troubles = observations.status(group).troubles;
+        conditions.extend(troubles.into_iter().map(|trouble| Condition::Group(&group.name, trouble)));
+    }
+    let mut problems: Vec<_> = conditions.into_iter().filter_map(Condition::problem).collect();
+    for node in &survey.nodes {
+        problems.extend(of_node(node, survey.reports.get(&node.id), sees_cluster));
+    }
+
+    let critical = count(problems.iter().filter(|problem| problem.is_critical).count());
+    let keyed = problems.into_iter().map(|problem| (problem.sort_key(), problem));
+    let (problems, next_page_token, total) = page(keyed, request.page_size, &request.page_token)?;
+    let problems = problems.into_iter().map(to_wire).collect();
+    Ok(v1::ListProblemsResponse { problems, next_page_token, total, coverage: Some(coverage), critical })
+}
+
+/// Tenants learn only that a node is unreachable.
+fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_details: bool) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
+        let (message, remedy) = (&failure.to_string(), &failure.remedy());
+        problems.extend(Condition::NodeFailed { node: node.id, message, remedy }.problem());
+    } else if !node.reachable {
+        problems.extend(Condition::NodeUnreachable(node.id).problem());
+    }
+    let alarms =
+        report.and_then(|report| report.status.as_ref()).map_or(&node.alarms, |status| &status.alarms);
+    for alarm in alarms.iter().filter(|_| with_details) {
+        let is_certificate = report.is_some_and(|report| report.certificate_alarms.contains(alarm));
+        let condition = if is_certificate { Condition::CertificateAlarm } else { Condition::NodeAlarm };
+        problems.extend(condition(node.id, alarm).problem());
+    }
+    problems
+}
+
+fn to_wire(Problem { kind, is_critical, text, remedy, node, group, tenant }: Problem) -> v1::Problem {
+    v1::Problem {
+        kind: kind.to_owned(),
+        critical: is_critical,
+        text,
+        remedy,
+        node: convert::node_or_zero(node),
+        group: group.map(|name| name.to_string()).unwrap_or_default(),
+        tenant: tenant.unwrap_or_default(),
+    }
+}

@@ -1,0 +1,119 @@
+//! The nodes' reports: this node's own, and the collection of all.
+
+use super::{Call, paging::count};
+use crate::{ApiError, asks::Act, convert, validate};
+use quorate_proto::v1::{self, monitor_server::Monitor};
+use quorate_replica::ports::ConsumerStatus;
+use quorate_runtime::{
+    NodeView,
+    monitor::{Observations, ReplicaReport, ReplicaRun},
+};
+use quorate_types::{GroupId, NodeId};
+use std::collections::BTreeMap;
+
+/// All nodes, and the reports of those that responded.
+pub(super) struct Survey {
+    pub(super) nodes: Vec<NodeView>,
+    pub(super) reports: BTreeMap<NodeId, v1::NodeReportResponse>,
+}
+
+impl Survey {
+    pub(super) async fn take(call: &mut Call, tenant: &str, consumers: bool) -> Self {
+        let nodes = call.api.node.nodes.list();
+        let request = |_| v1::NodeReportRequest { tenant: tenant.to_owned(), consumers };
+        let reports = call.gather(&nodes, request, |api, request| api.report(request)).await;
+        Self { nodes, reports }
+    }
+
+    pub(super) fn observations(&self) -> Observations {
+        let down = self.nodes.iter().filter(|node| !node.reachable || node.failure.is_some());
+        let reports = self
+            .reports
+            .iter()
+            .map(|(node, report)| (*node, report.replicas.iter().map(from_wire).collect()));
+        Observations { reports: reports.collect(), down: down.map(|node| node.id).collect() }
+    }
+}
+
+pub(super) async fn nodes(
+    mut call: Call,
+    _: v1::MonitorNodesRequest,
+) -> Result<v1::MonitorNodesResponse, ApiError> {
+    call.catalog().await?;
+    let Survey { mut nodes, mut reports } = Survey::take(&mut call, "", false).await;
+    nodes.sort_by_key(|node| node.id);
+    let nodes = nodes.into_iter().map(|node| {
+        let v1::NodeReportResponse { status, replicas, .. } = reports.remove(&node.id).unwrap_or_default();
+        let leaders = count(replicas.iter().filter(|replica| replica.leader_node == node.id.0).count());
+        v1::NodeSummary { node: Some(call.asker.redact_node(convert::node(node))), status, leaders }
+    });
+    Ok(v1::MonitorNodesResponse { nodes: nodes.collect(), coverage: Some(call.coverage()) })
+}
+
+pub(super) async fn report(
+    call: Call,
+    request: v1::NodeReportRequest,
+) -> Result<v1::NodeReportResponse, ApiError> {
+    let (node, state) = (&call.api.node, call.local_catalog()?);
+    let replicas = node.monitor.replicas(&state, validate::tenant(&request.tenant)?);
+    let replicas = replicas.iter().map(|(group, report)| {
+        to_wire(*group, report, if request.consumers { node.monitor.consumers(*group) } else { Vec::new() })
+    });
+    let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
+    if node.rights.might(&call.asker.caller(), Act::NodeStatus) {
+        let status = response.status.insert(call.api.node_status(node.nodes.summary()));
+        match call.asker.only() {
+            Some(_) => status.alarms.clear(),
+            None => response.certificate_alarms = node.monitor.certificate_alarms(),
+        }
+    }
+    Ok(response)
+}
+
+fn to_wire(group: GroupId, report: &ReplicaReport, consumers: Vec<ConsumerStatus>) -> v1::ReplicaReport {
+    let state = match report.run {
+        ReplicaRun::Starting => v1::ReplicaState::Starting,
+        ReplicaRun::Running => v1::ReplicaState::Running,
+        ReplicaRun::Failed => v1::ReplicaState::Failed,
+    };
+    let lag =
+        |ConsumerStatus { name, pending_events, pending_bytes, oldest_pending_ms, .. }| v1::ConsumerLag {
+            group: String::new(),
+            name: name.to_string(),
+            pending_events,
+            pending_bytes,
+            oldest_pending_ms,
+        };
+    v1::ReplicaReport {
+        group: group.0,
+        state: state.into(),
+        term: report.term,
+        leader_node: convert::node_or_zero(report.leader),
+        applied: report.applied,
+        frozen: report.is_frozen,
+        timer_trapped: report.has_trapped_timer,
+        snapshot_failed: report.has_failed_snapshot,
+        state_bytes: report.state_bytes,
+        pending_bytes: report.pending_bytes,
+        consumers: consumers.into_iter().map(lag).collect(),
+    }
+}
+
+fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
+    let converted = ReplicaReport {
+        run: match report.state() {
+            v1::ReplicaState::Unspecified | v1::ReplicaState::Starting => ReplicaRun::Starting,
+            v1::ReplicaState::Running => ReplicaRun::Running,
+            v1::ReplicaState::Failed => ReplicaRun::Failed,
+        },
+        term: report.term,
+        leader: (report.leader_node != 0).then_some(NodeId(report.leader_node)),
+        applied: report.applied,
+        is_frozen: report.frozen,
+        has_trapped_timer: report.timer_trapped,
+        has_failed_snapshot: report.snapshot_failed,
+        state_bytes: report.state_bytes,
+        pending_bytes: report.pending_bytes,
+    };
+    (GroupId(report.group), converted)
+}

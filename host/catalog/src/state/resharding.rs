@@ -1,0 +1,294 @@
+//! Starts and ends splits and merges, and adds and removes the ranges that they involve.
+
+use super::{
+    CatalogState,
+    apply::{Changed, check_room, cut, next},
+    sharded::into_range,
+};
+use crate::{
+    CatalogError, CatalogReply, FailureRecord, Finished, Goal, Group, NewGroup, Range, RangeNodes,
+    RangeOrigin, Resharding, ReshardingEnd, Retired, ShardedGroup,
+    limits::{FAILURE_BYTES_MAX, FINISHED_RESHARDINGS_MAX, GROUP_RESHARDINGS_MAX, RANGES_MAX},
+};
+use bytes::Bytes;
+use quorate_types::{Bounds, GroupId, GroupName, POSITION_BYTES_MAX};
+use std::{mem, sync::Arc};
+
+const UNCHANGED: Changed = Ok((CatalogReply::Acknowledged, None));
+
+pub(super) fn refused(name: &GroupName, cause: impl Into<String>) -> CatalogError {
+    CatalogError::ReshardingRefused { name: name.clone(), cause: cause.into() }
+}
+
+impl CatalogState {
+    /// Checks that a range can start a resharding now, on suitable nodes.
+    pub fn check_resharding(&self, source: &Group, goal: &Goal) -> Result<(), CatalogError> {
+        let (name, sharded) = (&source.name, self.known_sharded_of(source)?);
+        let check_idle = |range: &Group| {
+            if sharded.resharding_of(range.id).is_some() {
+                Err(refused(name, format!("range {} is being split or merged", range.name)))
+            } else if range.upgrade().or(sharded.record.upgrade()).is_some() {
+                Err(refused(name, "an upgrade or reconfiguration is in progress"))
+            } else {
+                Ok(())
+            }
+        };
+        check_idle(source)?;
+        let bounds = &sharded.range(source.id).ok_or_else(|| refused(name, "it owns no keys"))?.bounds;
+        if !source.phase.is_active() {
+            return Err(refused(name, "it is deleted or being imported"));
+        }
+        if sharded.reshardings.len() >= GROUP_RESHARDINGS_MAX {
+            let cause = format!(
+                "its group has reached the limit of {GROUP_RESHARDINGS_MAX} concurrent splits and merges"
+            );
+            return Err(refused(name, cause));
+        }
+        match goal {
+            Goal::At(position) if *position == bounds.start => {
+                Err(refused(name, "it already starts at that key"))
+            }
+            Goal::At(position) if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX => {
+                Err(refused(name, "it does not own that key"))
+            }
+            Goal::At(_) | Goal::Bytes(_) => {
+                check_room("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
+                self.check_group_quotas(name, &source.limits, 0)
+            }
+            Goal::Merge => {
+                let above = sharded
+                    .above(source.id)
+                    .ok_or_else(|| refused(name, "there is no higher range to merge it into"))?;
+                let target = self.known_group(above.group)?;
+                check_idle(target)?;
+                if target.digest != source.digest {
+                    return Err(refused(name, format!("range {} runs another plugin version", target.name)));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn begin_resharding(
+        &mut self,
+        source: &Group,
+        generation: u64,
+        goal: &Goal,
+        nodes: &RangeNodes,
+        is_manual: bool,
+        time_ms: u64,
+    ) -> Changed {
+        self.check_resharding(source, goal)?;
+        let mut sharded = self.known_sharded_of(source)?.clone();
+        if sharded.range(source.id).is_none_or(|range| range.generation != generation) {
+            return Err(refused(&source.name, "its bounds have just changed"));
+        }
+        let number = next(self.sharded.last_resharding, "reshardings")?;
+        let target = match sharded.above(source.id).filter(|_| *goal == Goal::Merge) {
+            Some(above) => above.group,
+            None => self.add_range(&mut sharded, source, nodes, 0, time_ms)?.id,
+        };
+        let resharding = Resharding {
+            number,
+            source: source.id,
+            target,
+            goal: goal.clone(),
+            is_manual,
+            is_stopping: false,
+            began_ms: time_ms,
+        };
+        sharded.reshardings.push(resharding.clone());
+        self.sharded.last_resharding = number;
+        self.sharded.insert(sharded);
+        let evicted = self.evict_for_group_quota(source.name.tenant(), time_ms);
+        let change = format!("{} started{evicted}", title(&source.name, &resharding));
+        Ok((CatalogReply::Reshardings(vec![resharding]), Some(change)))
+    }
+
+    /// Adds an empty range with the plugin and the settings of `model`.
+    fn add_range(
+        &mut self,
+        sharded: &mut ShardedGroup,
+        model: &Group,
+        nodes: &RangeNodes,
+        replaced: usize,
+        time_ms: u64,
+    ) -> Result<Group, CatalogError> {
+        let new = NewGroup {
+            name: model.name.logical(),
+            plugin: model.plugin.clone(),
+            nodes: nodes.voters.clone(),
+            witnesses: nodes.witnesses.clone(),
+            placement: model.placement.clone(),
+            execution: model.execution,
+            limits: model.limits.clone(),
+            checkpoints: model.checkpoints,
+            freeze_after_traps: model.freeze_after_traps,
+        };
+        let (partitioning, initial) = (sharded.partitioning, Some(Bounds::empty()));
+        let origin = RangeOrigin { sharded: sharded.record.id, partitioning, initial };
+        let range = into_range(self.plan_group(&new, replaced, time_ms)?, origin);
+        self.add_group(&range);
+        if self.access.paused_groups.contains(&model.id) {
+            Arc::make_mut(&mut self.access).paused_groups.insert(range.id);
+        }
+        sharded.version += 1;
+        Ok(range)
+    }
+
+    pub(super) fn stop_reshardings(&mut self, name: &GroupName) -> Changed {
+        let mut sharded = match self.sharded_named(name) {
+            Some(sharded) => ShardedGroup::clone(sharded),
+            None => self.known_sharded_of(self.known_group_named(name)?)?.clone(),
+        };
+        let (mut stopping, mut is_changed) = (Vec::new(), false);
+        for resharding in &mut sharded.reshardings {
+            if name.range_id().is_none_or(|range| resharding.involves(range)) {
+                is_changed |= !mem::replace(&mut resharding.is_stopping, true);
+                stopping.push(resharding.clone());
+            }
+        }
+        self.sharded.insert(sharded);
+        Ok((
+            CatalogReply::Reshardings(stopping),
+            is_changed.then(|| format!("resharding of {name} asked to stop")),
+        ))
+    }
+
+    pub(super) fn finish_resharding(&mut self, end: &ReshardingEnd, time_ms: u64) -> Changed {
+        let mut sharded = self.known_sharded_of(self.known_group(end.source)?)?.clone();
+        let is_meant = |known: &Resharding| (known.number, known.source) == (end.number, end.source);
+        let Some(place) = sharded.reshardings.iter().position(is_meant) else { return UNCHANGED };
+        let resharding = sharded.reshardings.remove(place);
+        let Resharding { source, target, is_manual, .. } = resharding;
+        if let Some(border) = &end.border {
+            move_border(&mut sharded, (source, target), border, end.generation, is_manual, time_ms);
+        }
+        if sharded.range(target).is_none() {
+            sharded.retired.push(Retired { group: target, since_ms: time_ms });
+        }
+        // The cause may quote a key, which does not belong in the audit log.
+        let outcome = if end.failure.is_some() { "failed" } else { "ended" };
+        let title = title(&sharded.record.name, &resharding);
+        let change = format!("{title} {outcome} after moving {} bytes", end.moved_bytes);
+        let failure = end
+            .failure
+            .as_ref()
+            .map(|failure| FailureRecord { why: cut(&failure.why, FAILURE_BYTES_MAX), ..*failure });
+        sharded.finished.push(Finished {
+            resharding,
+            ended_ms: time_ms,
+            moved_bytes: end.moved_bytes,
+            failure,
+        });
+        sharded.finished.drain(..sharded.finished.len().saturating_sub(FINISHED_RESHARDINGS_MAX));
+        sharded.version += 1;
+        self.sharded.insert(sharded);
+        self.advance_rollout_of(source, time_ms);
+        Ok((CatalogReply::Acknowledged, Some(change)))
+    }
+
+    pub(super) fn restore_border(
+        &mut self,
+        (source, target): (GroupId, GroupId),
+        border: &Bytes,
+        generation: u64,
+        time_ms: u64,
+    ) -> Changed {
+        let mut sharded = self.known_sharded_of(self.known_group(source)?)?.clone();
+        let is_news = sharded.range(source).is_some_and(|range| range.bounds.ends_above(border))
+            && sharded.above(source).is_some_and(|above| above.group == target);
+        if !is_news || sharded.resharding_of(source).is_some() {
+            return UNCHANGED;
+        }
+        move_border(&mut sharded, (source, target), border, generation, false, time_ms);
+        sharded.version += 1;
+        let change = format!("bounds of range {} restored from its log", sharded.record.name.range(source));
+        self.sharded.insert(sharded);
+        self.advance_rollout_of(source, time_ms);
+        Ok((CatalogReply::Acknowledged, Some(change)))
+    }
+
+    pub(super) fn remove_range(&mut self, id: GroupId, time_ms: u64) -> Changed {
+        let Some(range) = self.group(id).filter(|range| range.phase.is_active()).cloned() else {
+            return UNCHANGED;
+        };
+        let mut sharded = self.known_sharded_of(&range)?.clone();
+        if sharded.owners().any(|owner| owner == id) {
+            return Err(refused(&range.name, "it may still own keys"));
+        }
+        sharded.retired.retain(|retired| retired.group != id);
+        self.drop_range(sharded, &range.name, time_ms);
+        Ok((CatalogReply::Acknowledged, Some(format!("empty range {} deleted", range.name))))
+    }
+
+    /// The new range starts without bounds, and fits itself to the map like a recovered one.
+    pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> Changed {
+        let lost = self.known_group_named(name)?.clone();
+        let mut sharded = self.known_sharded_of(&lost)?.clone();
+        if !lost.phase.is_active() {
+            return Err(refused(name, "it is deleted or being imported"));
+        }
+        let range = self.add_range(&mut sharded, &lost, nodes, 1, time_ms)?;
+        for resharding in sharded.reshardings.iter_mut().filter(|resharding| resharding.involves(lost.id)) {
+            resharding.is_stopping = true;
+            *(if resharding.source == lost.id { &mut resharding.source } else { &mut resharding.target }) =
+                range.id;
+        }
+        for entry in sharded.ranges.iter_mut().filter(|entry| entry.group == lost.id) {
+            (entry.group, entry.generation) = (range.id, entry.generation.saturating_add(1));
+        }
+        for retired in sharded.retired.iter_mut().filter(|retired| retired.group == lost.id) {
+            retired.group = range.id;
+        }
+        self.drop_range(sharded, name, time_ms);
+        let change = format!("range {name} replaced by the empty range {}; its data is lost", range.name);
+        Ok((CatalogReply::Group(range), Some(change)))
+    }
+
+    /// Stores a sharded group that no longer refers to this range, and purges the range.
+    fn drop_range(&mut self, mut sharded: ShardedGroup, range: &GroupName, time_ms: u64) {
+        sharded.version += 1;
+        sharded.removed += 1;
+        let first = sharded.ranges[0].group;
+        self.sharded.insert(sharded);
+        self.purge(range, time_ms);
+        self.advance_rollout_of(first, time_ms);
+    }
+
+    fn known_sharded_of(&self, range: &Group) -> Result<&ShardedGroup, CatalogError> {
+        self.sharded_of(range).map(Arc::as_ref).ok_or_else(|| refused(&range.name, "it is not sharded"))
+    }
+}
+
+/// Assigns the source's positions from `border` on to the target, which is either new or its upper neighbor.
+fn move_border(
+    sharded: &mut ShardedGroup,
+    (source, target): (GroupId, GroupId),
+    border: &Bytes,
+    generation: u64,
+    is_manual: bool,
+    time_ms: u64,
+) {
+    let ranges = &mut sharded.ranges;
+    let shrinks = |range: &Range| range.group == source && range.bounds.ends_above(border);
+    let Some(place) = ranges.iter().position(shrinks) else { return };
+    if ranges.get(place + 1).is_none_or(|above| above.group != target) {
+        ranges.insert(place + 1, Range { group: target, ..ranges[place].clone() });
+    }
+    let [lower, upper, ..] = &mut ranges[place..] else { return };
+    let border = border.max(&lower.bounds.start).clone();
+    (lower.bounds.end, upper.bounds.start) = (Some(border.clone()), border);
+    lower.generation = generation.max(lower.generation.saturating_add(1));
+    upper.generation = lower.generation.max(upper.generation.saturating_add(1));
+    upper.is_manual = if lower.bounds.is_empty() { lower.is_manual } else { is_manual };
+    if lower.bounds.is_empty() {
+        ranges.remove(place);
+        sharded.retired.push(Retired { group: source, since_ms: time_ms });
+    }
+}
+
+fn title(name: &GroupName, resharding: &Resharding) -> String {
+    let kind = if resharding.goal == Goal::Merge { "merge" } else { "split" };
+    format!("{kind} of range {} into {}", name.range(resharding.source), name.range(resharding.target))
+}

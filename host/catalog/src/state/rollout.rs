@@ -1,0 +1,154 @@
+//! Upgrades and reconfigures a sharded group: one range first, then several at a time, until one fails.
+//!
+//! The request is an [`Upgrade`] of the group's record. Each range gets a copy with the same number, and carries it out
+//! like an unsharded group.
+
+use super::{
+    CatalogState,
+    apply::Changed,
+    reconfiguration::adopt_settings,
+    upgrades::{give_up, request},
+};
+use crate::{
+    CatalogError, CatalogReply, Group, ShardedGroup, Upgrade, UpgradeOutcome, limits::ROLLOUT_RANGES_MAX,
+};
+use quorate_types::{GroupId, PluginReference, SettingsEdit};
+
+/// Whether an upgrade would change a range or a record.
+fn changes(upgrade: &Upgrade, group: &Group) -> bool {
+    match &upgrade.edit {
+        Some(edit) => !edit.relative_to(&group.settings()).is_empty(),
+        None => group.plugin != upgrade.to,
+    }
+}
+
+impl CatalogState {
+    pub(super) fn upgrade_sharded(
+        &mut self,
+        sharded: &ShardedGroup,
+        plugin: Option<&PluginReference>,
+        actor: &str,
+        time_ms: u64,
+    ) -> Changed {
+        let record = &sharded.record;
+        let (to, is_rollback) = match plugin {
+            Some(plugin) => (plugin, false),
+            // A rollback first undoes an upgrade that reached only some ranges.
+            None if self.range_records(sharded).any(|range| range.plugin != record.plugin) => {
+                (&record.plugin, false)
+            }
+            None => (
+                record.before().ok_or_else(|| CatalogError::NothingBefore { name: record.name.clone() })?,
+                true,
+            ),
+        };
+        let digest = self.plugin_for(record, to)?.digest;
+        self.begin_rollout(
+            sharded,
+            Upgrade { to: to.clone(), digest, is_rollback, ..Upgrade::next(record, actor, time_ms) },
+        )
+    }
+
+    pub(super) fn reconfigure_sharded(
+        &mut self,
+        sharded: &ShardedGroup,
+        edit: &SettingsEdit,
+        actor: &str,
+        time_ms: u64,
+    ) -> Changed {
+        for range in self.range_records(sharded) {
+            self.check_edit(range, &edit.relative_to(&range.settings()))?;
+        }
+        self.begin_rollout(
+            sharded,
+            Upgrade { edit: Some(edit.clone()), ..Upgrade::next(&sharded.record, actor, time_ms) },
+        )
+    }
+
+    fn begin_rollout(&mut self, sharded: &ShardedGroup, mut upgrade: Upgrade) -> Changed {
+        let mut record = sharded.record.clone();
+        let all = || self.range_records(sharded).chain([&sharded.record]);
+        let is_repeat = record
+            .upgrade()
+            .is_some_and(|pending| (&pending.to, &pending.edit) == (&upgrade.to, &upgrade.edit));
+        if !is_repeat && all().any(|group| group.upgrade().is_some()) {
+            return Err(CatalogError::ChangeInProgress { name: record.name });
+        }
+        if is_repeat || !all().any(|group| changes(&upgrade, group)) {
+            return Ok((CatalogReply::Group(record), None));
+        }
+        upgrade.number = all().map(|group| group.upgrades_asked).fold(0, u64::max).saturating_add(1);
+        let change = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
+        let time_ms = upgrade.asked_ms;
+        request(&mut record, upgrade);
+        self.put_group(&record);
+        self.advance_rollout_of(sharded.ranges[0].group, time_ms);
+        Ok((CatalogReply::Group(self.known_record(&record.name)?.clone()), Some(change)))
+    }
+
+    /// Refuses a change of a single range during a rollout, which has reserved the range's next upgrade number.
+    pub(super) fn check_no_rollout(&self, group: &Group) -> Result<(), CatalogError> {
+        match self.sharded_of(group).filter(|sharded| sharded.record.upgrade().is_some()) {
+            Some(sharded) => Err(CatalogError::ChangeInProgress { name: sharded.record.name.clone() }),
+            None => Ok(()),
+        }
+    }
+
+    /// Continues or ends the rollout of the sharded group that this range belongs to, if there is one.
+    pub(super) fn advance_rollout_of(&mut self, range: GroupId, time_ms: u64) {
+        let Some(sharded) = self.group(range).and_then(|range| self.sharded_of(range)).cloned() else {
+            return;
+        };
+        let Some(wanted) = sharded.record.upgrade() else { return };
+        let (mut waiting, mut in_flight, mut succeeded) = (Vec::new(), 0, None);
+        let mut failure = None;
+        for range in self.range_records(&sharded) {
+            match range.upgrades.iter().rfind(|own| own.number == wanted.number).map(|own| &own.outcome) {
+                None => waiting.extend(changes(wanted, range).then_some(range.id)),
+                Some(None) => in_flight += 1,
+                Some(Some(UpgradeOutcome { failure: Some(why), .. })) => {
+                    failure = Some(format!("range {}: {why}", range.name));
+                }
+                Some(Some(outcome)) => succeeded = succeeded.or(outcome.index),
+            }
+        }
+        if failure.is_some() || waiting.is_empty() {
+            if in_flight == 0 {
+                self.put_group(&ended(sharded.record.clone(), failure.as_deref(), succeeded, time_ms));
+            }
+            return;
+        }
+        // A slice can only move between ranges with the same state version.
+        waiting.retain(|range| sharded.resharding_of(*range).is_none());
+        waiting.truncate(if succeeded.is_some() { ROLLOUT_RANGES_MAX } else { 1 }.saturating_sub(in_flight));
+        for id in waiting {
+            let Some(mut range) = self.group(id).cloned() else { continue };
+            let mut own = Upgrade { from: range.plugin.clone(), ..wanted.clone() };
+            if own.edit.is_some() {
+                (own.to, own.digest) = (range.plugin.clone(), range.digest);
+            }
+            request(&mut range, own);
+            self.put_group(&range);
+        }
+    }
+
+    fn range_records<'a>(&'a self, sharded: &'a ShardedGroup) -> impl Iterator<Item = &'a Group> {
+        sharded.groups().filter_map(|id| self.group(id))
+    }
+}
+
+/// The record after its rollout. `index` is that of the activation in the lowest range.
+fn ended(mut record: Group, failure: Option<&str>, index: Option<u64>, time_ms: u64) -> Group {
+    let settings = record.settings();
+    let Some(upgrade) = record.upgrades.last_mut() else { return record };
+    if let Some(why) = failure {
+        give_up(upgrade, why, time_ms);
+        return record;
+    }
+    upgrade.outcome = Some(UpgradeOutcome { index, time_ms, failure: None });
+    (record.plugin, record.digest) = (upgrade.to.clone(), upgrade.digest);
+    if let Some(settings) = upgrade.edit.as_ref().map(|edit| edit.applied_to(&settings)) {
+        adopt_settings(&mut record, &settings);
+    }
+    record
+}

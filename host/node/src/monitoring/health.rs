@@ -1,0 +1,171 @@
+//! The health of one group.
+
+use super::is_nearly_full;
+use quorate_catalog::Group;
+use quorate_types::{GroupId, Member, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Whether a replica applies entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReplicaRun {
+    Starting,
+    #[default]
+    Running,
+    Failed,
+}
+
+/// A node's summary of one of its replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaReport {
+    pub run: ReplicaRun,
+    pub term: u64,
+    /// The leader as known to the replica. A leader that has lost its quorum reports none.
+    pub leader: Option<NodeId>,
+    pub applied: u64,
+    pub is_frozen: bool,
+    pub has_trapped_timer: bool,
+    pub has_failed_snapshot: bool,
+    pub state_bytes: u64,
+    /// The size of the events that the slowest consumer has not acknowledged.
+    pub pending_bytes: u64,
+}
+
+/// The reports of all nodes.
+#[derive(Clone, Debug, Default)]
+pub struct Observations {
+    /// The replicas of each node that reported.
+    pub reports: BTreeMap<NodeId, BTreeMap<GroupId, ReplicaReport>>,
+    /// The nodes that are unreachable or have failed. Any other node without a report may be working.
+    pub down: BTreeSet<NodeId>,
+}
+
+/// A group's health, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    #[default]
+    Healthy,
+    /// The nodes that could tell did not report, or the group is not in service.
+    Unknown,
+    /// The group accepts commands, but needs attention.
+    Degraded,
+    /// The group does not accept commands.
+    Unavailable,
+}
+
+/// A reason why a group is not healthy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    NoLeader,
+    Frozen,
+    NodeDown(NodeId),
+    ReplicaFailed(NodeId),
+    /// The replica on this node has diverged or is corrupt.
+    Alarm(NodeId),
+    SnapshotFailed(NodeId),
+    TimerTrapped,
+    ConsumerBacklog,
+}
+
+impl Trouble {
+    /// The stable name in the API.
+    #[must_use]
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::NoLeader => "no_leader",
+            Self::Frozen => "frozen",
+            Self::NodeDown(_) => "node_unreachable",
+            Self::ReplicaFailed(_) => "replica_failed",
+            Self::Alarm(_) | Self::SnapshotFailed(_) => "group_alarm",
+            Self::TimerTrapped => "timer_trapped",
+            Self::ConsumerBacklog => "consumer_backlog",
+        }
+    }
+
+    pub(super) fn health(self) -> Health {
+        if matches!(self, Self::NoLeader | Self::Frozen) { Health::Unavailable } else { Health::Degraded }
+    }
+}
+
+/// The cluster-wide status of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupStatus {
+    pub leader: Option<NodeId>,
+    pub health: Health,
+    pub troubles: Vec<Trouble>,
+    pub state_bytes: u64,
+}
+
+impl GroupStatus {
+    /// Adds a range to the status of its sharded group.
+    pub fn add_range(&mut self, range: &Self) {
+        self.health = self.health.max(range.health);
+        self.troubles.extend(&range.troubles);
+        self.state_bytes = self.state_bytes.saturating_add(range.state_bytes);
+    }
+
+    fn add(&mut self, trouble: Trouble) {
+        self.health = self.health.max(trouble.health());
+        self.troubles.push(trouble);
+    }
+}
+
+impl Observations {
+    /// The status of a group or range. A group that is not in service has no troubles.
+    #[must_use]
+    pub fn status(&self, group: &Group) -> GroupStatus {
+        let mut status = self.assess(group.id, &group.members, group.limits.event_retention_bytes_max);
+        if !group.phase.is_active() {
+            return GroupStatus { health: Health::Unknown, troubles: Vec::new(), ..status };
+        }
+        for alarm in group.alarms.iter().filter(|alarm| alarm.ended_ms == 0) {
+            status.add(Trouble::Alarm(alarm.node));
+        }
+        status
+    }
+
+    pub(super) fn assess(&self, group: GroupId, members: &[Member], retention_bytes_max: u64) -> GroupStatus {
+        // During a membership change, the leader may not be among the recorded members.
+        let reports: Vec<_> = (self.reports.iter())
+            .filter(|(node, _)| !self.down.contains(node))
+            .filter_map(|(node, replicas)| Some((*node, replicas.get(&group)?)))
+            .collect();
+        let mut status = GroupStatus { leader: self.leader(&reports), ..GroupStatus::default() };
+        if status.leader.is_none() {
+            let is_unknown = reports.is_empty() && members.iter().any(|member| self.is_silent(member.node));
+            if is_unknown { status.health = Health::Unknown } else { status.add(Trouble::NoLeader) }
+        }
+        for member in members.iter().filter(|member| self.down.contains(&member.node)) {
+            status.add(Trouble::NodeDown(member.node));
+        }
+        for &(node, report) in &reports {
+            status.state_bytes = status.state_bytes.max(report.state_bytes);
+            if report.run == ReplicaRun::Failed {
+                status.add(Trouble::ReplicaFailed(node));
+            } else if report.has_failed_snapshot {
+                status.add(Trouble::SnapshotFailed(node));
+            }
+        }
+        if let Some((_, newest)) = reports.iter().max_by_key(|(_, report)| report.applied) {
+            let checks = [
+                (newest.is_frozen, Trouble::Frozen),
+                (newest.has_trapped_timer, Trouble::TimerTrapped),
+                (is_nearly_full(newest.pending_bytes, retention_bytes_max), Trouble::ConsumerBacklog),
+            ];
+            checks.into_iter().filter(|(applies, _)| *applies).for_each(|(_, trouble)| status.add(trouble));
+        }
+        status
+    }
+
+    /// An idle follower remembers a leader that is gone, so it is believed only if that leader could not be asked.
+    fn leader(&self, reports: &[(NodeId, &ReplicaReport)]) -> Option<NodeId> {
+        let claims = reports.iter().filter(|(node, report)| {
+            report.run != ReplicaRun::Failed
+                && report.leader.is_some_and(|leader| leader == *node || self.is_silent(leader))
+        });
+        claims.max_by_key(|(_, report)| report.term)?.1.leader
+    }
+
+    fn is_silent(&self, node: NodeId) -> bool {
+        !self.down.contains(&node) && !self.reports.contains_key(&node)
+    }
+}

@@ -1,0 +1,225 @@
+//! The severity, description and remedy of each condition that needs attention.
+//!
+//! The texts never quote a plugin, because operators may not see tenants' data.
+
+use super::{Health, Trouble, is_nearly_full};
+use quorate_catalog::{BackupScope, Quotas};
+use quorate_types::{GroupName, NodeId, TenantShare};
+
+/// An observed condition that needs attention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition<'a> {
+    /// This node is out of contact with a quorum of the catalog.
+    NoQuorum(NodeId),
+    NodeUnreachable(NodeId),
+    NodeFailed {
+        node: NodeId,
+        message: &'a str,
+        remedy: &'a str,
+    },
+    NodeAlarm(NodeId, &'a str),
+    CertificateAlarm(NodeId, &'a str),
+    Unfinalized,
+    BackupOverdue(&'a BackupScope),
+    Quota {
+        tenant: &'a str,
+        quota: &'static str,
+        used: u64,
+        max: u64,
+    },
+    Group(&'a GroupName, Trouble),
+}
+
+/// A condition as it is shown to users.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Problem {
+    /// The stable name in the API.
+    pub kind: &'static str,
+    /// Whether requests are failing, or are about to.
+    pub is_critical: bool,
+    pub text: String,
+    pub remedy: String,
+    pub node: Option<NodeId>,
+    pub group: Option<GroupName>,
+    pub tenant: Option<String>,
+}
+
+impl Problem {
+    fn new(kind: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { kind, text: text.into(), remedy: remedy.into(), ..Self::default() }
+    }
+
+    /// Sorts critical problems first, and within each severity the likely causes before the affected groups.
+    #[must_use]
+    pub fn sort_key(&self) -> String {
+        format!(
+            "{}{}{} {}",
+            u8::from(!self.is_critical),
+            u8::from(self.group.is_some()),
+            self.kind,
+            self.text
+        )
+    }
+}
+
+impl Condition<'_> {
+    /// Describes the condition. Returns `None` if it only repeats the problem of a node.
+    #[must_use]
+    pub fn problem(self) -> Option<Problem> {
+        let on_node = |node, is_critical, problem| Problem { node: Some(node), is_critical, ..problem };
+        Some(match self {
+            Self::NoQuorum(node) => {
+                let text = format!(
+                    "Node {node} cannot reach a quorum of the catalog, so it cannot change the cluster."
+                );
+                let remedy = "Start the stopped nodes, or repair the network. If most nodes are permanently lost, see \
+                    `quorate group recover --help`.";
+                on_node(node, true, Problem::new("no_quorum", text, remedy))
+            }
+            Self::NodeUnreachable(node) => {
+                let remedy = format!(
+                    "Start the node, or repair the network. If it is permanently lost, run `quorate node drain {node}` \
+                     and `quorate node remove {node}`."
+                );
+                on_node(
+                    node,
+                    true,
+                    Problem::new("node_unreachable", format!("Node {node} is unreachable."), remedy),
+                )
+            }
+            Self::NodeFailed { node, message, remedy } => on_node(
+                node,
+                true,
+                Problem::new("node_failed", format!("Node {node} has failed: {message}."), remedy),
+            ),
+            Self::NodeAlarm(node, alarm) => {
+                let remedy = "Correct the cause on the node. The alarm then clears by itself.";
+                on_node(node, false, Problem::new("node_alarm", format!("Node {node}: {alarm}."), remedy))
+            }
+            Self::CertificateAlarm(node, alarm) => {
+                let remedy = "Replace the node's TLS files. It reloads them without a restart.";
+                on_node(
+                    node,
+                    false,
+                    Problem::new("certificate_expiring", format!("Node {node}: {alarm}."), remedy),
+                )
+            }
+            Self::Unfinalized => Problem::new(
+                "upgrade_unfinalized",
+                "The upgrade of Quorate is not finalized, so its new features are disabled.",
+                "Upgrade all nodes, and then run `quorate cluster finalize`. That rules out a rollback.",
+            ),
+            Self::BackupOverdue(scope) => overdue_backup(scope),
+            Self::Quota { tenant, quota, used, max } => {
+                let state = if used < max { "is close to" } else { "has reached" };
+                let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).");
+                let remedy =
+                    format!("Reduce the usage, or raise the quota with `quorate tenant quota {tenant}`.");
+                // The other quotas only prevent growth, or delay requests.
+                let is_critical = quota == "stored_bytes" && used >= max;
+                Problem {
+                    tenant: Some(tenant.to_owned()),
+                    is_critical,
+                    ..Problem::new("quota", text, remedy)
+                }
+            }
+            Self::Group(name, trouble) => group_problem(name, trouble)?,
+        })
+    }
+}
+
+fn overdue_backup(scope: &BackupScope) -> Problem {
+    let (subject, argument) = match scope {
+        BackupScope::Cluster => ("the cluster".to_owned(), "--cluster".to_owned()),
+        BackupScope::Tenant(tenant) => (format!("tenant {tenant}"), format!("--tenant {tenant}")),
+        BackupScope::Group(name) => (format!("group {name}"), name.to_string()),
+    };
+    let remedy = format!(
+        "Check the backup service, or run `quorate backup create`. If these backups have ended on purpose, run \
+         `quorate backup forget {argument}`."
+    );
+    let problem = Problem::new("backup_stale", format!("The backup of {subject} is overdue."), remedy);
+    Problem { tenant: scope.tenant().map(str::to_owned), ..problem }
+}
+
+fn group_problem(name: &GroupName, trouble: Trouble) -> Option<Problem> {
+    let (state, remedy) = match trouble {
+        Trouble::NodeDown(_) => return None,
+        Trouble::NoLeader => (
+            "has no leader",
+            format!(
+                "Start a majority of its nodes. If they are permanently lost, run `quorate group recover {name}`."
+            ),
+        ),
+        Trouble::Frozen => (
+            "is frozen after repeated traps",
+            format!(
+                "Find the cause with `quorate group logs {name}`, and then run `quorate group unfreeze {name}`."
+            ),
+        ),
+        Trouble::ReplicaFailed(_) => (
+            "has a failed replica",
+            format!(
+                "Find the cause with `quorate group describe {name}`. Then restart the node, or replace the replica."
+            ),
+        ),
+        Trouble::Alarm(_) => (
+            "has a diverged or corrupt replica",
+            format!(
+                "Check the node's disk. `quorate group describe {name}` shows when the replica has been replaced."
+            ),
+        ),
+        Trouble::SnapshotFailed(_) => (
+            "cannot take snapshots",
+            format!(
+                "Find the cause with `quorate group describe {name}`. Until it is corrected, the log keeps growing."
+            ),
+        ),
+        Trouble::TimerTrapped => (
+            "has a timer that trapped",
+            format!(
+                "Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin."
+            ),
+        ),
+        Trouble::ConsumerBacklog => (
+            "is running out of space for unacknowledged events",
+            format!(
+                "Find the slowest consumer with `quorate consumer list {name}`, and restart or delete it."
+            ),
+        ),
+    };
+    let node = match trouble {
+        Trouble::ReplicaFailed(node) | Trouble::Alarm(node) | Trouble::SnapshotFailed(node) => Some(node),
+        _ => None,
+    };
+    let place = node.map(|node| format!(" on node {node}")).unwrap_or_default();
+    Some(Problem {
+        is_critical: trouble.health() == Health::Unavailable,
+        node,
+        group: Some(name.clone()),
+        tenant: Some(name.tenant().to_owned()),
+        ..Problem::new(trouble.kind(), format!("Group {name} {state}{place}."), remedy)
+    })
+}
+
+/// The quotas of which a tenant uses at least 80%.
+pub fn quota_conditions<'a>(
+    tenant: &'a str,
+    quotas: &Quotas,
+    (groups, plugin_bytes): (u64, u64),
+    share: TenantShare,
+) -> impl Iterator<Item = Condition<'a>> + use<'a> {
+    let usage = [
+        ("groups", groups, quotas.groups_max),
+        ("plugin_bytes", plugin_bytes, quotas.plugin_bytes_max),
+        ("stored_bytes", share.stored.measured, quotas.stored_bytes_max),
+        ("commands_per_second", share.used.commands, quotas.rates_max.commands),
+        ("fuel_per_second", share.used.fuel, quotas.rates_max.fuel),
+        ("watches", share.held.watches, quotas.per_node_max.watches),
+        ("connections", share.held.connections, quotas.per_node_max.connections),
+        ("plugin_memory_bytes", share.held.memory_bytes, quotas.per_node_max.memory_bytes),
+    ];
+    usage.into_iter().filter_map(move |(quota, used, max)| {
+        max.filter(|max| is_nearly_full(used, *max)).map(|max| Condition::Quota { tenant, quota, used, max })
+    })
+}

@@ -1,0 +1,62 @@
+use super::*;
+use quorate_catalog::Quotas;
+use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId, TenantShare};
+
+fn led_by(leader: u64, term: u64) -> ReplicaReport {
+    ReplicaReport { leader: Some(NodeId(leader)), term, ..ReplicaReport::default() }
+}
+
+/// Assesses a group on nodes 1 to 3 that retains 100 bytes of events.
+fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Health, Vec<Trouble>) {
+    let group = GroupId(7);
+    let members =
+        [1, 2, 3].map(|id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter });
+    let reports =
+        reports.iter().map(|(node, report)| (NodeId(*node), [(group, report.clone())].into())).collect();
+    let status = Observations { reports, down: down.iter().copied().map(NodeId).collect() }
+        .assess(group, &members, 100);
+    (status.leader.map(|node| node.0), status.health, status.troubles)
+}
+
+#[test]
+fn the_leader_is_the_newest_claim_that_no_other_evidence_refutes() {
+    assert_eq!(assess(&[(1, led_by(1, 5)), (2, led_by(2, 4))], &[]), (Some(1), Health::Healthy, vec![]));
+    assert_eq!(assess(&[(1, led_by(2, 5))], &[]), (Some(2), Health::Healthy, vec![]));
+    let lost = vec![Trouble::NoLeader, Trouble::NodeDown(NodeId(2))];
+    assert_eq!(assess(&[(1, led_by(2, 5))], &[2]), (None, Health::Unavailable, lost));
+    assert_eq!(assess(&[(1, led_by(2, 5)), (2, ReplicaReport::default())], &[]).0, None);
+    assert_eq!(assess(&[], &[]), (None, Health::Unknown, vec![]));
+    assert_eq!(assess(&[], &[1, 2, 3]).1, Health::Unavailable);
+}
+
+#[test]
+fn replicated_troubles_come_from_the_newest_replica() {
+    let old = ReplicaReport { applied: 8, is_frozen: true, ..led_by(1, 1) };
+    let new = ReplicaReport { applied: 9, pending_bytes: 80, ..led_by(1, 1) };
+    assert_eq!(
+        assess(&[(1, new), (2, old)], &[]),
+        (Some(1), Health::Degraded, vec![Trouble::ConsumerBacklog])
+    );
+}
+
+#[test]
+fn causes_are_listed_before_their_effects_and_warnings_last() {
+    let (name, node) = ("a/b".parse().unwrap(), NodeId(2));
+    let quotas = Quotas { groups_max: Some(10), plugin_bytes_max: Some(100), ..Quotas::default() };
+    let conditions = quota_conditions("a", &quotas, (8, 79), TenantShare::default()).chain([
+        Condition::Group(&name, Trouble::NoLeader),
+        Condition::Group(&name, Trouble::NodeDown(node)),
+        Condition::NodeUnreachable(node),
+    ]);
+    let mut problems: Vec<_> = conditions.filter_map(Condition::problem).collect();
+    problems.sort_by_key(Problem::sort_key);
+    let texts: Vec<_> = problems.iter().map(|problem| problem.text.as_str()).collect();
+    assert_eq!(
+        texts,
+        [
+            "Node 2 is unreachable.",
+            "Group a/b has no leader.",
+            "Tenant a is close to its groups quota (8 of 10)."
+        ]
+    );
+}

@@ -1,0 +1,240 @@
+//! The driver's rules for sharded groups: split by size, split by load, and merge.
+
+use super::{creation::range_nodes, figures::Figures, schedule::Horizon, smoothing::LOAD_WINDOW_MIN};
+use quorate_catalog::{CatalogState, Goal, Range, RangeNodes, RangePolicy, ShardedGroup};
+use quorate_placement::{
+    Candidate, ClusterFacts, GroupFacts, NodeHealth, Plan, Problem, Wait, bytes_text, load_text,
+};
+use quorate_types::{GroupId, NodeId, PlacementAction, PlacementDecision, PlacementRule, RangeReport};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    time::Duration,
+};
+
+/// Neighbors are merged below this fraction of the split thresholds, so that a merge does not cause a split.
+const MERGE_DIVISOR: u64 = 4;
+/// The driver leaves two ranges alone for this long after their resharding failed or was stopped.
+const FAILURE_HOLD_MS: u64 = 600_000;
+/// The hold doubles with each consecutive failure, this many times at most. Every failed split leaves an empty range.
+const FAILURE_HOLD_DOUBLINGS_MAX: usize = 7;
+/// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
+const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
+
+/// Since when a rule's condition has held for a range with this generation.
+pub(super) type Streaks = BTreeMap<(PlacementRule, GroupId, u64), Duration>;
+
+/// The splits and merges that are due, and the obstacles to others.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RangePlan {
+    pub(super) decisions: Vec<PlacementDecision>,
+    pub(super) problems: Vec<(GroupId, Problem)>,
+}
+
+/// A range whose leader has measured it with its current bounds.
+#[derive(Clone, Copy)]
+struct Measured<'a> {
+    entry: &'a Range,
+    facts: &'a GroupFacts,
+    report: &'a RangeReport,
+}
+
+impl Measured<'_> {
+    fn load(&self) -> u64 {
+        self.facts.command_load.saturating_add(self.facts.query_load)
+    }
+}
+
+/// Plans splits and merges around `moves`, which take precedence. `facts.groups` must be sorted by ID.
+pub(super) fn plan_ranges(
+    (catalog, facts, moves): (&CatalogState, &ClusterFacts, &Plan),
+    figures: &Figures,
+    streaks: &mut Streaks,
+    horizon: &mut Horizon,
+) -> RangePlan {
+    let taken = moves.decisions.iter().map(|decision| decision.group).collect();
+    let earlier = mem::take(streaks);
+    let mut planner =
+        Planner { catalog, facts, moves, earlier, streaks, horizon, taken, plan: RangePlan::default() };
+    let driven = catalog
+        .sharded_groups()
+        .filter(|sharded| !sharded.policy.is_fixed && sharded.record.phase.is_active());
+    let groups: Vec<_> =
+        driven.map(|sharded| (sharded.effective_policy(), planner.measured(sharded, figures))).collect();
+    for (policy, ranges) in &groups {
+        for range in ranges.iter().flatten() {
+            if let Err(why) = planner.split(policy, range) {
+                planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why }));
+            }
+        }
+    }
+    for (policy, ranges) in &groups {
+        for pair in ranges.windows(2) {
+            if let [Some(lower), Some(upper)] = pair {
+                planner.merge(policy, lower, upper);
+            }
+        }
+    }
+    planner.plan
+}
+
+/// The end of a range's hold after failed or stopped reshardings, in milliseconds since the Unix epoch; 0 without any.
+fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
+    let own = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
+    let mut failed = own.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
+    let Some(last) = failed.next() else { return 0 };
+    last.ended_ms.saturating_add(FAILURE_HOLD_MS << failed.count().min(FAILURE_HOLD_DOUBLINGS_MAX))
+}
+
+struct Planner<'a> {
+    catalog: &'a CatalogState,
+    facts: &'a ClusterFacts,
+    moves: &'a Plan,
+    earlier: Streaks,
+    streaks: &'a mut Streaks,
+    horizon: &'a mut Horizon,
+    /// The ranges that a decision of this plan involves.
+    taken: BTreeSet<GroupId>,
+    plan: RangePlan,
+}
+
+impl<'a> Planner<'a> {
+    /// The map, with none for each range that the rules must leave alone.
+    fn measured(&mut self, sharded: &'a ShardedGroup, figures: &'a Figures) -> Vec<Option<Measured<'a>>> {
+        let groups = &self.facts.groups;
+        let measured = sharded.ranges.iter().map(|entry| {
+            let is_held = self.horizon.is_before_wall(held_until_ms(sharded, entry.group));
+            let facts = &groups[groups.binary_search_by_key(&entry.group, |group| group.id).ok()?];
+            let report = figures.group(entry.group)?.latest.range.as_deref()?;
+            let is_current = report.bounds == entry.bounds && sharded.resharding_of(entry.group).is_none();
+            (is_current && !is_held).then_some(Measured { entry, facts, report })
+        });
+        measured.collect()
+    }
+
+    /// Notes that a rule's condition holds, and returns whether it has done so for `delay`.
+    fn has_lasted(&mut self, rule: PlacementRule, range: &Measured<'_>, delay: Duration) -> bool {
+        let key = (rule, range.entry.group, range.entry.generation);
+        let since = self.earlier.get(&key).copied().unwrap_or(self.horizon.now);
+        self.streaks.insert(key, since);
+        !self.horizon.is_before(since + delay)
+    }
+
+    fn is_free(&self, range: &Measured<'_>) -> bool {
+        let is_steady = range.facts.leader.is_some() && range.facts.change.is_none();
+        is_steady
+            && !self.taken.contains(&range.entry.group)
+            && self.plan.decisions.len() < self.catalog.free_resharding_slots()
+    }
+
+    /// Decides a split if one is due. Fails with the obstacle.
+    fn split(&mut self, policy: &RangePolicy, range: &Measured<'_>) -> Result<(), String> {
+        let (size, load) = (range.report.bytes, range.load());
+        let delay = Duration::from_millis(policy.split_after_ms);
+        let (rule, at, reason) = if size > policy.split_bytes {
+            let reason = format!(
+                "the range holds {}, above the threshold of {}",
+                bytes_text(size),
+                bytes_text(policy.split_bytes)
+            );
+            (PlacementRule::SplitSize, None, reason)
+        } else if load > policy.split_load && self.has_lasted(PlacementRule::SplitLoad, range, delay) {
+            let median = range.report.median.clone().ok_or("most of its requests are for one key")?;
+            let reason = format!(
+                "the range uses {}, above the threshold of {}",
+                load_text(load),
+                load_text(policy.split_load)
+            );
+            (PlacementRule::SplitLoad, Some(median), reason)
+        } else {
+            return Ok(());
+        };
+        if !range.report.can_reshard {
+            return Err("its plugin does not export `resharding`".to_owned());
+        }
+        let Some(source) = self.catalog.group(range.entry.group).filter(|_| self.is_free(range)) else {
+            return Ok(());
+        };
+        let bytes = size / 2;
+        self.catalog
+            .check_resharding(source, &at.clone().map_or(Goal::Bytes(bytes), Goal::At))
+            .map_err(|error| error.to_string())?;
+        let fill_percent = self.facts.settings.disk_fill_percent;
+        let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
+        let RangeNodes { voters, witnesses } = nodes.map_err(|error| error.to_string())?;
+        if let Some(node) = voters.iter().find(|node| !self.has_room(**node, bytes)) {
+            return Err(format!(
+                "the new range needs node {node}, whose disk would be over {fill_percent}% full"
+            ));
+        }
+        let generation = range.entry.generation;
+        self.decide(range, PlacementAction::Split { generation, at, bytes, voters, witnesses }, rule, reason);
+        Ok(())
+    }
+
+    fn merge(&mut self, policy: &RangePolicy, lower: &Measured<'_>, upper: &Measured<'_>) {
+        let (bytes, load) = (
+            lower.report.bytes.saturating_add(upper.report.bytes),
+            lower.load().saturating_add(upper.load()),
+        );
+        let is_small = bytes < policy.split_bytes / MERGE_DIVISOR && load < policy.split_load / MERGE_DIVISOR;
+        let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
+        if upper.entry.is_manual || !is_small || !self.has_lasted(PlacementRule::Merge, upper, delay) {
+            return;
+        }
+        let is_disturbed = self
+            .moves
+            .waits
+            .iter()
+            .any(|wait| matches!(wait, Wait::SilentNodes(_) | Wait::UnsettledNodes(_)));
+        let is_possible = lower.report.can_reshard
+            && self.is_free(lower)
+            && self.is_free(upper)
+            && upper.facts.members.iter().all(|member| self.has_room(member.node, lower.report.bytes))
+            && self
+                .catalog
+                .group(lower.entry.group)
+                .is_some_and(|source| self.catalog.check_resharding(source, &Goal::Merge).is_ok());
+        if is_possible && !is_disturbed {
+            let reason = format!(
+                "the range and its upper neighbor hold only {} and use only {}",
+                bytes_text(bytes),
+                load_text(load)
+            );
+            let action =
+                PlacementAction::Merge { generation: lower.entry.generation, target: upper.entry.group };
+            self.taken.insert(upper.entry.group);
+            self.decide(lower, action, PlacementRule::Merge, reason);
+        }
+    }
+
+    fn decide(&mut self, range: &Measured<'_>, action: PlacementAction, rule: PlacementRule, reason: String) {
+        let (group, changes) = (range.facts.id, range.facts.changes);
+        self.taken.insert(group);
+        self.plan.decisions.push(PlacementDecision { group, changes, action, rule, reason });
+    }
+
+    fn has_room(&self, node: NodeId, bytes: u64) -> bool {
+        let live = self.facts.nodes.iter().find(|facts| facts.id == node && facts.health == NodeHealth::Live);
+        live.is_some_and(|node| {
+            node.disk.is_none_or(|disk| disk.room(self.facts.settings.disk_fill_percent) >= Some(bytes))
+        })
+    }
+
+    /// All nodes, counting the new ranges of this plan.
+    fn candidates(&self) -> Vec<Candidate> {
+        let planned = self.plan.decisions.iter().filter_map(|decision| match &decision.action {
+            PlacementAction::Split { voters, .. } => Some(voters),
+            _ => None,
+        });
+        let count = |number| usize::try_from(number).unwrap_or_default();
+        let candidates = self.facts.nodes.iter().zip(&self.moves.nodes).map(|(node, held)| Candidate {
+            node: node.clone(),
+            replicas: count(held.replicas)
+                + planned.clone().filter(|voters| voters.contains(&node.id)).count(),
+            first_choices: count(held.leaders)
+                + planned.clone().filter(|voters| voters.first() == Some(&node.id)).count(),
+        });
+        candidates.collect()
+    }
+}

@@ -1,0 +1,131 @@
+//! Automatic splits and merges.
+
+use super::cluster::{Cluster, GIB, sample};
+use quorate_catalog::{
+    Change, FailureRecord, Goal, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd, ShardedGroup,
+};
+use quorate_types::{GroupId, NodeId, PlacementMode, PlacementRule, RangeReport};
+use std::time::Duration;
+
+const FIRST: GroupId = GroupId(1);
+
+impl Cluster {
+    fn with_range(bytes: u64) -> Self {
+        let mut cluster = Self::new(5, &[[1, 2, 3]]);
+        cluster.set_fixed(false);
+        cluster.measure(bytes);
+        cluster
+    }
+
+    fn set_fixed(&mut self, is_fixed: bool) {
+        let edit =
+            RangePolicyEdit { is_fixed: Some(is_fixed), merge_after_ms: Some(30_000), ..Default::default() };
+        self.apply(Change::Ranges(RangeChange::Shard { name: "acme/g1".parse().unwrap(), edit }));
+    }
+
+    fn sharded(&self) -> &ShardedGroup {
+        self.catalog.sharded(FIRST).unwrap()
+    }
+
+    /// Reports this size for every range.
+    fn measure(&mut self, bytes: u64) {
+        for range in self.sharded().ranges.clone() {
+            let (_, sample) = self.groups.entry(range.group).or_insert((NodeId(1), sample(range.group)));
+            sample.range =
+                Some(Box::new(RangeReport { bounds: range.bounds, bytes, can_reshard: true, median: None }));
+        }
+    }
+
+    fn report(&mut self) -> &mut RangeReport {
+        self.groups.get_mut(&FIRST).unwrap().1.range.as_mut().unwrap()
+    }
+
+    fn finish(&mut self, failure: Option<&str>) {
+        let (number, border) = (self.sharded().reshardings[0].number, failure.is_none().then(|| "m".into()));
+        let failure = failure.map(|why| FailureRecord { is_key_too_large: true, why: why.into() });
+        let end = ReshardingEnd { source: FIRST, number, border, generation: 2, moved_bytes: 1, failure };
+        self.apply(Change::Ranges(RangeChange::Finish(end)));
+    }
+
+    fn goals_after(&mut self, seconds: u64, busy_ms_per_second: u64) -> Vec<Goal> {
+        for _ in 0..seconds {
+            self.groups.get_mut(&FIRST).unwrap().1.command_time += Duration::from_millis(busy_ms_per_second);
+            self.run(1);
+        }
+        self.sharded().reshardings.iter().map(|resharding| resharding.goal.clone()).collect()
+    }
+
+    #[track_caller]
+    fn assert_explains(&mut self, text: &str) {
+        let problems = self.inspect().explain_sharded(self.sharded()).unwrap().explanation.problems;
+        assert!(problems.iter().any(|problem| problem.to_string().contains(text)), "{problems:?}");
+    }
+}
+
+#[test]
+fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    assert_eq!(cluster.goals_after(2, 0), [Goal::Bytes(GIB)]);
+    assert_eq!([4, 5].map(|node| cluster.replicas_on(node)), [1, 1]);
+    cluster.finish(None);
+    assert_eq!(cluster.goals_after(10, 0), [], "the reported size belongs to the former bounds");
+    cluster.measure(GIB / 8);
+    assert_eq!(cluster.goals_after(40, 0), []);
+    cluster.measure(GIB / 9);
+    assert_eq!(cluster.goals_after(25, 0), []);
+    assert_eq!(cluster.goals_after(10, 0), [Goal::Merge]);
+}
+
+#[test]
+fn a_border_that_an_operator_set_stays() {
+    let mut cluster = Cluster::with_range(0);
+    let nodes = RangeNodes { voters: vec![NodeId(1)], witnesses: Vec::new() };
+    let split = RangeChange::Begin {
+        range: "acme/g1:1".parse().unwrap(),
+        generation: 1,
+        goal: Goal::At("m".into()),
+        nodes,
+    };
+    cluster.apply(Change::Ranges(split));
+    cluster.finish(None);
+    cluster.measure(0);
+    assert_eq!(cluster.goals_after(40, 0), []);
+}
+
+#[test]
+fn a_lasting_load_is_split_at_its_median_unless_it_is_on_one_key() {
+    let mut cluster = Cluster::with_range(0);
+    cluster.report().median = Some("k".into());
+    assert_eq!(cluster.goals_after(55, 700), []);
+    cluster.report().median = None;
+    assert_eq!(cluster.goals_after(30, 700), []);
+    cluster.assert_explains("one key");
+    cluster.report().median = Some("k".into());
+    assert_eq!(cluster.goals_after(10, 700), [Goal::At("k".into())]);
+}
+
+#[test]
+fn obstacles_to_a_split_are_respected_and_explained() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    cluster.set_fixed(true);
+    assert_eq!(cluster.goals_after(2, 0), []);
+    cluster.set_fixed(false);
+    cluster.set_mode(PlacementMode::Advise);
+    assert_eq!(cluster.goals_after(2, 0), []);
+    assert_eq!(cluster.inspect().overview().decisions[0].rule, PlacementRule::SplitSize);
+
+    cluster.report().can_reshard = false;
+    cluster.run(2);
+    cluster.assert_explains("does not export");
+    cluster.measure(60 * GIB);
+    cluster.run(2);
+    cluster.assert_explains("full");
+
+    cluster.measure(2 * GIB);
+    cluster.set_mode(PlacementMode::Act);
+    cluster.run(3);
+    cluster.finish(Some("key \"whale\" is too large"));
+    assert_eq!(cluster.goals_after(590, 0), []);
+    cluster.assert_explains("whale");
+    assert_eq!(cluster.goals_after(20, 0), [Goal::Bytes(GIB)]);
+}

@@ -1,0 +1,31 @@
+//! Selects the range for a request that names a sharded group.
+
+use quorate_catalog::ShardedGroup;
+use quorate_types::{GroupId, RangeState, Route};
+use std::sync::Arc;
+
+/// The range to which this node sends a route; none if there is no route and the group has several ranges.
+///
+/// During a resharding, the catalog assigns moved keys to the source, so the node also consults its `local` replicas. A node
+/// with neither redirects to the source's nodes, and those to the target's. The range itself checks the result.
+pub fn select_range(
+    sharded: &ShardedGroup,
+    route: Option<&Route>,
+    local: impl Fn(GroupId) -> Option<Arc<RangeState>>,
+) -> Option<GroupId> {
+    let Some(route) = route else {
+        return sharded.ranges.first().filter(|_| sharded.ranges.len() == 1).map(|only| only.group);
+    };
+    let location = sharded.partitioning.locate(route);
+    let mapped = sharded.range_of(&location).group;
+    let Some(resharding) = sharded.reshardings.iter().find(|resharding| resharding.source == mapped) else {
+        return Some(mapped);
+    };
+    let has_arrived = local(resharding.target).is_some_and(|target| target.bounds.holds(&location));
+    let has_left = local(mapped).is_some_and(|source| {
+        source.progress.resharding == resharding.number
+            && !source.bounds.holds(&location)
+            && !source.outgoing.as_ref().is_some_and(|slice| slice.bounds.holds(&location))
+    });
+    Some(if has_arrived || has_left { resharding.target } else { mapped })
+}

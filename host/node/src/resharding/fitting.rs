@@ -1,0 +1,105 @@
+//! Reconciles a range that is in no resharding with the catalog's map, and deletes it once it is retired and unused.
+//!
+//! The two differ only after a loss. A recovered or replaced range takes its bounds from the map. A recovered catalog
+//! takes a border from the upper of its two ranges, which has the newer data, since keys only ever move up.
+
+use super::{RETRY_PAUSE_MAX, Resharder, Situation, Step};
+use crate::planted::planted;
+use quorate_catalog::{Change, RangeChange};
+use quorate_replica::{RangeOrder, SetBounds};
+use quorate_types::{Bounds, GroupId, RangeState, Verdict};
+use std::time::Duration;
+
+/// A retired range is kept at least this long, so that routers and watches learn where its keys went.
+const RETIRED_MS_MIN: u64 = 10_000;
+/// The pause between the log entries that let the sessions of a retired range expire.
+const EXPIRY_PAUSE: Duration = Duration::from_secs(5);
+
+fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step {
+    let (border, generation) = (upper.bounds.start.clone(), upper.generation);
+    Step::Change(Change::Ranges(RangeChange::RestoreBorder { source, target, border, generation }))
+}
+
+impl Resharder {
+    pub(super) fn fit(&mut self, now: Duration, situation: &Situation<'_>) -> Step {
+        let Situation { facts, sharded, range } = *situation;
+        let wanted = sharded.range(facts.group).map_or(Bounds::empty(), |entry| entry.bounds.clone());
+        let fits = range.bounds == wanted || (range.bounds.is_empty() && wanted.is_empty());
+        if (fits || planted!(RecoveredKeepsBounds)) && !facts.applied.is_fenced() {
+            let resharding = range.newest_resharding();
+            if range.closed < resharding {
+                // The range was a target, and missed the end. Closing makes it measure its size.
+                return self
+                    .refresh(situation)
+                    .unwrap_or_else(|| situation.order(RangeOrder::Close { resharding }));
+            }
+            return self.retire(now, situation).unwrap_or(Step::Done);
+        }
+        if let Some(step) = self.refresh(situation).or_else(|| self.correct_map(situation, &wanted)) {
+            return step;
+        }
+        if let Some(slice) = &range.outgoing {
+            // Its resharding has ended, so the map shows the verdict.
+            let is_kept = wanted.overlaps(&slice.bounds);
+            let verdict = if is_kept {
+                Verdict::Refused("the source was recovered".to_owned())
+            } else {
+                Verdict::Adopted
+            };
+            return situation.order(RangeOrder::Settle { slice: slice.id, verdict });
+        }
+        situation.order(RangeOrder::SetBounds(SetBounds {
+            expected_generation: range.generation,
+            epoch: facts.applied.configuration.epoch,
+            bounds: if planted!(RecoveredKeepsBounds) { range.bounds.clone() } else { wanted },
+            generation: sharded
+                .ranges
+                .iter()
+                .map(|entry| entry.generation)
+                .fold(0, u64::max)
+                .saturating_add(1),
+            closed: facts.catalog.last_resharding(),
+            neighbor: sharded.above(facts.group).map(|above| above.group).or(range.neighbor),
+        }))
+    }
+
+    /// The next step if the catalog may have lost a merge into this range or out of it.
+    fn correct_map(&mut self, situation: &Situation<'_>, wanted: &Bounds) -> Option<Step> {
+        let Situation { facts, sharded, range } = *situation;
+        if !range.bounds.is_empty() && range.bounds.start < wanted.start {
+            return Some(restore_border(sharded.range_at(&wanted.start, true).group, facts.group, range));
+        }
+        let above = sharded.above(facts.group).filter(|_| facts.catalog.epoch() > 0)?;
+        match self.state_of(above.group) {
+            None => Some(Step::Call { group: above.group, order: None }),
+            // It may have passed this range's keys on, and corrects its own entry first.
+            Some(upper) if upper.bounds.is_empty() => {
+                self.peer = None;
+                Some(Step::Wait(RETRY_PAUSE_MAX))
+            }
+            Some(upper) => (upper.bounds.start < above.bounds.start)
+                .then(|| restore_border(facts.group, above.group, upper)),
+        }
+    }
+
+    /// The next step towards deleting the range; none if it is not retired, or its events are still needed.
+    fn retire(&mut self, now: Duration, situation: &Situation<'_>) -> Option<Step> {
+        let Situation { facts, sharded, range } = *situation;
+        let retired = sharded.retired.iter().find(|retired| retired.group == facts.group)?;
+        let limits = &facts.catalog.group(facts.group).filter(|group| group.phase.is_active())?.limits;
+        let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
+        let has_backlog = tables.events.as_ref().is_some_and(|events| events.pending_bytes() > 0);
+        if !planted!(DeleteWithSessions) {
+            if has_backlog || age_ms < limits.event_retention_ms.max(RETIRED_MS_MIN) {
+                return None;
+            }
+            // Only this range can tell a session whether its command was applied.
+            if !tables.sessions.is_empty() && age_ms < limits.session_timeout_ms_max {
+                // Repeating this order is no retry.
+                (self.resume_at, self.last) = (now + EXPIRY_PAUSE, None);
+                return Some(situation.order(RangeOrder::Close { resharding: range.closed }));
+            }
+        }
+        self.refresh(situation).or(Some(Step::Change(Change::Ranges(RangeChange::Remove(facts.group)))))
+    }
+}

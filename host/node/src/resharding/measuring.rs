@@ -1,0 +1,75 @@
+//! Decides when a range's size is measured for the placement driver. Snapshots alone are too rare for that.
+
+use crate::quotas::Measuring;
+use quorate_catalog::{CatalogState, ShardedGroup};
+use quorate_types::GroupId;
+use std::{collections::BTreeMap, time::Duration};
+
+/// A measurement is inaccurate once commands of this fraction of its size have followed it.
+const DRIFT_DIVISOR: u64 = 8;
+/// The rate at which a changing range is read just in case it has grown by more than its commands.
+const ROUTINE_BYTES_PER_MS: u64 = 1 << 10;
+
+/// A leader's knowledge of its range's size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RangeSize {
+    /// The plugin's state at the last measurement, in bytes.
+    pub measured: u64,
+    /// The commands since then, in bytes.
+    pub written: u64,
+    /// Whether keys have moved since then.
+    pub is_outdated: bool,
+}
+
+impl RangeSize {
+    /// Whether the measurement is good enough to halve the range by.
+    #[must_use]
+    pub fn is_accurate(&self) -> bool {
+        !self.is_outdated && self.written <= self.measured / DRIFT_DIVISOR
+    }
+
+    /// The best guess at the size, in bytes.
+    #[must_use]
+    pub fn estimate(&self) -> u64 {
+        if self.measured == 0 { self.written } else { self.measured }
+    }
+}
+
+/// Schedules the measurements of the ranges that a node leads.
+#[derive(Debug, Default)]
+pub struct SizeChecks {
+    rate_limit: Measuring,
+    /// When each range was first seen with unmeasured commands.
+    changed_at: BTreeMap<GroupId, Duration>,
+}
+
+impl SizeChecks {
+    /// Whether to measure a range now, because it may have crossed a threshold for a split or a merge.
+    pub fn is_due(&mut self, now: Duration, sharded: &ShardedGroup, range: GroupId, size: RangeSize) -> bool {
+        let policy = sharded.effective_policy();
+        if policy.is_fixed
+            || sharded.resharding_of(range).is_some()
+            || (size.written == 0 && !size.is_outdated)
+        {
+            self.changed_at.remove(&range);
+            return false;
+        }
+        let unmeasured_for = now.saturating_sub(*self.changed_at.entry(range).or_insert(now));
+        let may_have_grown = !size.is_accurate()
+            && (size.measured..size.measured.saturating_add(size.written)).contains(&policy.split_bytes);
+        // One small command can delete or add any amount.
+        let routine_ms = policy.split_after_ms.max(size.measured / ROUTINE_BYTES_PER_MS);
+        let is_old = unmeasured_for >= Duration::from_millis(routine_ms.min(policy.merge_after_ms / 2));
+        let is_due = (size.is_outdated || may_have_grown || is_old)
+            && self.rate_limit.is_due(now, range, size.measured);
+        if is_due {
+            self.changed_at.remove(&range);
+        }
+        is_due
+    }
+
+    /// Forgets deleted ranges.
+    pub fn prune(&mut self, catalog: &CatalogState) {
+        self.changed_at.retain(|range, _| !catalog.was_deleted(*range));
+    }
+}

@@ -1,0 +1,152 @@
+//! The source's side of a split or a merge: release, adopt and settle for each slice, and then the report to the catalog.
+
+use super::{Resharder, Situation, Step};
+use crate::planted::planted;
+use bytes::Bytes;
+use quorate_catalog::{Change, FailureRecord, Goal, RangeChange, Resharding, ReshardingEnd};
+use quorate_replica::{RangeOrder, Release};
+use quorate_types::{ReshardingFailure, ReshardingProgress, Slice, Verdict};
+use std::time::Duration;
+
+/// The longest pause between two slices. A slice that waited for an election says nothing about the load.
+const SLICE_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A slice is requested at no more than this fraction of `changed_bytes_per_migration_max`, so that only a large key
+/// exceeds the limit on its size.
+const SLICE_LIMIT_DIVISOR: u64 = 8;
+/// A split by size ends when less than this fraction of its goal is left, because slices are only roughly as large as
+/// requested.
+const GOAL_TOLERANCE_DIVISOR: u64 = 16;
+
+impl Situation<'_> {
+    fn progress(&self, resharding: &Resharding) -> Option<&ReshardingProgress> {
+        Some(&self.range.progress).filter(|progress| progress.resharding == resharding.number)
+    }
+
+    /// Whether the range's own bounds can be trusted, which they cannot after a recovery or a replacement.
+    fn is_intact(&self, resharding: &Resharding) -> bool {
+        let matches_map =
+            || self.sharded.range(resharding.source).is_some_and(|entry| entry.bounds == self.range.bounds);
+        !self.facts.applied.is_fenced() && (self.progress(resharding).is_some() || matches_map())
+    }
+
+    /// The release of the next slice; none if the resharding should end.
+    fn next_release(&self, resharding: &Resharding) -> Option<Release> {
+        let slice = self.range.next_slice(resharding.number).filter(|_| !resharding.is_stopping)?;
+        let limit = self.facts.catalog.group(resharding.source)?.limits.changed_bytes_per_migration_max;
+        let slice_bytes =
+            u32::try_from(limit / SLICE_LIMIT_DIVISOR).unwrap_or(u32::MAX).min(self.facts.pace.slice_bytes);
+        let bounds = &self.range.bounds;
+        let (floor, bytes) = match &resharding.goal {
+            Goal::At(position) => (position, slice_bytes),
+            Goal::Merge => (&bounds.start, slice_bytes),
+            Goal::Bytes(goal) => {
+                let moved = self.progress(resharding).map_or(0, |progress| progress.bytes);
+                let left = goal.checked_sub(moved).filter(|left| *left > goal / GOAL_TOLERANCE_DIVISOR)?;
+                (&bounds.start, u32::try_from(left).unwrap_or(u32::MAX).min(slice_bytes))
+            }
+        };
+        let (target, may_empty) = (resharding.target, resharding.goal == Goal::Merge);
+        bounds.ends_above(floor).then(|| Release { slice, target, floor: floor.clone(), bytes, may_empty })
+    }
+
+    fn finish(
+        &self,
+        resharding: &Resharding,
+        border: Option<Bytes>,
+        generation: u64,
+        failure: Option<FailureRecord>,
+    ) -> Step {
+        let Resharding { source, number, .. } = *resharding;
+        let moved_bytes = self.progress(resharding).map_or(0, |progress| progress.bytes);
+        let end = ReshardingEnd { source, number, border, generation, moved_bytes, failure };
+        Step::Change(Change::Ranges(RangeChange::Finish(end)))
+    }
+}
+
+impl Resharder {
+    /// Sends the outgoing slice until the target has decided on it, and then settles it.
+    pub(super) fn deliver(&mut self, situation: &Situation<'_>, slice: &Slice) -> Step {
+        let settle = |verdict| situation.order(RangeOrder::Settle { slice: slice.id, verdict });
+        let has_timed_out = self.peer == Some((slice.target, None));
+        if situation.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReturnOnTimeout)) {
+            return self
+                .refresh(situation)
+                .filter(|_| !planted!(ReturnOnTimeout))
+                .unwrap_or_else(|| settle(Verdict::Refused("it no longer exists".to_owned())));
+        }
+        let target = self.state_of(slice.target);
+        if let Some(verdict) = target.and_then(|target| target.verdict_on(slice)) {
+            return settle(verdict);
+        }
+        // Without a reply, ask first: the target may have the slice already, or be unable to take it.
+        let part =
+            target.and_then(|target| situation.facts.applied.outgoing_part(target.received_bytes(slice.id)));
+        Step::Call { group: slice.target, order: part.map(RangeOrder::Adopt) }
+    }
+
+    /// Releases the next slice, or ends the resharding.
+    pub(super) fn advance(
+        &mut self,
+        now: Duration,
+        situation: &Situation<'_>,
+        resharding: &Resharding,
+    ) -> Step {
+        if !situation.is_intact(resharding) {
+            return self.refresh(situation).unwrap_or_else(|| self.abandon(situation, resharding));
+        }
+        let released_at = self.released_at.take();
+        let Some(release) = situation.next_release(resharding) else {
+            return self.end(situation, resharding);
+        };
+        let percent = situation.facts.pace.time_percent.clamp(1, 100);
+        if let Some(released_at) = released_at.filter(|_| percent < 100) {
+            return Step::Wait(
+                (now.saturating_sub(released_at) * (100 - percent) / percent).min(SLICE_PAUSE_MAX),
+            );
+        }
+        // A slice's keys are unavailable until it is adopted, so the target must be known to work.
+        if self.state_of(resharding.target).is_none() {
+            return Step::Call { group: resharding.target, order: None };
+        }
+        self.released_at = Some(now);
+        situation.order(RangeOrder::Release(release))
+    }
+
+    fn end(&mut self, situation: &Situation<'_>, resharding: &Resharding) -> Step {
+        let (range, close) = (situation.range, RangeOrder::Close { resharding: resharding.number });
+        if range.closed < resharding.number {
+            return situation.order(close);
+        }
+        // A lost target must not block a stop, so there is one attempt. A target that misses it closes itself.
+        if self.closed_at_target < resharding.number {
+            self.closed_at_target = resharding.number;
+            return Step::Call { group: resharding.target, order: Some(close) };
+        }
+        let failure =
+            situation.progress(resharding).and_then(|progress| match progress.failure.as_ref()? {
+                // The range was smaller than estimated, but has been split.
+                ReshardingFailure::Indivisible if progress.bytes > 0 => None,
+                failure => {
+                    let is_key_too_large = matches!(failure, ReshardingFailure::KeyTooLarge { .. });
+                    Some(FailureRecord { is_key_too_large, why: failure.to_string() })
+                }
+            });
+        situation.finish(resharding, range.bounds.end.clone(), range.generation, failure)
+    }
+
+    /// Ends a resharding of which the source has lost track. Once the target is closed, its start is the border.
+    fn abandon(&self, situation: &Situation<'_>, resharding: &Resharding) -> Step {
+        let Resharding { target, number, .. } = *resharding;
+        let Some(closed) = self.state_of(target).filter(|target| target.closed >= number) else {
+            return Step::Call { group: target, order: Some(RangeOrder::Close { resharding: number }) };
+        };
+        let border = (!closed.bounds.is_empty()).then(|| closed.bounds.start.clone());
+        let why = "the source range was recovered or replaced".to_owned();
+        situation.finish(
+            resharding,
+            border,
+            closed.generation,
+            Some(FailureRecord { is_key_too_large: false, why }),
+        )
+    }
+}

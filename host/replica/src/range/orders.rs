@@ -1,0 +1,288 @@
+//! The rules by which orders change a range, for both kinds of machine.
+//!
+//! A position is served by at most one range: the source stops at its release, the target starts at its adoption, and
+//! the source resumes only after the target has logged a refusal, which is final.
+
+use super::{SliceCall, SliceOutput, call::plugin_failure};
+use crate::{
+    ReplicaFault, ReplicaStart,
+    ports::{AppliedPoint, MovedRows, PendingTimers, RowKind, TableRows},
+};
+use bytes::Bytes;
+use quorate_proto::entry::{RangeOrder, Release, SetBounds, SlicePart};
+use quorate_types::{Bounds, RangeState, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict};
+
+/// The approximate amount of state that one `SetBounds` discards, in bytes.
+const DISCARDED_BYTES: u32 = 4 << 20;
+
+/// The machine of an entry with a range order, which makes at most one call.
+pub(crate) trait SliceMachine {
+    /// Makes the call while the plugin sees `range`. Its changes are undone unless [`keep`](Self::keep) follows.
+    fn call(
+        &mut self,
+        call: SliceCall,
+        range: &RangeState,
+        timers: &PendingTimers,
+    ) -> Result<SliceOutput, ReplicaFault>;
+
+    /// Keeps the changes of the call.
+    fn keep(&mut self, output: &SliceOutput);
+}
+
+/// A step that the plugin can fail, equally on all replicas, or that a fault of this host can interrupt.
+type Attempt<T> = Result<Result<T, ReshardingFailure>, ReplicaFault>;
+
+/// Applies one order to a range.
+pub(crate) struct RangeEntry<'a> {
+    pub(crate) start: &'a ReplicaStart,
+    pub(crate) machine: &'a mut dyn SliceMachine,
+    /// The point of the entry, which still has the previous range.
+    pub(crate) point: &'a mut AppliedPoint,
+    pub(crate) range: &'a mut RangeState,
+    pub(crate) rows: &'a mut TableRows,
+}
+
+impl RangeEntry<'_> {
+    pub(crate) fn apply(&mut self, order: &RangeOrder) -> Result<(), ReplicaFault> {
+        match order {
+            RangeOrder::Shard => {}
+            RangeOrder::Release(release) => self.release(release)?,
+            RangeOrder::Adopt(part) => self.adopt(part)?,
+            RangeOrder::Settle { slice, verdict } => self.settle(*slice, verdict)?,
+            RangeOrder::Close { resharding } => self.close(*resharding),
+            RangeOrder::SetBounds(set) => self.set_bounds(set)?,
+        }
+        Ok(())
+    }
+
+    fn release(&mut self, release: &Release) -> Result<(), ReplicaFault> {
+        let (id, start) = (release.slice, self.start);
+        if self.point.is_fenced() || self.range.next_slice(id.resharding) != Some(id) {
+            return Ok(());
+        }
+        if self.range.progress.resharding != id.resharding {
+            self.range.progress =
+                ReshardingProgress { resharding: id.resharding, ..ReshardingProgress::default() };
+        }
+        let floor = (&release.floor).max(&self.range.bounds.start).clone();
+        if !self.range.bounds.ends_above(&floor) {
+            self.close(id.resharding);
+            return Ok(());
+        }
+        let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
+        let released = self.attempt(call, self.range.bounds.clone(), |output, range| {
+            let border = output.border(range, &floor)?;
+            output.check_size(range.partitioning.key_at(&border), &start.limits)?;
+            if border == range.bounds.start && !release.may_empty {
+                return Err(ReshardingFailure::Indivisible);
+            }
+            Ok(border)
+        })?;
+        match released {
+            Ok((border, state)) => self.hold_outgoing(release, border, state),
+            Err(failure) => self.fail(failure),
+        }
+        Ok(())
+    }
+
+    fn hold_outgoing(&mut self, release: &Release, border: Bytes, mut data: Vec<u8>) {
+        let (bounds, state_bytes) = (self.narrow(border), data.len() as u64);
+        MovedRows::release(&mut self.point.tables, &bounds, release.slice.number == 1, &mut data, self.rows);
+        self.range.outgoing = Some(Slice {
+            id: release.slice,
+            source: self.start.group.id,
+            target: release.target,
+            bounds,
+            generation: self.range.generation,
+            index: self.point.index,
+            time_ms: self.point.time_ms,
+            state_version: self.start.plugin.state_version(),
+            bytes: data.len() as u64,
+            state_bytes,
+        });
+        self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), self.rows);
+    }
+
+    fn adopt(&mut self, SlicePart { slice, offset, data }: &SlicePart) -> Result<(), ReplicaFault> {
+        if slice.target != self.start.group.id || self.range.verdict_on(slice).is_some() {
+            return Ok(());
+        }
+        if let Some(reason) = self.objection(slice) {
+            self.decide(slice.id, Verdict::Refused(reason));
+            return Ok(());
+        }
+        if *offset != self.range.received_bytes(slice.id) {
+            return Ok(());
+        }
+        if *offset == 0 {
+            self.drop_incoming();
+        }
+        let received = offset + data.len() as u64;
+        if received < slice.bytes {
+            self.point.tables.incoming.append(RowKind::IncomingPart, data, self.rows);
+            self.range.incoming = Some((slice.id, received));
+            return Ok(());
+        }
+        let above = if self.range.bounds.is_empty() { &slice.bounds } else { &self.range.bounds };
+        let widened = Bounds { start: slice.bounds.start.clone(), end: above.end.clone() };
+        let taken = self.take_in(slice, self.point.tables.incoming.joined_with(data), widened)?;
+        self.decide(
+            slice.id,
+            taken.map_or_else(|failure| Verdict::Refused(failure.to_string()), |()| Verdict::Adopted),
+        );
+        Ok(())
+    }
+
+    /// A reason to refuse a slice without calling the plugin.
+    fn objection(&self, slice: &Slice) -> Option<String> {
+        let (range, version) = (&*self.range, self.start.plugin.state_version());
+        let is_adjacent = range.bounds.is_empty() || slice.bounds.end.as_ref() == Some(&range.bounds.start);
+        if self.point.is_fenced() {
+            Some("it was recovered, and its bounds are not confirmed yet".to_owned())
+        } else if range.next_slice(slice.id.resharding).is_none() {
+            Some("it has left this resharding".to_owned())
+        } else if slice.bounds.is_empty() || !is_adjacent {
+            Some("the slice does not end at its start".to_owned())
+        } else if slice.state_version != version {
+            Some(format!(
+                "its state has version {version}, and the slice has version {}",
+                slice.state_version
+            ))
+        } else {
+            None
+        }
+    }
+
+    fn decide(&mut self, slice: SliceId, verdict: Verdict) {
+        self.drop_incoming();
+        self.range.last_verdict = Some((slice, verdict));
+    }
+
+    fn settle(&mut self, id: SliceId, verdict: &Verdict) -> Result<(), ReplicaFault> {
+        let Some(slice) = self.range.outgoing.clone().filter(|slice| slice.id == id) else { return Ok(()) };
+        match verdict {
+            Verdict::Adopted => {
+                self.range.neighbor = Some(slice.target);
+                self.range.progress.slices += 1;
+                self.range.progress.bytes += slice.state_bytes;
+            }
+            Verdict::Refused(reason) => {
+                let widened =
+                    Bounds { start: self.range.bounds.start.clone(), end: slice.bounds.end.clone() };
+                let data = self.point.tables.outgoing.joined_with(&Bytes::new());
+                if let Err(failure) = self.take_in(&slice, data, widened)? {
+                    self.fail(plugin_failure(format!("neither range can adopt a slice: {failure}")));
+                    return Ok(());
+                }
+                self.fail(ReshardingFailure::Refused(reason.clone()));
+            }
+        }
+        self.range.outgoing = None;
+        self.point.tables.outgoing.clear(RowKind::OutgoingPart, self.rows);
+        if self.range.closed >= id.resharding {
+            self.range.resized_at = self.point.index;
+        }
+        Ok(())
+    }
+
+    /// Adds a slice's data to the plugin and to the tables, and widens the bounds.
+    fn take_in(&mut self, slice: &Slice, mut data: Bytes, widened: Bounds) -> Attempt<()> {
+        let state_bytes = usize::try_from(slice.state_bytes).unwrap_or(usize::MAX);
+        let is_whole = data.len() as u64 == slice.bytes && state_bytes <= data.len();
+        let Some(Ok(moved)) = is_whole.then(|| MovedRows::decode(data.split_off(state_bytes))) else {
+            return Ok(Err(plugin_failure("the slice is damaged".to_owned())));
+        };
+        let adopted = self
+            .attempt(SliceCall::Adopt { state: data }, widened.clone(), |output, _| output.check_adopted())?;
+        Ok(adopted.map(|_| {
+            let is_new = self.range.bounds.is_empty() && self.range.outgoing.is_none();
+            moved.adopt(&mut self.point.tables, is_new, self.rows);
+            self.range.bounds = widened;
+            self.range.generation = self.range.generation.max(slice.generation).saturating_add(1);
+        }))
+    }
+
+    fn set_bounds(&mut self, set: &SetBounds) -> Result<(), ReplicaFault> {
+        let bounds = self.range.bounds.clone();
+        let is_current =
+            (set.expected_generation, set.epoch) == (self.range.generation, self.point.configuration.epoch);
+        let raises_start = !bounds.is_empty() && !set.bounds.is_empty() && set.bounds.start > bounds.start;
+        if !is_current || raises_start || self.range.outgoing.is_some() {
+            return Ok(());
+        }
+        self.close(set.closed);
+        let end = if set.bounds.is_empty() { Some(&bounds.start) } else { set.bounds.end.as_ref() };
+        if let Some(floor) = end.map(|end| end.max(&bounds.start)).filter(|floor| bounds.ends_above(floor)) {
+            self.discard_above(floor)?;
+            if self.range.bounds.ends_above(floor) {
+                return Ok(());
+            }
+        }
+        self.range.bounds = set.bounds.clone();
+        self.range.generation = set.generation.max(self.range.generation.saturating_add(1));
+        (self.range.epoch, self.range.neighbor) = (set.epoch, set.neighbor);
+        self.range.resized_at = self.point.index;
+        Ok(())
+    }
+
+    /// Discards one slice. If the plugin fails, its state stays behind out of reach, so that the range can serve again.
+    fn discard_above(&mut self, floor: &Bytes) -> Result<(), ReplicaFault> {
+        let call = SliceCall::Release { floor: floor.clone(), bytes: DISCARDED_BYTES };
+        let border = match self
+            .attempt(call, self.range.bounds.clone(), |output, range| output.border(range, floor))?
+        {
+            Ok((border, _)) => border,
+            Err(failure) => {
+                self.range.progress.failure = Some(failure);
+                floor.clone()
+            }
+        };
+        let discarded = self.narrow(border);
+        self.point.tables.keys.take_within(&discarded, self.rows);
+        Ok(())
+    }
+
+    /// Calls the plugin, which sees `bounds`, and keeps its changes if `check` passes. Also returns the released state.
+    fn attempt<T>(
+        &mut self,
+        call: SliceCall,
+        bounds: Bounds,
+        check: impl FnOnce(&SliceOutput, &RangeState) -> Result<T, ReshardingFailure>,
+    ) -> Attempt<(T, Vec<u8>)> {
+        if !self.start.plugin.reshards() {
+            return Ok(Err(plugin_failure("the plugin does not export `resharding`".to_owned())));
+        }
+        let seen = RangeState::new(self.range.partitioning, bounds);
+        let output = self.machine.call(call, &seen, &self.point.timers)?;
+        Ok(check(&output, self.range).map(|checked| {
+            self.machine.keep(&output);
+            self.point.timers.change(&output.call.timers, self.point.time_ms, &self.start.limits);
+            (checked, output.state)
+        }))
+    }
+
+    /// Ends the range at `border`, and returns the positions that it lost.
+    fn narrow(&mut self, border: Bytes) -> Bounds {
+        self.range.generation = self.range.generation.saturating_add(1);
+        Bounds { start: border.clone(), end: self.range.bounds.end.replace(border) }
+    }
+
+    fn fail(&mut self, failure: ReshardingFailure) {
+        self.range.progress.failure = Some(failure);
+        self.close(self.range.progress.resharding);
+    }
+
+    fn close(&mut self, resharding: u64) {
+        if resharding > self.range.closed {
+            (self.range.closed, self.range.resized_at) = (resharding, self.point.index);
+        }
+        if self.range.incoming.is_some_and(|(id, _)| id.resharding <= resharding) {
+            self.drop_incoming();
+        }
+    }
+
+    fn drop_incoming(&mut self) {
+        self.range.incoming = None;
+        self.point.tables.incoming.clear(RowKind::IncomingPart, self.rows);
+    }
+}

@@ -1,0 +1,161 @@
+//! Applies a range order on either kind of machine, and commits its changes.
+
+use super::{EntryResult, Machine, Replica, ReplicaStart};
+use crate::{
+    CommittedEntry, Overlay, RangeOrder, ReplicaFault,
+    checkpoint_policy::Growth,
+    digest::EntryDigest,
+    execution::{ApplyInstance, EntryTables, LogCalls},
+    overlay::EmptyRangeCache,
+    ports::{AppliedPoint, Full, Outcome, PendingTimers, StoreChanges},
+    range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
+};
+use bytes::Bytes;
+use quorate_types::{Bounds, Partitioning, Position, RangeState};
+use std::sync::Arc;
+
+impl Replica {
+    /// Whether a resharding has ended since the last snapshot or measurement began, so that another one is due.
+    #[must_use]
+    pub fn is_resized(&self) -> bool {
+        self.growth.is_resized
+    }
+
+    /// Applies a range order. `point` is that of the entry, without its digest.
+    pub(super) fn reshard(
+        &mut self,
+        entry: &CommittedEntry,
+        order: &RangeOrder,
+        mut point: AppliedPoint,
+        mut digest: EntryDigest,
+    ) -> Result<EntryResult, ReplicaFault> {
+        let mut range = match (&point.range, order) {
+            (Some(range), _) => RangeState::clone(range),
+            (None, RangeOrder::Shard) => RangeState {
+                epoch: point.configuration.epoch,
+                ..RangeState::new(Partitioning::Ordered, Bounds::all())
+            },
+            (None, _) => return self.ordered(point, digest),
+        };
+        let start = &*self.start;
+        let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
+        let mut machine = OrderMachine {
+            start,
+            machine: &mut self.machine,
+            growth: &mut self.growth,
+            digest: &mut digest,
+            position: Position { index: point.index, ordinal: 0, time_ms: point.time_ms },
+            called: None,
+            kept: None,
+        };
+        RangeEntry {
+            start,
+            machine: &mut machine,
+            point: &mut point,
+            range: &mut range,
+            rows: tables.rows(),
+        }
+        .apply(order)?;
+        let (call, mut changes) = machine.finish();
+
+        let range = Arc::new(range);
+        let previous = point.range.replace(range.clone());
+        if let Machine::Memory(machine) = &mut self.machine
+            && previous.is_none_or(|previous| previous.generation != range.generation)
+        {
+            // Adopted state needs memory, which must not use up the reserve of a full group.
+            point.full = point.full.map(|_| Full::of(0));
+            let in_entry = state_in_entry(entry).map(|_| SliceCall::Adopt { state: Bytes::new() });
+            let call = call.map(|(call, reply)| (in_entry.unwrap_or(call), reply));
+            let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };
+            machine.range_changed(entry.index, change);
+        }
+        if range.resized_at == entry.index {
+            (self.growth.is_resized, self.growth.last_slice_ms) = (true, None);
+        }
+
+        digest.add_range(&range);
+        digest.add_changes(&changes);
+        changes.rows = tables.finish(&mut point.tables, &start.limits);
+        digest.add_rows(&changes.rows, start.plugin.execution());
+        point.digest = digest.finish();
+        self.commit(changes, &point)?;
+        self.unattested_entries += 1;
+        self.applied = Arc::new(point);
+        Ok(EntryResult { index: entry.index, range: Some(range), ..EntryResult::default() })
+    }
+}
+
+/// A replica's machine while it applies a range order.
+struct OrderMachine<'a> {
+    start: &'a ReplicaStart,
+    machine: &'a mut Machine,
+    growth: &'a mut Growth,
+    digest: &'a mut EntryDigest,
+    position: Position,
+    /// The call and its changes to the store.
+    called: Option<(SliceCall, Overlay)>,
+    /// The reply of the call, if it is kept.
+    kept: Option<Bytes>,
+}
+
+impl OrderMachine<'_> {
+    /// Returns the call that was kept, its reply, and its changes to the store. Any other call is undone.
+    fn finish(self) -> (Option<(SliceCall, Bytes)>, StoreChanges) {
+        match (self.called, self.kept, self.machine) {
+            (Some((call, mut overlay)), Some(reply), _) => {
+                overlay.keep_command();
+                return (Some((call, reply)), overlay.into_changes());
+            }
+            (Some(_), None, Machine::Memory(machine)) => machine.rest(),
+            _ => {}
+        }
+        (None, StoreChanges::default())
+    }
+}
+
+impl SliceMachine for OrderMachine<'_> {
+    fn call(
+        &mut self,
+        call: SliceCall,
+        range: &RangeState,
+        timers: &PendingTimers,
+    ) -> Result<SliceOutput, ReplicaFault> {
+        let (start, position) = (self.start, self.position);
+        let mut fresh;
+        let (instance, store) = match self.machine {
+            Machine::Store(_) => {
+                let view = start
+                    .state
+                    .view_of_writer()
+                    .map_err(ReplicaFault::while_doing("taking a view of the state"))?;
+                fresh = ApplyInstance::start(start, None)?;
+                (&mut fresh, Overlay::for_migration(view, &start.limits))
+            }
+            Machine::Memory(machine) => {
+                (machine.instance_before(start, position, None, self.growth)?, Overlay::empty())
+            }
+        };
+        instance.set_range(&Arc::new(range.clone()));
+        let performed = call.perform(start, instance, position, store, timers);
+        let (output, store) = performed.map_err(ReplicaFault::while_doing("moving a slice"))?;
+        if !output.call.logs.is_empty() {
+            start.log_sink.write(position.index, &output.call.logs);
+        }
+        self.called = Some((call, store));
+        Ok(output)
+    }
+
+    fn keep(&mut self, output: &SliceOutput) {
+        if let Outcome::Reply(reply) = &output.call.outcome {
+            self.kept = Some(Bytes::copy_from_slice(reply));
+        }
+        self.growth.last_slice_ms = Some(self.position.time_ms);
+        self.digest.add_call(0, &output.call, self.start.plugin.execution());
+        self.digest.add_released(&output.state);
+        match self.machine {
+            Machine::Store(empty_ranges) => *empty_ranges = EmptyRangeCache::default(),
+            Machine::Memory(machine) => machine.note_call(self.position, &output.call),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Plugins that break the contract, refusals, and recoveries.
+
+use super::*;
+use crate::{Activation, Configuration, Order, SetBounds};
+use quorate_types::ReshardingFailure;
+
+fn flawed(kind: MachineKind, flaw: Flaw) -> CounterPlugin {
+    CounterPlugin { flaw: Some(flaw), ..CounterPlugin::new(kind) }
+}
+
+impl Range {
+    fn recover(&mut self) {
+        let configuration = Configuration { epoch: 1, ..self.point().configuration.clone() };
+        self.0.append(EntryBody::Configuration(configuration)).unwrap();
+    }
+
+    fn refit(&self, start: &'static str, end: Option<&'static str>) -> SetBounds {
+        let (expected_generation, epoch) = (self.state().generation, self.point().configuration.epoch);
+        let bounds = Bounds { start: start.into(), end: end.map(Into::into) };
+        SetBounds { expected_generation, epoch, bounds, generation: 50, closed: 0, neighbor: None }
+    }
+
+    /// Returns the failure of the upgrade, if any.
+    fn upgrade(&mut self, number: u64, plugin: CounterPlugin) -> Option<String> {
+        let digest = PluginDigest::of(&number.to_le_bytes());
+        self.0.disk.plugins.add(digest, Arc::new(plugin));
+        let order = Order::ActivateWhole(Activation { number, plugin: digest });
+        self.0
+            .append(EntryBody::Order { time_ms: NOW_MS, order })
+            .unwrap()
+            .activation
+            .unwrap()
+            .failure
+            .clone()
+    }
+}
+
+#[test]
+fn a_failed_release_changes_nothing_and_closes_the_resharding() {
+    for kind in KINDS {
+        for (flaw, cause) in [
+            (Flaw::NoExport, "does not export"),
+            (Flaw::ReleaseFails, "not today"),
+            (Flaw::Border("b"), "below the floor"),
+            (Flaw::Border("x"), "not below the end"),
+        ] {
+            let range =
+                RangeState::new(Partitioning::Ordered, Bounds { end: Some("x".into()), ..Bounds::all() });
+            let mut source = Range::open(SOURCE, flawed(kind, flaw), Some(range), GroupLimits::default());
+            source.add("n");
+            source.release("m");
+            assert!(source.failure().contains(cause), "{}", source.failure());
+            assert_eq!((source.state().closed, source.add("n")), (1, "2".into()));
+        }
+    }
+}
+
+#[test]
+fn a_split_does_not_empty_its_source() {
+    let (mut source, _) = Range::pair(MachineKind::Store);
+    source.order(RangeOrder::Release(Release { may_empty: false, ..source.next_release("", u32::MAX) }));
+    assert_eq!(source.state().progress.failure, Some(ReshardingFailure::Indivisible));
+    assert_eq!(source.add("z"), "2");
+}
+
+#[test]
+fn a_key_that_is_too_large_is_named_and_still_served() {
+    for kind in KINDS {
+        let limits = GroupLimits { changed_bytes_per_migration_max: 2_000, ..GroupLimits::default() };
+        let mut source = Range::open(
+            SOURCE,
+            CounterPlugin::new(kind),
+            Some(RangeState::new(Partitioning::Hashed, Bounds::all())),
+            limits,
+        );
+        source.submit("big", Command::new("pad 1000"));
+        source.release("");
+        assert_eq!(
+            source.failure(),
+            "moving the slice that starts at key \"big\" takes 1043 bytes, and the limit is 1000"
+        );
+        assert_eq!(source.add("big"), "2");
+    }
+}
+
+#[test]
+fn a_refused_slice_returns_whole() {
+    for kind in KINDS {
+        let prepared = |prepare: fn(&mut Range)| {
+            let mut target = Range::target(CounterPlugin::new(kind));
+            prepare(&mut target);
+            target
+        };
+        for (mut target, cause) in [
+            (Range::target(flawed(kind, Flaw::AdoptFails(2))), "not today"),
+            (Range::target(flawed(kind, Flaw::AdoptIgnores)), "did not read"),
+            (Range::target(CounterPlugin { state_version: 2, ..CounterPlugin::new(kind) }), "version 2"),
+            (prepared(Range::recover), "recovered"),
+            (prepared(|target| target.order(RangeOrder::Close { resharding: 1 })), "has left"),
+            (
+                prepared(|target| target.order(RangeOrder::SetBounds(target.refit("a", Some("b"))))),
+                "its start",
+            ),
+        ] {
+            let mut source = Range::source(CounterPlugin::new(kind));
+            let command = Command::keyed("arm 500", "once".parse().unwrap());
+            source.submit("z", command.clone());
+            source.release("m");
+            let verdict = source.deliver(&mut target);
+            assert_eq!(source.deliver(&mut target), verdict, "a refusal is final");
+            source.settle(verdict.unwrap());
+            assert!(source.failure().contains(cause), "{}", source.failure());
+            assert_eq!([source.submit("z", command), source.get("z")], ["2", "2"]);
+            assert_eq!([source, target].map(|range| range.point().timers.len()), [1, 0]);
+        }
+    }
+}
+
+#[test]
+fn a_slice_that_neither_range_adopts_is_kept_until_an_upgrade() {
+    for kind in KINDS {
+        let plugin = flawed(kind, Flaw::AdoptFails(1));
+        let (mut source, mut target) = (Range::source(plugin), Range::target(plugin));
+        source.split(&mut target, "m");
+        assert_eq!([source.add("a"), source.add("z")], ["2", "Moving"]);
+        let fixed = CounterPlugin::new(kind);
+        assert!(source.upgrade(1, CounterPlugin { state_version: 2, ..fixed }).unwrap().contains("slice"));
+        assert_eq!(source.upgrade(2, fixed), None);
+        source.settle(source.deliver(&mut target).unwrap());
+        assert_eq!(source.add("z"), "2");
+    }
+}
+
+#[test]
+fn a_recovered_range_serves_nothing_until_it_has_discarded_the_overlap() {
+    for kind in KINDS {
+        let (mut range, _) = Range::pair(kind);
+        for key in ["x", "y"] {
+            range.submit(key, Command::keyed("pad 3000000", "once".parse().unwrap()));
+        }
+        range.submit("a", Command::new("arm 10"));
+        let stale = range.refit("", None);
+        range.recover();
+        range.release("m");
+        range.order(RangeOrder::SetBounds(stale));
+        range.order(RangeOrder::SetBounds(range.refit("b", None)));
+        for _slice in 0..2 {
+            assert_eq!([range.add("a"), range.get("a")], ["Fenced"; 2]);
+            assert_eq!(range.0.append(EntryBody::Timers { time_ms: NOW_MS + 10 }).unwrap().commands, []);
+            range.order(RangeOrder::SetBounds(range.refit("", Some("m"))));
+        }
+        assert_eq!([range.get("a"), range.get("m")], ["2", "WrongRange"]);
+        assert_eq!((range.state().generation, range.point().tables.keys.count()), (50, 0));
+        range.order(RangeOrder::SetBounds(range.refit("", None)));
+        assert_eq!(["m", "x", "z"].map(|key| range.get(key)), ["0"; 3]);
+    }
+}

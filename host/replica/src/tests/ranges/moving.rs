@@ -1,0 +1,173 @@
+//! Keys, and everything that belongs to them, on their way to another range.
+
+use super::*;
+use crate::{ConsumerChange, ConsumerCommand, ReplicaFault, Ticket, ports::SessionAnswer};
+
+#[test]
+fn at_most_one_range_serves_a_key_at_each_step() {
+    for kind in KINDS {
+        let (mut source, mut target) = Range::pair(kind);
+        source.release("m");
+        assert_eq!([source.add("m"), source.get("m"), target.add("m")], ["Moving", "Moving", "WrongRange"]);
+        assert_eq!(source.add("a"), "2");
+        let verdict = source.deliver(&mut target).unwrap();
+        assert_eq!([source.add("m"), target.add("m")], ["Moving", "2"]);
+        source.settle(verdict);
+        assert_eq!([source.add("z"), source.get("z"), target.get("z")], ["WrongRange", "WrongRange", "1"]);
+        assert_eq!(source.state().redirect().neighbor, Some(TARGET));
+        assert!(target.state().generation > source.state().generation);
+        assert_eq!(text(source.0.query(&Bytes::new()).unwrap().outcome), r#"["", "m")"#);
+    }
+}
+
+#[test]
+fn a_command_needs_a_key_once_the_bounds_are_narrow() {
+    let (mut source, mut target) = Range::pair(MachineKind::Store);
+    assert_eq!(text(source.apply(Command::new("add"))), "1");
+    source.split(&mut target, "m");
+    assert_eq!(text(source.apply(Command::new("add"))), "KeyRequired");
+    assert_eq!(text(source.apply(Command::local("add"))), "2");
+}
+
+#[test]
+fn late_and_repeated_orders_do_nothing() {
+    for kind in KINDS {
+        let (mut source, mut target) = Range::pair(kind);
+        let release = RangeOrder::Release(source.next_release("", 1));
+        source.order(release.clone());
+        let part = source.point().outgoing_part(0).unwrap();
+        source.settle(source.deliver(&mut target).unwrap());
+        assert_eq!(target.add("z"), "2");
+        source.order(release);
+        target.order(RangeOrder::Adopt(part.clone()));
+        assert_eq!(target.state().verdict_on(&part.slice), Some(Verdict::Adopted));
+        source.release("m");
+        source.order(RangeOrder::Settle { slice: part.slice.id, verdict: Verdict::Adopted });
+        source.settle(source.deliver(&mut target).unwrap());
+        let late = RangeOrder::Release(source.next_release("", 1));
+        source.order(RangeOrder::Close { resharding: 1 });
+        source.order(late);
+        assert_eq!([source.get("a"), target.get("m"), target.get("z")], ["1", "1", "2"]);
+    }
+}
+
+#[test]
+fn a_ticket_keeps_its_answer_wherever_the_key_goes() {
+    let session_at = |range: &mut Range| {
+        let opened = range.apply(Command::OpenSession { timeout_ms: 60_000, scope: 0 });
+        let Outcome::Session(SessionAnswer::Opened(opened)) = opened else { panic!("{opened:?}") };
+        move |sequence| {
+            Command::ticketed("add", Some(Ticket { session: opened.session, sequence, answered_below: 1 }))
+        }
+    };
+    for kind in KINDS {
+        let (mut source, mut target) = Range::pair(kind);
+        let (at_source, at_target) = (session_at(&mut source), session_at(&mut target));
+        assert_eq!(target.submit("z", at_target(1)), "WrongRange");
+        source.release("m");
+        assert_eq!(source.submit("z", at_source(1)), "Moving");
+        source.settle(Verdict::Refused("busy".into()));
+        assert_eq!(source.submit("z", at_source(1)), "2", "`Moving` is not final");
+        source.split(&mut target, "m");
+        target.replace();
+        assert_eq!(source.submit("z", at_source(1)), "2");
+        assert_eq!([1, 2].map(|sequence| target.submit("z", at_target(sequence))), ["WrongRange", "3"]);
+    }
+}
+
+#[test]
+fn idempotency_records_follow_their_routes_slice_by_slice() {
+    for partitioning in [Partitioning::Ordered, Partitioning::Hashed] {
+        let [mut source, mut target] =
+            [(SOURCE, Bounds::all()), (TARGET, Bounds::empty())].map(|(id, bounds)| {
+                let range = Some(RangeState::new(partitioning, bounds));
+                Range::open(id, CounterPlugin::new(MachineKind::Store), range, GroupLimits::default())
+            });
+        let keys = ["", "\0", "a", "a\0", "a\0\0", "a\x01", "ab", "b"];
+        let routes = keys.iter().flat_map(|key| [true, false].map(|before| Route { before, ..route(key) }));
+        let commands: Vec<_> = routes
+            .map(|route| Command::keyed("add", "once".parse().unwrap()).with_route(Some(route)))
+            .collect();
+        let first: Vec<_> = commands.iter().map(|command| text(source.apply(command.clone()))).collect();
+        while !source.state().bounds.is_empty() {
+            source.order(RangeOrder::Release(source.next_release("", 1)));
+            source.settle(source.deliver(&mut target).unwrap());
+            for (command, first) in commands.iter().zip(&first) {
+                let mut answers = [&mut source, &mut target].map(|range| text(range.apply(command.clone())));
+                answers.sort();
+                assert_eq!(answers, [first, "WrongRange"], "{command:?}");
+            }
+        }
+        assert_eq!([source, target].map(|range| range.point().tables.keys.count()), [0, 16]);
+    }
+}
+
+#[test]
+fn a_retry_with_a_key_finds_the_first_attempt_without_one() {
+    let (mut source, mut target) = Range::pair(MachineKind::Store);
+    let command = Command::keyed("add", "once".parse().unwrap());
+    source.apply(command.clone());
+    source.split(&mut target, "m");
+    assert_eq!([target.submit("z", command), target.get("z")], ["1", "1"]);
+}
+
+#[test]
+fn a_deadline_fires_once_at_the_new_owner() {
+    for kind in KINDS {
+        let (mut source, mut target) = Range::pair(kind);
+        source.submit("z", Command::new("arm 500"));
+        source.split(&mut target, "m");
+        assert_eq!(
+            [&source, &target].map(|range| range.point().timers.next_ms()),
+            [None, Some(NOW_MS + 500)]
+        );
+        target.0.append(EntryBody::Timers { time_ms: NOW_MS + 500 }).unwrap();
+        assert_eq!(target.get("z"), "3");
+    }
+}
+
+#[test]
+fn a_new_range_has_the_consumers_before_its_first_event() {
+    let [mut source, mut target] =
+        [(SOURCE, Bounds::all()), (TARGET, Bounds::empty())].map(|(id, bounds)| {
+            let limits = GroupLimits { event_retention_ms: 60_000, ..GroupLimits::default() };
+            Range::open(
+                id,
+                CounterPlugin::new(MachineKind::Store),
+                Some(RangeState::new(Partitioning::Ordered, bounds)),
+                limits,
+            )
+        });
+    let create = ConsumerCommand {
+        name: "mail".parse().unwrap(),
+        change: ConsumerChange::Create { from_oldest: false },
+    };
+    source.apply(Command::Consumer(create.clone()));
+    source.split(&mut target, "m");
+    target.add("z");
+    assert_eq!(
+        target.point().tables.events.as_ref().unwrap().consumer(&create.name).unwrap().pending_events,
+        1
+    );
+}
+
+#[test]
+fn a_query_never_reads_a_state_with_other_bounds_than_it_checked() {
+    for kind in KINDS {
+        let (mut source, _) = Range::pair(kind);
+        let before = source.0.replica.read_point().unwrap();
+        source.release("m");
+        let after = source.0.replica.read_point().unwrap();
+        let mut ask = |point, route| {
+            source.0.observer.query_sharing(point, &Bytes::new(), None, route).map(|call| text(call.outcome))
+        };
+        assert_ne!(ask(&before, None).unwrap(), ask(&after, None).unwrap());
+        let moved = route("z");
+        match ask(&before, Some(&moved)) {
+            Ok(count) => assert_eq!(count, "1"),
+            Err(fault) => {
+                assert!(kind == MachineKind::Memory && matches!(fault, ReplicaFault::Behind { .. }));
+            }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The status of a group that the catalog does not record, as this node observes it.
+
+use super::Catalog;
+use crate::{
+    cluster::{Cluster, is_majority_gone},
+    replicas::Registry,
+    view::SnapshotFailureView,
+};
+use quorate_types::{GroupId, Member, NodeId};
+use std::collections::BTreeSet;
+
+pub(super) struct GroupStatus<'a> {
+    cluster: &'a Cluster,
+    registry: &'a Registry,
+}
+
+impl<'a> GroupStatus<'a> {
+    pub(super) fn new(catalog: &'a Catalog) -> Self {
+        Self { cluster: &catalog.cluster, registry: &catalog.registry }
+    }
+
+    /// The reason why a group's snapshots fail, from the local replica or else from the leader.
+    pub(super) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
+        let local = self.registry.get(group);
+        let local = local.and_then(|replica| replica.shared.progress().snapshot_failure.clone());
+        local.or_else(|| self.cluster.heard.snapshot_failure(group))
+    }
+
+    /// The group's leader. A hibernating leader does not notice a lost quorum, so it counts only with a reachable majority.
+    pub(super) fn leader_of(
+        &self,
+        group: GroupId,
+        members: &[Member],
+        reachable: &BTreeSet<NodeId>,
+    ) -> Option<NodeId> {
+        let leader = self.registry.lead(group)?.leader?.node;
+        if leader != self.cluster.node() {
+            return Some(leader);
+        }
+        (!is_majority_gone(members, reachable)).then_some(leader)
+    }
+}

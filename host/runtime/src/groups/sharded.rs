@@ -1,0 +1,83 @@
+//! Creates sharded groups.
+
+use super::{Groups, Reservation, is_as_asked};
+use crate::{CreateGroup, Deadline, GroupView, RequestError, Sharding};
+use bytes::Bytes;
+use quorate_catalog::{Change, NewRange, NewSharded, RangeChange, ShardedGroup, limits::RANGES_MAX};
+use quorate_types::{Bounds, GroupId};
+
+impl Groups {
+    /// Like [`create`](Self::create), which has checked the plugin.
+    pub(super) async fn create_sharded(
+        &self,
+        asked: &CreateGroup,
+        sharding: &Sharding,
+        deadline: Deadline,
+    ) -> Result<GroupView, RequestError> {
+        self.catalog.require_ranges(deadline).await?;
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        let mut is_new = false;
+        if self.cluster.catalog_state().record_named(&asked.name).is_none() {
+            let (new, _reservations) = self.place_ranges(asked, sharding, deadline).await?;
+            match self.catalog.change_group(Change::Ranges(RangeChange::Create(new)), deadline).await {
+                Ok(group) => {
+                    tracing::info!(group = %group.name, id = %group.id, plugin = %group.plugin, "sharded group created");
+                    is_new = true;
+                }
+                Err(RequestError::NameTaken { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let record = self.catalog.find_record(&asked.name, deadline).await?;
+        let state = self.cluster.catalog_state();
+        let sharded = state.sharded_named(&asked.name);
+        let ranges: Vec<_> = sharded
+            .iter()
+            .flat_map(|sharded| &sharded.ranges)
+            .filter_map(|range| state.group(range.group))
+            .collect();
+        let is_repeat = sharded.is_some_and(|sharded| has_layout(sharded, sharding))
+            && ranges.first().is_some_and(|range| is_as_asked(range, asked));
+        if !is_new && !is_repeat {
+            return Err(RequestError::NameTaken { name: asked.name.clone() });
+        }
+        for range in ranges {
+            self.wait_for_leader(range, deadline).await?;
+        }
+        Ok(self.catalog.group_view(&record))
+    }
+
+    async fn place_ranges(
+        &self,
+        asked: &CreateGroup,
+        sharding: &Sharding,
+        deadline: Deadline,
+    ) -> Result<(NewSharded, Vec<Reservation<'_>>), RequestError> {
+        if sharding.borders.len() >= RANGES_MAX {
+            let why = format!("a group has at most {RANGES_MAX}");
+            return Err(RequestError::InvalidArgument { what: "the number of ranges", why });
+        }
+        let (mut ranges, mut reservations) = (Vec::new(), Vec::new());
+        for place in 0..=sharding.borders.len() {
+            let (mut group, reservation) =
+                self.place(CreateGroup { sharding: None, ..asked.clone() }, deadline).await?;
+            // The first node leads, so named nodes take turns.
+            group.nodes.rotate_left(place.checked_rem(asked.nodes.len()).unwrap_or(0));
+            let start = sharding.borders[..place].last().map_or(Bytes::new(), Bytes::clone);
+            let bounds = Some(Bounds { start, end: sharding.borders.get(place).cloned() });
+            ranges.push(NewRange { group, bounds, generation: 1, is_manual: place > 0 });
+            reservations.push(reservation);
+        }
+        Ok((
+            NewSharded { partitioning: sharding.partitioning, policy: sharding.policy, ranges },
+            reservations,
+        ))
+    }
+}
+
+/// Whether a group has the requested layout, apart from automatic splits.
+fn has_layout(sharded: &ShardedGroup, asked: &Sharding) -> bool {
+    let manual =
+        sharded.ranges.iter().skip(1).filter(|range| range.is_manual).map(|range| &range.bounds.start);
+    (sharded.partitioning, sharded.policy) == (asked.partitioning, asked.policy) && manual.eq(&asked.borders)
+}

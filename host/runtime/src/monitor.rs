@@ -1,0 +1,157 @@
+//! This node's part of the cluster-wide views. It reads only shared state, so idle groups stay asleep.
+
+pub use crate::replicas::LogRecord;
+pub use quorate_node::monitoring::{
+    Condition, GroupStatus, Health, Observations, Problem, ReplicaReport, ReplicaRun, Trouble,
+    quota_conditions,
+};
+
+use crate::{
+    Deadline, RequestError,
+    catalog::Catalog,
+    certificates,
+    cluster::is_majority_gone,
+    counters::{Durations, Family, GroupCounters},
+    replicas::{ReplicaShared, ReplicaViews},
+    view::{GroupView, ReplicaState},
+};
+use quorate_catalog::{BackupRecord, CatalogState, Change, Group, LifecycleChange};
+use quorate_replica::ports::{ConsumerStatus, EventStream};
+use quorate_tls::Certificates;
+use quorate_types::{GroupId, Level, NodeId};
+use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
+
+/// Summarizes the local replicas. Callers must have checked the client's permissions.
+pub struct Monitor {
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) views: Arc<ReplicaViews>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
+}
+
+impl Monitor {
+    /// Reports the local replicas of the groups in `state`, for one tenant or for all.
+    #[must_use]
+    pub fn replicas(&self, state: &CatalogState, tenant: Option<&str>) -> Vec<(GroupId, ReplicaReport)> {
+        let reachable = self.views.cluster.reachable();
+        let groups = state.groups().filter(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
+        groups.filter_map(|group| Some((group.id, self.replica(group, &reachable)?))).collect()
+    }
+
+    fn replica(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
+        let ReplicaViews { cluster, registry, control, .. } = &*self.views;
+        if let Some(replica) = registry.get(group.id) {
+            return Some(report(&replica.shared, reachable));
+        }
+        let run = match registry.witness(group.id) {
+            Some(witness) if witness.failure().is_some() => ReplicaRun::Failed,
+            Some(_) => ReplicaRun::Running,
+            None => group.replica_on(cluster.node()).map(|_| run(&control.replica_state(group.id)))?,
+        };
+        let lead = registry.lead(group.id);
+        let (term, leader) =
+            lead.map_or((0, None), |lead| (lead.term, lead.leader.map(|leader| leader.node)));
+        Some(ReplicaReport { run, term, leader, ..ReplicaReport::default() })
+    }
+
+    /// The consumers of a group, as of the local replica's last applied entry.
+    #[must_use]
+    pub fn consumers(&self, group: GroupId) -> Vec<ConsumerStatus> {
+        let point = self.views.registry.get(group).map(|replica| replica.shared.point());
+        point.iter().flat_map(|point| &point.tables.events).flat_map(EventStream::consumers).collect()
+    }
+
+    /// The local replica's recent log lines, followed by its recent traps.
+    #[must_use]
+    pub fn logs(&self, group: GroupId) -> Vec<LogRecord> {
+        self.views.registry.get(group).map(|replica| replica.shared.log.records()).unwrap_or_default()
+    }
+
+    /// The sums of the counters of these groups' local replicas.
+    pub fn group_metrics(&self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Family> {
+        let total = GroupCounters::default();
+        for replica in groups.into_iter().filter_map(|group| self.views.registry.get(group)) {
+            let part = &replica.shared.counted;
+            total.commands.add(part.commands.get());
+            total.traps.add(part.traps.get());
+            total.fuel.add(part.fuel.get());
+            total.command_latency.merge(&part.command_latency);
+            total.query_latency.merge(&part.query_latency);
+        }
+        let latency = |name, help, durations: &Durations| {
+            Family::histograms(name, help, [(Vec::new(), durations.read())])
+        };
+        vec![
+            Family::counter(
+                "quorate_group_commands_total",
+                "Commands and timers applied.",
+                total.commands.get(),
+            ),
+            Family::counter(
+                "quorate_group_traps_total",
+                "Commands and timers that trapped.",
+                total.traps.get(),
+            ),
+            Family::counter(
+                "quorate_group_fuel_total",
+                "Fuel consumed by commands and timers.",
+                total.fuel.get(),
+            ),
+            latency("quorate_group_command_duration_seconds", "Command latency.", &total.command_latency),
+            latency("quorate_group_query_duration_seconds", "Query latency.", &total.query_latency),
+        ]
+    }
+
+    /// Those of this node's alarms that concern its TLS files.
+    #[must_use]
+    pub fn certificate_alarms(&self) -> Vec<String> {
+        self.certificates.iter().flat_map(|own| certificates::alarms(own, SystemTime::now())).collect()
+    }
+
+    /// The views of these catalog records.
+    pub fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
+        self.catalog.group_views(groups)
+    }
+
+    /// Records a backup in the catalog.
+    ///
+    /// # Errors
+    /// If the cluster is not finalized, the scope does not exist, or the catalog cannot be changed in time.
+    pub async fn record_backup(&self, record: BackupRecord, deadline: Deadline) -> Result<(), RequestError> {
+        self.catalog.require_finalized(Level::RANGES, "recording backups", deadline).await?;
+        self.catalog
+            .change(Change::Lifecycle(LifecycleChange::RecordBackup(record)), deadline)
+            .await
+            .map(drop)
+    }
+}
+
+fn run(state: &ReplicaState) -> ReplicaRun {
+    match state {
+        ReplicaState::Starting { .. } => ReplicaRun::Starting,
+        ReplicaState::Running => ReplicaRun::Running,
+        ReplicaState::Failed { .. } => ReplicaRun::Failed,
+    }
+}
+
+fn report(shared: &ReplicaShared, reachable: &BTreeSet<NodeId>) -> ReplicaReport {
+    let (lead, leads) = (shared.lead(), shared.leads());
+    let progress = shared.progress();
+    let applied = &progress.applied;
+    // A hibernating leader does not notice that its quorum is gone.
+    let is_isolated = leads && is_majority_gone(&applied.configuration.members, reachable);
+    ReplicaReport {
+        run: run(&progress.state),
+        term: lead.term,
+        leader: lead.leader.map(|leader| leader.node).filter(|_| !is_isolated),
+        applied: applied.index,
+        is_frozen: applied.poison.is_frozen(),
+        has_trapped_timer: !progress.timer_traps.report(&applied.timers).is_empty(),
+        has_failed_snapshot: progress.snapshot_failure.is_some(),
+        // The same estimate as the placement driver's.
+        state_bytes: progress
+            .state_bytes
+            .unwrap_or(progress.bytes_since)
+            .max(applied.tables.retained_bytes()),
+        pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
+    }
+}

@@ -1,0 +1,122 @@
+//! Lists the ranges of a sharded group.
+
+use super::Ranges;
+use crate::{Deadline, RequestError};
+use futures::{StreamExt, stream};
+use quorate_catalog::{Group, Range, Resharding, ShardedGroup};
+use quorate_proto::peer::v1::{RangeReply, range_request::Ask};
+use quorate_types::{GroupId, GroupName, NodeId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+/// The number of leaders that one listing asks at once.
+const CALLS_MAX: usize = 32;
+/// Figures that take longer are left out.
+const FIGURES_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Some ranges of a sharded group, and all its reshardings in flight.
+#[derive(Clone, Debug)]
+pub struct RangesView {
+    pub sharded: Arc<ShardedGroup>,
+    pub ranges: Vec<RangeView>,
+    pub reshardings: Vec<ReshardingView>,
+}
+
+/// A range. Its figures are set only if they were requested, and its leader responded.
+#[derive(Clone, Debug)]
+pub struct RangeView {
+    pub group: Group,
+    /// Its entry in the map; none for a retired range, and for the target of a split in flight.
+    pub entry: Option<Range>,
+    pub leader: Option<NodeId>,
+    /// The last measured size of the plugin's state.
+    pub bytes: Option<u64>,
+    /// In microseconds of CPU time per second.
+    pub load: Option<u64>,
+}
+
+/// A resharding in flight. Its progress is set only with figures.
+#[derive(Clone, Debug)]
+pub struct ReshardingView {
+    pub resharding: Resharding,
+    pub moved_bytes: u64,
+    /// Empty unless it is blocked.
+    pub waits_for: String,
+}
+
+impl Ranges {
+    /// The ranges that `select` picks from a group, which a range's name identifies too; none if it is not sharded.
+    ///
+    /// The map is this node's copy, which needs no quorum. `with_figures` refreshes it if the catalog is available, and
+    /// asks the ranges' leaders.
+    ///
+    /// # Errors
+    /// If there is no such group.
+    pub async fn list(
+        &self,
+        name: &GroupName,
+        select: impl FnOnce(&ShardedGroup) -> Vec<GroupId>,
+        with_figures: bool,
+        deadline: Deadline,
+    ) -> Result<Option<RangesView>, RequestError> {
+        self.catalog.require_ranges(deadline).await?;
+        let briefly = || deadline.at_most(FIGURES_TIMEOUT.min(deadline.remaining() / 2));
+        if with_figures {
+            let _ = self.catalog.requests.barrier(GroupId::CATALOG, briefly()).await;
+        }
+        let Some(found) = self.find(name, deadline).await? else { return Ok(None) };
+        let state = self.catalog.cluster.catalog_state();
+        let sharded = state
+            .sharded(found.record.id)
+            .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
+        let (selected, mut figures) = (select(sharded), BTreeMap::new());
+        if with_figures {
+            let mut asked: BTreeSet<_> =
+                sharded.reshardings.iter().map(|resharding| resharding.source).collect();
+            asked.extend(&selected);
+            figures = self.figures(asked, briefly()).await;
+        }
+        let ranges = selected.iter().filter_map(|range| state.group(*range)).map(|group| {
+            let reply = figures.get(&group.id);
+            RangeView {
+                group: group.clone(),
+                entry: sharded.range(group.id).cloned(),
+                leader: if with_figures {
+                    reply.map(|reply| NodeId(reply.leader))
+                } else {
+                    self.resharders.likely_leader(group.id)
+                },
+                bytes: reply.map(|reply| reply.bytes),
+                load: reply.and_then(|reply| reply.load),
+            }
+        });
+        let reshardings = sharded.reshardings.iter().map(|resharding| {
+            let reply = figures.get(&resharding.source);
+            let progress = reply.and_then(|reply| reply.state.as_ref()?.progress.as_ref());
+            let leaderless = if with_figures { "the source range to have a leader" } else { "" };
+            ReshardingView {
+                resharding: resharding.clone(),
+                moved_bytes: progress
+                    .filter(|progress| progress.resharding == resharding.number)
+                    .map_or(0, |progress| progress.bytes),
+                waits_for: reply.map_or(leaderless, |reply| &reply.waits_for).to_owned(),
+            }
+        });
+        Ok(Some(RangesView {
+            sharded: sharded.clone(),
+            ranges: ranges.collect(),
+            reshardings: reshardings.collect(),
+        }))
+    }
+
+    async fn figures(&self, ranges: BTreeSet<GroupId>, deadline: Deadline) -> BTreeMap<GroupId, RangeReply> {
+        let ask = |range| async move {
+            Some((range, self.resharders.call(range, Ask::Figures(true), deadline).await.ok()?))
+        };
+        let replies: Vec<_> = stream::iter(ranges).map(ask).buffer_unordered(CALLS_MAX).collect().await;
+        replies.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,213 @@
+//! Serves the operators' calls about sharded groups.
+
+mod listing;
+
+pub use listing::{RangeView, RangesView, ReshardingView};
+
+use crate::{Deadline, GroupView, RequestError, catalog::Catalog, groups::Groups, resharding::Resharders};
+use bytes::Bytes;
+use quorate_catalog::{
+    CatalogReply, Change, Goal, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ShardedGroup,
+};
+use quorate_node::placement::range_nodes;
+use quorate_proto::peer::v1::range_request::Ask;
+use quorate_types::{GroupId, GroupName};
+use std::sync::Arc;
+
+/// Splits, merges and lists ranges, through any node. Every call fails until the cluster is finalized.
+pub struct Ranges {
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) groups: Arc<Groups>,
+    pub(crate) resharders: Arc<Resharders>,
+}
+
+fn refused(name: &GroupName, why: impl Into<String>) -> RequestError {
+    RequestError::ReshardingRefused { name: name.clone(), why: why.into() }
+}
+
+impl Ranges {
+    /// Makes a group one ordered range unless it is sharded already, and updates its policy.
+    ///
+    /// # Errors
+    /// If there is no such group, it is being upgraded, or a threshold is out of range.
+    pub async fn shard(
+        &self,
+        name: &GroupName,
+        edit: RangePolicyEdit,
+        deadline: Deadline,
+    ) -> Result<GroupView, RequestError> {
+        self.catalog.require_ranges(deadline).await?;
+        self.catalog
+            .change_group(Change::Ranges(RangeChange::Shard { name: name.clone(), edit }), deadline)
+            .await
+    }
+
+    /// Starts to split a range at a key, or else into halves by size. `name` is that of the range or of its group.
+    ///
+    /// # Errors
+    /// If the range is busy, its plugin cannot move keys, or the new range exceeds a quota or finds no nodes.
+    pub async fn split(
+        &self,
+        name: &GroupName,
+        at: Option<Bytes>,
+        deadline: Deadline,
+    ) -> Result<Resharding, RequestError> {
+        let sharded = self.current(name, deadline).await?;
+        let position = at.map(|key| sharded.partitioning.position(&key));
+        let owner = position.as_ref().map(|position| sharded.range_at(position, false).group);
+        let source = self.source(name, &sharded, owner, deadline).await?;
+        let goal = match position {
+            Some(position) => Goal::At(position),
+            None => Goal::Bytes((self.size(source.id, deadline).await? / 2).max(1)),
+        };
+        self.begin(&sharded, &source, goal, self.nodes_like(&source)?, deadline).await
+    }
+
+    /// Starts to merge a range into its upper neighbor: the named one, or the one below the range that owns `at`.
+    ///
+    /// # Errors
+    /// If there is no such pair, either range is busy, or their plugin cannot move keys.
+    pub async fn merge(
+        &self,
+        name: &GroupName,
+        at: Option<Bytes>,
+        deadline: Deadline,
+    ) -> Result<Resharding, RequestError> {
+        let sharded = self.current(name, deadline).await?;
+        let border =
+            at.map(|key| &sharded.range_at(&sharded.partitioning.position(&key), false).bounds.start);
+        if border.is_some_and(Bytes::is_empty) {
+            return Err(refused(name, "that key is in the first range, which has no lower neighbor"));
+        }
+        let lower = border.map(|border| sharded.range_at(border, true).group);
+        let source = self.source(name, &sharded, lower, deadline).await?;
+        self.begin(&sharded, &source, Goal::Merge, RangeNodes::default(), deadline).await
+    }
+
+    /// Stops the resharding of a range, or all those of a group, after the slice in flight. Returns them.
+    ///
+    /// # Errors
+    /// If there is no such sharded group, or the catalog is unavailable.
+    pub async fn stop(&self, name: &GroupName, deadline: Deadline) -> Result<Vec<Resharding>, RequestError> {
+        self.current(name, deadline).await?;
+        self.change(RangeChange::Stop(name.clone()), deadline).await
+    }
+
+    /// Gives up the data of a range that has lost all its replicas, and returns the empty range that takes its keys.
+    ///
+    /// # Errors
+    /// If a node with its data is reachable, or too few other nodes are.
+    pub async fn replace(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
+        self.current(name, deadline).await?;
+        let lost = self.catalog.find_group(name, deadline).await?;
+        let with_data =
+            lost.members.iter().filter(|member| !member.role.is_witness() && !lost.has_alarm(member.replica));
+        if let Some(node) =
+            with_data.map(|member| member.node).find(|node| self.catalog.cluster.is_reachable(*node))
+        {
+            return Err(refused(
+                name,
+                format!(
+                    "node {node} still has its data; use `quorate group recover {name}` if it has no quorum"
+                ),
+            ));
+        }
+        let change = RangeChange::Replace { range: name.clone(), nodes: self.nodes_like(&lost)? };
+        let range = self.catalog.change_group(Change::Ranges(change), deadline).await?;
+        tracing::warn!(group = %name, by = %range.name, "lost range replaced by an empty one");
+        Ok(range)
+    }
+
+    /// Reads the sharded group of a name or of a range linearizably.
+    async fn current(&self, name: &GroupName, deadline: Deadline) -> Result<Arc<ShardedGroup>, RequestError> {
+        self.catalog.require_ranges(deadline).await?;
+        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.find(name, deadline).await?.ok_or_else(|| RequestError::NotSharded { name: name.clone() })
+    }
+
+    /// The same from this node's catalog; none for an unsharded group.
+    async fn find(
+        &self,
+        name: &GroupName,
+        deadline: Deadline,
+    ) -> Result<Option<Arc<ShardedGroup>>, RequestError> {
+        let found = self.catalog.find(deadline, |state| {
+            state
+                .record_named(name)
+                .map(|record| state.sharded_named(name).or(state.sharded_of(record)).cloned())
+        });
+        found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })
+    }
+
+    /// The range that a request selects by its name or by a key, if its plugin can move keys.
+    async fn source(
+        &self,
+        name: &GroupName,
+        sharded: &ShardedGroup,
+        by_key: Option<GroupId>,
+        deadline: Deadline,
+    ) -> Result<Group, RequestError> {
+        let range = match (name.range_id(), by_key, &sharded.ranges[..]) {
+            _ if !sharded.record.phase.is_active() => {
+                return Err(refused(name, "it is deleted or being imported"));
+            }
+            (Some(named), Some(other), _) if named != other => {
+                return Err(refused(name, format!("the key selects range {}", name.range(other))));
+            }
+            (Some(range), ..) | (_, Some(range), _) => range,
+            (None, None, [only]) => only.group,
+            (None, None, _) => return Err(RequestError::RangeRequired { name: name.clone() }),
+        };
+        let source = self.catalog.find_group(&name.range(range), deadline).await?;
+        if !self.groups.execution.compiled(source.code(), deadline).await?.reshards() {
+            return Err(refused(
+                name,
+                format!("its plugin, {}, does not export `resharding`", source.plugin),
+            ));
+        }
+        Ok(source)
+    }
+
+    async fn size(&self, range: GroupId, deadline: Deadline) -> Result<u64, RequestError> {
+        loop {
+            let measured = self.resharders.call(range, Ask::Measure(true), deadline).await;
+            if measured.is_ok() || !deadline.allows_another_look().await {
+                return Ok(measured?.bytes);
+            }
+            // A barrier wakes a hibernating range that has lost its leader.
+            let _ = self.resharders.call(range, Ask::Barrier(true), deadline).await;
+        }
+    }
+
+    fn nodes_like(&self, model: &Group) -> Result<RangeNodes, RequestError> {
+        let (cluster, state) = (&self.catalog.cluster, self.catalog.cluster.catalog_state());
+        let nodes =
+            range_nodes(&cluster.candidates(&state), model, 0, state.placement_settings().disk_fill_percent);
+        nodes.map_err(|error| refused(&model.name, error.to_string()))
+    }
+
+    async fn begin(
+        &self,
+        sharded: &ShardedGroup,
+        source: &Group,
+        goal: Goal,
+        nodes: RangeNodes,
+        deadline: Deadline,
+    ) -> Result<Resharding, RequestError> {
+        let generation = sharded.range(source.id).map_or(0, |range| range.generation);
+        let begun = self
+            .change(RangeChange::Begin { range: source.name.clone(), generation, goal, nodes }, deadline)
+            .await?
+            .pop();
+        let resharding = begun.ok_or_else(RequestError::unexpected_reply)?;
+        tracing::info!(group = %source.name, into = %source.name.range(resharding.target), "resharding started");
+        Ok(resharding)
+    }
+
+    async fn change(&self, change: RangeChange, deadline: Deadline) -> Result<Vec<Resharding>, RequestError> {
+        match self.catalog.change(Change::Ranges(change), deadline).await? {
+            CatalogReply::Reshardings(reshardings) => Ok(reshardings),
+            _ => Err(RequestError::unexpected_reply()),
+        }
+    }
+}

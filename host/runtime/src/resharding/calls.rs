@@ -1,0 +1,117 @@
+//! Both ends of a call to the leader of a range, on this node or another.
+
+use super::Resharders;
+use crate::{Deadline, RequestError};
+use quorate_consensus::Request;
+use quorate_node::applying::ApplyInput;
+use quorate_proto::peer::v1::{RangeReply, RangeRequest, range_request::Ask};
+use quorate_replica::RangeOrder;
+use quorate_types::{GroupId, NodeId};
+use std::time::Duration;
+
+impl Resharders {
+    /// Tries each reachable node of the range once, the likeliest leader first. Every request is idempotent.
+    pub(crate) async fn call(
+        &self,
+        range: GroupId,
+        ask: Ask,
+        deadline: Deadline,
+    ) -> Result<RangeReply, RequestError> {
+        let cluster = &self.catalog.cluster;
+        let mut why = "none of its nodes is reachable".to_owned();
+        for node in self.candidates(range).into_iter().take_while(|_| !deadline.remaining().is_zero()) {
+            let timeout_ms = u64::try_from(deadline.remaining().as_millis()).unwrap_or(u64::MAX);
+            let request = RangeRequest { hello: None, range: range.0, timeout_ms, ask: Some(ask.clone()) };
+            let reply = if node == cluster.node() {
+                Ok(self.answer(request).await)
+            } else {
+                cluster.peers.call_range(node, request).await
+            };
+            why = match reply {
+                Ok(RangeReply { failure: Some(failure), .. }) => failure,
+                Ok(reply) => {
+                    self.leaders().insert(range, node);
+                    return Ok(reply);
+                }
+                Err(error) => error.to_string(),
+            };
+        }
+        self.leaders().remove(&range);
+        Err(RequestError::GroupNotReady { group: range, why })
+    }
+
+    /// The range's leader according to its local replica, or else the node that answered for it last.
+    pub(crate) fn likely_leader(&self, range: GroupId) -> Option<NodeId> {
+        match self.catalog.registry.lead(range) {
+            Some(lead) => lead.leader.map(|leader| leader.node),
+            None => self.leaders().get(&range).copied(),
+        }
+    }
+
+    fn candidates(&self, range: GroupId) -> Vec<NodeId> {
+        let (cluster, leader) = (&self.catalog.cluster, self.likely_leader(range));
+        let catalog = cluster.catalog_state();
+        let members = catalog.group(range).into_iter().flat_map(quorate_catalog::Group::placed);
+        let mut nodes: Vec<_> =
+            members.filter(|member| !member.role.is_witness()).map(|member| member.node).collect();
+        nodes.retain(|node| cluster.is_reachable(*node));
+        nodes.sort_by_key(|node| Some(*node) != leader);
+        nodes
+    }
+
+    /// Serves a call if this node leads the range.
+    pub(crate) async fn answer(&self, request: RangeRequest) -> RangeReply {
+        let deadline = Deadline::after(Duration::from_millis(request.timeout_ms));
+        let served = self.serve(GroupId(request.range), request.ask, deadline).await;
+        served
+            .unwrap_or_else(|error| RangeReply { failure: Some(error.to_string()), ..RangeReply::default() })
+    }
+
+    async fn serve(
+        &self,
+        range: GroupId,
+        ask: Option<Ask>,
+        deadline: Deadline,
+    ) -> Result<RangeReply, RequestError> {
+        let (cluster, requests) = (&self.catalog.cluster, &self.catalog.requests);
+        if cluster.catalog_state().group(range).is_none_or(|group| group.range.is_none()) {
+            return Err(RequestError::GroupNotFound { name: range.to_string() });
+        }
+        let mut load = None;
+        // Followers pass orders and barriers to Raft too, which wakes a hibernating range that has lost its leader.
+        match ask {
+            Some(Ask::Order(order)) => {
+                let order = RangeOrder::try_from(order)
+                    .map_err(|error| RequestError::Internal { why: error.to_string() })?;
+                let answer = requests.ask(range, Request::ProposeOrder(order.into()), deadline).await;
+                answer.map_err(|unanswered| requests.router.unanswered(range, 0, unanswered))?;
+            }
+            Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,
+            Some(Ask::Measure(_)) => self.measure(range, deadline.at_most(deadline.remaining() / 2)).await?,
+            Some(Ask::Figures(_)) | None => load = cluster.reporter().load(range),
+        }
+        let replica = requests.router.leading_replica(range)?;
+        let bytes = replica.shared.progress().range_size().estimate();
+        Ok(RangeReply {
+            failure: None,
+            leader: cluster.node().0,
+            state: replica.shared.point().range.as_deref().map(Into::into),
+            bytes,
+            load,
+            waits_for: self.obstacles().get(&range).copied().unwrap_or_default().to_owned(),
+        })
+    }
+
+    /// Waits for a new measurement if the last one is inaccurate. At the deadline, the last one has to do.
+    async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
+        let replica = self.catalog.requests.router.leading_replica(range)?.shared.clone();
+        let index = replica.point().index;
+        if replica.progress().range_size().is_accurate() {
+            return Ok(());
+        }
+        replica.tell_apply(ApplyInput::MeasurementDue);
+        let is_measured = || replica.progress().measured_index >= index;
+        while !is_measured() && deadline.allows_another_look().await {}
+        Ok(())
+    }
+}

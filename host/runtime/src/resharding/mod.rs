@@ -1,0 +1,223 @@
+//! Executes the steps of `quorate_node::resharding` for the ranges that this node leads.
+
+mod calls;
+
+use crate::{
+    Deadline, LiveConfig, RequestError, catalog::Catalog, clock, counters::Counter, replicas::ReplicaShared,
+};
+use quorate_catalog::{CatalogState, Change, RangeChange};
+use quorate_node::{
+    applying::ApplyInput,
+    resharding::{Facts, Pace, Resharder, SizeChecks, Step, StepOutcome, has_work},
+};
+use quorate_proto::peer::v1::range_request::Ask;
+use quorate_replica::RangeOrder;
+use quorate_types::{GroupId, NodeId, Verdict};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    task::{AbortHandle, JoinSet},
+    time::sleep,
+};
+
+/// The longest and the shortest time between two searches for work.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+const SEARCH_PAUSE: Duration = Duration::from_millis(25);
+/// The time after which a step is repeated.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs a [`Resharder`] for each range that needs one, and serves the calls of those on other nodes.
+pub(crate) struct Resharders {
+    catalog: Arc<Catalog>,
+    config: LiveConfig,
+    /// See [`Resharder::waits_for`].
+    obstacles: Mutex<BTreeMap<GroupId, &'static str>>,
+    /// The node that last answered for each range.
+    leaders: Mutex<BTreeMap<GroupId, NodeId>>,
+    pub(crate) counters: ReshardingCounters,
+}
+
+crate::thread_safety::threads_share!(Resharders { catalog, config, obstacles, leaders, counters });
+
+/// The work of this node as the leader of source ranges.
+#[derive(Default)]
+pub(crate) struct ReshardingCounters {
+    pub(crate) slices: Counter,
+    pub(crate) bytes: Counter,
+    pub(crate) ended: Counter,
+    pub(crate) failed: Counter,
+}
+
+impl Resharders {
+    pub(crate) fn new(catalog: Arc<Catalog>, config: LiveConfig) -> Self {
+        Self {
+            catalog,
+            config,
+            obstacles: Mutex::default(),
+            leaders: Mutex::default(),
+            counters: ReshardingCounters::default(),
+        }
+    }
+
+    /// Starts resharders and measurements. `elected` signals that any local replica has become a leader.
+    pub(crate) async fn run(self: Arc<Self>, mut elected: watch::Receiver<()>) {
+        let registry = &self.catalog.registry;
+        registry.opened(GroupId::CATALOG).await;
+        let applied = registry.get(GroupId::CATALOG).map(|catalog| catalog.shared.applied.subscribe());
+        let Some(mut applied) = applied else { return };
+        let (mut tasks, mut sizes) = (JoinSet::new(), SizeChecks::default());
+        let mut running = BTreeMap::<GroupId, AbortHandle>::new();
+        loop {
+            running.retain(|_, task| !task.is_finished());
+            let has_ranges = self.search(&mut sizes, |range| {
+                running.entry(range).or_insert_with(|| tasks.spawn(self.clone().drive(range)));
+            });
+            sleep(SEARCH_PAUSE).await;
+            tokio::select! {
+                changed = applied.changed() => if changed.is_err() { return },
+                Ok(()) = elected.changed(), if has_ranges => {}
+                Some(_) = tasks.join_next() => {}
+                () = sleep(SEARCH_INTERVAL), if has_ranges => {}
+            }
+        }
+    }
+
+    /// Calls `start` for each led range with work. Returns whether the cluster has any range.
+    fn search(&self, sizes: &mut SizeChecks, mut start: impl FnMut(GroupId)) -> bool {
+        let catalog = self.catalog.cluster.catalog_state();
+        sizes.prune(&catalog);
+        self.leaders().retain(|range, _| !catalog.was_deleted(*range));
+        for sharded in catalog.sharded_groups() {
+            for replica in sharded.groups().filter_map(|range| self.led(range)) {
+                if self.with_facts(&catalog, &replica, has_work) {
+                    start(replica.group);
+                }
+                let size = replica.progress().range_size();
+                if sizes.is_due(clock::monotonic(), sharded, replica.group, size) {
+                    replica.tell_apply(ApplyInput::MeasurementDue);
+                }
+            }
+        }
+        catalog.sharded_groups().next().is_some()
+    }
+
+    fn led(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
+        let replica = self.catalog.registry.get(range)?.shared.clone();
+        (replica.leads() && replica.failure().is_none()).then_some(replica)
+    }
+
+    fn with_facts<T>(
+        &self,
+        catalog: &CatalogState,
+        replica: &ReplicaShared,
+        decide: impl FnOnce(&Facts<'_>) -> T,
+    ) -> T {
+        let config = self.config.current();
+        let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
+        let pace = Pace {
+            slice_bytes: narrow(config.resharding_slice_bytes),
+            time_percent: narrow(config.resharding_time_percent),
+        };
+        decide(&Facts {
+            catalog,
+            group: replica.group,
+            applied: &replica.point(),
+            wall_ms: clock::now().wall_ms,
+            pace,
+        })
+    }
+
+    async fn drive(self: Arc<Self>, range: GroupId) {
+        let mut resharder = Resharder::default();
+        loop {
+            let step = self.led(range).map_or(Step::Done, |replica| {
+                self.with_facts(&self.catalog.cluster.catalog_state(), &replica, |facts| {
+                    resharder.next(clock::monotonic(), facts)
+                })
+            });
+            match resharder.waits_for().filter(|_| step != Step::Done) {
+                Some(obstacle) => self.obstacles().insert(range, obstacle),
+                None => self.obstacles().remove(&range),
+            };
+            let deadline = Deadline::after(STEP_TIMEOUT);
+            let outcome = match step {
+                Step::Done => return,
+                Step::Wait(pause) => {
+                    sleep(pause).await;
+                    continue;
+                }
+                Step::Refresh => self.refresh(range, deadline).await,
+                Step::Call { group, order } => self.order(group, order, deadline).await,
+                Step::Change(change) => self.change(change, deadline).await,
+            };
+            let outcome = outcome
+                .inspect_err(|error| tracing::debug!(%range, %error, "resharding step failed; retrying"));
+            resharder.answered(clock::monotonic(), outcome.unwrap_or(StepOutcome::Failed));
+        }
+    }
+
+    async fn refresh(&self, range: GroupId, deadline: Deadline) -> Result<StepOutcome, RequestError> {
+        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.catalog.requests.barrier(range, deadline).await?;
+        Ok(StepOutcome::Done)
+    }
+
+    async fn order(
+        &self,
+        range: GroupId,
+        order: Option<RangeOrder>,
+        deadline: Deadline,
+    ) -> Result<StepOutcome, RequestError> {
+        let before = self.led(range).and_then(|replica| replica.point().range.clone()).unwrap_or_default();
+        let ask = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
+        let Some(state) = self.call(range, ask, deadline).await?.state else {
+            return Ok(StepOutcome::Failed);
+        };
+        match (order, &before.outgoing) {
+            (Some(RangeOrder::Settle { verdict: Verdict::Adopted, .. }), Some(slice)) => {
+                self.counters.slices.add(1);
+                self.counters.bytes.add(slice.bytes);
+            }
+            (Some(RangeOrder::SetBounds(set)), _) if set.bounds != before.bounds => tracing::warn!(
+                group = %self.name(range), had = %before.bounds, has = %set.bounds,
+                "fitting a range to the catalog after a recovery; the state of the keys that it gains is lost"
+            ),
+            _ => {}
+        }
+        Ok(StepOutcome::Range(Arc::new(state.into())))
+    }
+
+    async fn change(&self, change: Change, deadline: Deadline) -> Result<StepOutcome, RequestError> {
+        self.catalog.change(change.clone(), deadline).await?;
+        if let Change::Ranges(RangeChange::Finish(end)) = change {
+            let (group, moved_bytes) = (self.name(end.source), end.moved_bytes);
+            self.counters.ended.add(1);
+            self.counters.failed.add(end.failure.is_some().into());
+            match end.failure {
+                Some(failure) => tracing::warn!(%group, moved_bytes, why = failure.why, "resharding failed"),
+                None => tracing::info!(%group, moved_bytes, "resharding ended"),
+            }
+        }
+        Ok(StepOutcome::Done)
+    }
+
+    fn name(&self, range: GroupId) -> String {
+        self.catalog
+            .cluster
+            .catalog_state()
+            .group(range)
+            .map_or_else(|| range.to_string(), |group| group.name.to_string())
+    }
+
+    pub(crate) fn obstacles(&self) -> MutexGuard<'_, BTreeMap<GroupId, &'static str>> {
+        self.obstacles.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn leaders(&self) -> MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
+        self.leaders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

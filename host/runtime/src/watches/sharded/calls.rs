@@ -1,0 +1,110 @@
+//! Finds a replica of a range that answers, on this node or another.
+
+use super::wire;
+use crate::{
+    Deadline, RequestError,
+    watches::{Watches, watch_ended},
+};
+use futures::{StreamExt, stream};
+use quorate_node::watching::RangeSet;
+use quorate_proto::peer::v1::{EventsFailure, EventsRequest, events_reply::Reply, events_request::Request};
+use quorate_transport::EventsReplies;
+use quorate_types::{Backoff, GroupId, NodeId};
+use std::time::Duration;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+use tokio_stream::wrappers::WatchStream;
+
+/// The time that one replica has for its first reply.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The bounds of the pause between attempts.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+impl Watches {
+    /// The ranges of a sharded group in this node's catalog.
+    pub(super) fn range_set(&self, group: GroupId) -> Result<RangeSet, RequestError> {
+        let catalog = self.requests.router.cluster.catalog_state();
+        let sharded = catalog.sharded(group).filter(|sharded| !sharded.record.phase.is_deleted());
+        sharded.map(|sharded| RangeSet::from(&**sharded)).ok_or_else(|| watch_ended(group))
+    }
+
+    /// Reads the ranges of a sharded group linearizably.
+    pub(super) async fn current_ranges(
+        &self,
+        group: GroupId,
+        deadline: Deadline,
+    ) -> Result<RangeSet, RequestError> {
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.range_set(group)
+    }
+
+    /// Sends an idempotent request to the range's replicas until one accepts it, and then a read for each change of
+    /// `rounds`. Returns the first reply and the later ones; none if the range has been deleted.
+    pub(super) async fn call(
+        &self,
+        range: GroupId,
+        request: Request,
+        rounds: Option<&watch::Sender<u64>>,
+        deadline: Deadline,
+    ) -> Result<Option<(Reply, EventsReplies)>, RequestError> {
+        let (mut pause, mut leader, mut turn) = (Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX), None, 0);
+        loop {
+            let Some(holder) = self.holder(range, turn) else { return Ok(None) };
+            let (node, allowed) = (leader.unwrap_or(holder), deadline.remaining().min(ATTEMPT_TIMEOUT));
+            let timeout_ms = u64::try_from(allowed.as_millis()).unwrap_or(u64::MAX);
+            let first = EventsRequest { range: range.0, timeout_ms, request: Some(request.clone()) };
+            let failure = match timeout(allowed, self.attempt(node, first, rounds)).await {
+                Ok(Some((Reply::Failure(failure), _))) => failure,
+                Ok(Some(replies)) => return Ok(Some(replies)),
+                Ok(None) | Err(_) => {
+                    EventsFailure { message: format!("node {node} did not respond"), ..Default::default() }
+                }
+            };
+            if let Some(error) = wire::final_error(&failure) {
+                return Err(error);
+            }
+            if deadline.remaining() <= RETRY_PAUSE_MAX {
+                let why = format!("no replica of this range is available: {}", failure.message);
+                return Err(RequestError::GroupNotReady { group: range, why });
+            }
+            // Following one redirect at a time keeps stale ones from forming a cycle.
+            leader = (leader.is_none() && failure.leader != 0).then_some(NodeId(failure.leader));
+            if leader.is_none() {
+                turn += 1;
+                sleep(pause.wait()).await;
+            }
+        }
+    }
+
+    /// Rotates through the nodes with the range's data: this one first, and unreachable ones last.
+    fn holder(&self, range: GroupId, turn: usize) -> Option<NodeId> {
+        let cluster = &self.requests.router.cluster;
+        let catalog = cluster.catalog_state();
+        let members = catalog.group(range)?.members.iter().filter(|member| !member.role.is_witness());
+        let mut nodes: Vec<NodeId> = members.map(|member| member.node).collect();
+        nodes.sort_by_cached_key(|node| (*node != cluster.node(), !cluster.is_reachable(*node)));
+        nodes.get(turn.checked_rem(nodes.len())?).copied()
+    }
+
+    async fn attempt(
+        &self,
+        node: NodeId,
+        first: EventsRequest,
+        rounds: Option<&watch::Sender<u64>>,
+    ) -> Option<(Reply, EventsReplies)> {
+        let reads =
+            stream::iter(rounds.map(|rounds| WatchStream::from_changes(rounds.subscribe()))).flatten();
+        let read = |round| EventsRequest { request: Some(Request::ReadRound(round)), ..Default::default() };
+        let requests = stream::iter([first]).chain(reads.map(read)).boxed();
+        let cluster = &self.requests.router.cluster;
+        let mut replies = if node == cluster.node() {
+            self.serve(requests)
+        } else {
+            cluster.peers.events(node, requests).await.ok()?
+        };
+        Some((replies.next().await?.reply?, replies))
+    }
+}

@@ -1,0 +1,173 @@
+//! Serves the events and consumers of a local range to the coordinating node, which may be this one.
+
+use super::wire;
+use crate::{
+    Deadline, RequestError,
+    watches::{Watch, Watches},
+};
+use futures::{StreamExt, stream};
+use quorate_node::watching::{FeedStart, WatchMessage, WatchSpec, WatchStart, is_unused};
+use quorate_proto::{
+    entry::{ConsumerChange, ConsumerCommand},
+    peer::v1::{self, events_reply::Reply, events_request::Request},
+};
+use quorate_replica::ports::{AppliedPoint, EventStream};
+use quorate_transport::{EventsReplies, EventsRequests};
+use quorate_types::GroupId;
+use std::{sync::Arc, time::Duration};
+
+/// The time allowed for a round's linearizable read, after which the coordinator tries another replica.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(5);
+/// A page ends with the event that reaches this size, so that it fits into a message between nodes.
+const PAGE_BYTES_MAX: usize = 256 * 1024;
+
+/// A watch of one range that is read page by page.
+struct Feed {
+    watches: Watches,
+    range: GroupId,
+    watch: Watch,
+    /// The newest round whose linearizable read has finished.
+    confirmed: u64,
+    /// The newest round of which all events were sent.
+    completed: u64,
+}
+
+impl Watches {
+    /// Answers a stream of requests. The replies end after a failure.
+    pub(crate) fn serve(&self, requests: EventsRequests) -> EventsReplies {
+        let replies = stream::unfold(Some((self.clone(), requests, None::<Feed>)), |state| async move {
+            let (watches, mut requests, mut feed) = state?;
+            let request = requests.next().await?;
+            let reply = match &mut feed {
+                Some(feed) => feed.read(request, &mut requests).await,
+                None => watches.first_reply(request, &mut feed).await,
+            };
+            let state = (reply.is_ok() && feed.is_some()).then_some((watches, requests, feed));
+            let reply = reply.unwrap_or_else(|error| Reply::Failure(wire::encode_failure(&error)));
+            Some((v1::EventsReply { reply: Some(reply) }, state))
+        });
+        replies.boxed()
+    }
+
+    async fn first_reply(
+        &self,
+        request: v1::EventsRequest,
+        feed: &mut Option<Feed>,
+    ) -> Result<Reply, RequestError> {
+        let (range, deadline) =
+            (GroupId(request.range), Deadline::after(Duration::from_millis(request.timeout_ms)));
+        match request.request {
+            Some(Request::Open(open)) => {
+                let mut watch = self.open_range(range, open, deadline).await?;
+                let messages = watch.next().await?;
+                feed.insert(Feed { watches: self.clone(), range, watch, confirmed: 0, completed: 0 })
+                    .page(messages)
+            }
+            Some(Request::Change(change)) => {
+                let command = wire::decode_change(change)?;
+                let is_needed = !is_acknowledged(&*self.point(range)?, &command);
+                Ok(Reply::Changed(
+                    is_needed && self.requests.change_consumer(range, command, deadline).await?,
+                ))
+            }
+            Some(Request::ListConsumers(_)) => {
+                let stream = self.requests.retained_events(range, deadline).await?;
+                Ok(Reply::Consumers(stream.as_ref().map(consumers).unwrap_or_default()))
+            }
+            Some(Request::ReadRound(_)) | None => Err(wire::malformed()),
+        }
+    }
+
+    async fn open_range(
+        &self,
+        range: GroupId,
+        open: v1::OpenFeed,
+        deadline: Deadline,
+    ) -> Result<Watch, RequestError> {
+        let wanted = wire::decode_start(open.start)?;
+        let is_new = wanted == FeedStart::Beginning;
+        let catalog = self.requests.router.cluster.catalog_state();
+        let retains = catalog.group(range).is_some_and(|group| group.limits.event_retention_ms > 0);
+        if (is_new && retains) || matches!(wanted, FeedStart::At(WatchStart::Consumer(_))) {
+            self.requests.barrier(range, deadline).await?;
+        }
+        let start = wanted.resolve(&*self.point(range)?);
+        // Without retention, the subscription must precede the first slice, so it does not wait for a leader.
+        let is_early = is_new && start == WatchStart::Now;
+        let topics = open.topics.into_iter().collect();
+        let spec = WatchSpec { start, topics, progress: true, is_strict: open.strict && !is_early };
+        let mut watch = self.open(range, &spec, Duration::from_micros(open.gathering_us), deadline).await?;
+        if is_early && !is_unused(&*self.point(range)?) {
+            watch.first.insert(1, WatchMessage::Missed { count: 0 });
+        }
+        Ok(watch)
+    }
+
+    fn point(&self, range: GroupId) -> Result<Arc<AppliedPoint>, RequestError> {
+        Ok(self.requests.router.replica(range)?.shared.point())
+    }
+}
+
+impl Feed {
+    /// Waits for the next page. A further request replaces this one.
+    async fn read(
+        &mut self,
+        mut request: v1::EventsRequest,
+        requests: &mut EventsRequests,
+    ) -> Result<Reply, RequestError> {
+        loop {
+            let Some(Request::ReadRound(round)) = request.request else { return Err(wire::malformed()) };
+            if round > self.confirmed {
+                self.watches.requests.barrier(self.range, Deadline::after(ROUND_TIMEOUT)).await?;
+                self.confirmed = round;
+            }
+            if self.completed < self.confirmed {
+                let messages = self.watch.applied().await?;
+                if messages.is_empty() {
+                    self.completed = self.confirmed;
+                }
+                return self.page(messages);
+            }
+            tokio::select! {
+                messages = self.watch.next() => return self.page(messages?),
+                next = requests.next() => request = next.ok_or(RequestError::ShuttingDown)?,
+            }
+        }
+    }
+
+    fn page(&mut self, mut messages: Vec<WatchMessage>) -> Result<Reply, RequestError> {
+        let mut bytes = 0;
+        let last = messages.iter().position(|message| {
+            if let WatchMessage::Event { event, .. } = message {
+                bytes += event.topic.len() + event.payload.len();
+            }
+            bytes >= PAGE_BYTES_MAX
+        });
+        if let Some(last) = last {
+            self.watch.first = messages.split_off(last + 1);
+        }
+        Ok(Reply::Page(v1::FeedPage {
+            messages: messages.into_iter().map(wire::encode_message).collect(),
+            generation: self.watches.point(self.range)?.range.as_ref().map_or(0, |range| range.generation),
+            round: self.completed,
+        }))
+    }
+}
+
+/// Whether the command acknowledges nothing new. A cursor names every range, and only those that advanced need a write.
+fn is_acknowledged(point: &AppliedPoint, command: &ConsumerCommand) -> bool {
+    let ConsumerChange::Acknowledge(cursor) = command.change else { return false };
+    let consumer = point.tables.events.as_ref().and_then(|stream| stream.consumer(&command.name));
+    consumer.map_or(is_unused(point) && cursor.number == 0, |consumer| consumer.cursor == cursor)
+}
+
+fn consumers(stream: &EventStream) -> v1::RangeConsumers {
+    let consumers = stream.consumers().map(|status| v1::RangeConsumer {
+        name: status.name.to_string(),
+        cursor: status.cursor.to_string(),
+        pending_events: status.pending_events,
+        pending_bytes: status.pending_bytes,
+        oldest_pending_ms: status.oldest_pending_ms,
+    });
+    v1::RangeConsumers { consumers: consumers.collect(), newest_cursor: stream.newest().to_string() }
+}

@@ -1,0 +1,52 @@
+//! The options that give a routing key.
+
+use super::failure::Failure;
+use bytes::Bytes;
+use clap::Args;
+use quorate_proto::reason;
+use quorate_types::decode_hex;
+use std::num::NonZeroUsize;
+
+#[derive(Args, Debug)]
+#[group(id = "routing_key", multiple = false)]
+pub(crate) struct KeyArguments {
+    /// The routing key, which selects the range of a sharded group.
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// The routing key in hexadecimal, for a key that is not text.
+    #[arg(long, value_name = "HEX", value_parser = decode_hex)]
+    key_hex: Option<Bytes>,
+}
+
+impl KeyArguments {
+    pub(super) fn key(&self) -> Option<Bytes> {
+        self.key.clone().map(Bytes::from).or_else(|| self.key_hex.clone())
+    }
+}
+
+/// The source of the routing keys of `submit --lines`.
+#[derive(Debug)]
+pub(super) enum LineKeys {
+    /// The same key for every line, or none.
+    Same(Option<Bytes>),
+    /// This word of each line, counted from 1.
+    Word(NonZeroUsize),
+}
+
+impl LineKeys {
+    pub(super) fn of(&self, line: &Bytes) -> Result<Option<Bytes>, Failure> {
+        match self {
+            Self::Same(key) => Ok(key.clone()),
+            Self::Word(number) => {
+                let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+                let missing = || {
+                    Failure::new(
+                        reason::KEY_REQUIRED,
+                        format!("the line has no word {number} for --key-word"),
+                    )
+                };
+                words.nth(number.get() - 1).map(|word| Some(line.slice_ref(word))).ok_or_else(missing)
+            }
+        }
+    }
+}

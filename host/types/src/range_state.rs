@@ -1,0 +1,183 @@
+//! The replicated state of a range: the positions that it owns, and the slices that it gives and takes.
+
+use crate::{Bounds, GroupId, Partitioning};
+use bytes::Bytes;
+
+/// Identifies a slice. Later slices have greater IDs, so a range can ignore late orders.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SliceId {
+    /// The number that the catalog gave the resharding, from 1.
+    pub resharding: u64,
+    /// The number of the slice within the resharding, from 1.
+    pub number: u64,
+}
+
+/// Describes the state that a range has released to its upper neighbor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Slice {
+    pub id: SliceId,
+    pub source: GroupId,
+    pub target: GroupId,
+    /// The positions that move. Never empty.
+    pub bounds: Bounds,
+    /// The source's generation after the release.
+    pub generation: u64,
+    /// The index of the release in the source's log.
+    pub index: u64,
+    /// The source's log time at the release. The target adopts the slice at a later log time.
+    pub time_ms: u64,
+    /// The state version of the plugin that wrote the data.
+    pub state_version: u32,
+    /// The length of the data: the plugin's state, followed by idempotency records and consumers.
+    pub bytes: u64,
+    /// The length of the plugin's state.
+    pub state_bytes: u64,
+}
+
+/// A target's final decision on a slice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Adopted,
+    /// The target will never adopt the slice, for this reason.
+    Refused(String),
+}
+
+/// Why a resharding stopped before its goal. The texts are not compared between replicas.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReshardingFailure {
+    /// The plugin does not export `resharding`, returned an error, trapped, or broke the contract.
+    #[error("{0}")]
+    Plugin(String),
+    /// The slice that starts with `key` exceeds the limit.
+    #[error("moving the slice that starts at key \"{}\" takes {bytes} bytes, and the limit is {bytes_max}", key.escape_ascii())]
+    KeyTooLarge { key: Bytes, bytes: u64, bytes_max: u64 },
+    /// The next slice of a split would have left the source empty.
+    #[error("the range has too few keys left to split")]
+    Indivisible,
+    /// The target refused a slice.
+    #[error("the target refused a slice: {0}")]
+    Refused(String),
+}
+
+/// The progress of the latest resharding of which a range was the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReshardingProgress {
+    /// The number of the resharding; 0 if there was none.
+    pub resharding: u64,
+    /// The slices that the target has adopted.
+    pub slices: u64,
+    /// The total of their [`Slice::state_bytes`].
+    pub bytes: u64,
+    /// A failure closes the resharding.
+    pub failure: Option<ReshardingFailure>,
+}
+
+/// The state of a range according to its own log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RangeState {
+    pub partitioning: Partitioning,
+    /// The positions that the range serves. They exclude the outgoing slice.
+    pub bounds: Bounds,
+    /// Rises with every change of the bounds, and past the generation of each adopted slice. Of two claims to a
+    /// position, the one with the higher generation is newer.
+    pub generation: u64,
+    /// The recovery epoch for which the bounds are valid. In a later epoch, the range is *fenced* and serves nothing.
+    pub epoch: u64,
+    /// The range that adopted the positions just above the bounds.
+    pub neighbor: Option<GroupId>,
+    /// Reshardings up to this number can neither release nor adopt further slices here.
+    pub closed: u64,
+    /// The index at which the latest resharding or recovery ended. A size that was measured earlier is outdated.
+    pub resized_at: u64,
+    pub progress: ReshardingProgress,
+    /// The slice that is released and not yet settled.
+    pub outgoing: Option<Slice>,
+    /// The slice of which only the first parts have arrived, and their length in bytes.
+    pub incoming: Option<(SliceId, u64)>,
+    /// The latest slice on which this range decided as the target.
+    pub last_verdict: Option<(SliceId, Verdict)>,
+}
+
+impl RangeState {
+    /// The state of a new range.
+    #[must_use]
+    pub fn new(partitioning: Partitioning, bounds: Bounds) -> Self {
+        Self { partitioning, generation: u64::from(!bounds.is_empty()), bounds, ..Self::default() }
+    }
+
+    /// The ID that the next release of a resharding must have; none if it is closed or a slice is outgoing.
+    #[must_use]
+    pub fn next_slice(&self, resharding: u64) -> Option<SliceId> {
+        let is_open = resharding > self.closed && resharding >= self.newest_resharding();
+        let moved = if self.progress.resharding == resharding { self.progress.slices } else { 0 };
+        (is_open && self.outgoing.is_none()).then_some(SliceId { resharding, number: moved + 1 })
+    }
+
+    /// The highest resharding number that this range has seen.
+    #[must_use]
+    pub fn newest_resharding(&self) -> u64 {
+        let as_target = self.last_verdict.as_ref().map_or(0, |(id, _)| id.resharding);
+        self.closed.max(self.progress.resharding).max(as_target)
+    }
+
+    /// This range's final decision on a slice; none if it has not decided.
+    #[must_use]
+    pub fn verdict_on(&self, slice: &Slice) -> Option<Verdict> {
+        let (last, verdict) = self.last_verdict.as_ref().filter(|(last, _)| slice.id <= *last)?;
+        // Only a recovered source still holds an older slice. A range's start never rises, so it shows the verdict.
+        Some(if slice.id == *last {
+            verdict.clone()
+        } else if self.generation > slice.generation && self.bounds.start <= slice.bounds.start {
+            Verdict::Adopted
+        } else {
+            Verdict::Refused("a later slice has superseded it".to_owned())
+        })
+    }
+
+    /// The offset at which the next part of a slice must start, in bytes.
+    #[must_use]
+    pub fn received_bytes(&self, slice: SliceId) -> u64 {
+        self.incoming.filter(|(id, _)| *id == slice).map_or(0, |(_, bytes)| bytes)
+    }
+
+    /// The answer to a key outside the bounds. It includes an outgoing slice, which may still come back.
+    #[must_use]
+    pub fn redirect(&self) -> Redirect {
+        let (end, generation) = match &self.outgoing {
+            Some(slice) => (slice.bounds.end.clone(), slice.generation.saturating_sub(1)),
+            None => (self.bounds.end.clone(), self.generation),
+        };
+        Redirect {
+            bounds: Bounds { start: self.bounds.start.clone(), end },
+            generation,
+            neighbor: self.neighbor,
+        }
+    }
+}
+
+/// Tells a router where a range ends, so that it can correct its map.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redirect {
+    pub bounds: Bounds,
+    /// See [`RangeState::generation`].
+    pub generation: u64,
+    /// The range to try for a position above the bounds. It may have passed that position on, or no longer exist.
+    pub neighbor: Option<GroupId>,
+}
+
+/// Why a range did not pass a command or a query to its plugin.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RangeRefusal {
+    /// The command has no routing key, and the range does not own all positions.
+    #[error("the command needs a routing key")]
+    KeyRequired,
+    /// Another range owns the key. This is the final answer to a ticket, even if the key arrives here later.
+    #[error("the key is outside the range, which owns {}", .0.bounds)]
+    WrongRange(Box<Redirect>),
+    /// The key is in the outgoing slice. Retry at this range, with the same ticket.
+    #[error("the key is moving to another range")]
+    Moving,
+    /// The range was recovered, and its bounds are not confirmed yet. Retry as for [`Self::Moving`].
+    #[error("the range was recovered, and its bounds are not confirmed yet")]
+    Fenced,
+}

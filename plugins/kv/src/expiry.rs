@@ -1,0 +1,109 @@
+//! Key expiry. A key exists until a sweep deletes it, so commands and queries, which have no clock, always agree.
+
+use crate::{
+    keys,
+    layout::{self, Interval},
+};
+use quorate_guest::{Context, Store, StoreView};
+use std::cell::Cell;
+
+const TIMER: u64 = 0;
+
+/// Ten years.
+const TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+
+/// The default of `events_per_command_max`. Each expired key emits an event.
+pub(crate) const EVENTS_MAX: usize = 256;
+
+/// The index entries that a range deletion removes at once. Sweeps discard the others when they are due.
+const UNINDEXED_MAX: usize = 4096;
+
+thread_local! {
+    /// Spares groups without deadlines a read per command. A rejected command may leave it set, which is harmless.
+    static MAY_HAVE_DEADLINES: Cell<Option<bool>> = const { Cell::new(None) };
+}
+
+pub(crate) fn parse_ttl(word: &[u8]) -> Result<u64, String> {
+    match words::number(word)? {
+        ttl_ms @ 1..=TTL_MS_MAX => Ok(ttl_ms),
+        ttl_ms => Err(format!("the time to live must be from 1 to {TTL_MS_MAX} milliseconds, not {ttl_ms}")),
+    }
+}
+
+fn is_used(store: &StoreView) -> bool {
+    layout::cached(&MAY_HAVE_DEADLINES, || store.contains(keys::EARLIEST))
+}
+
+fn time(store: &StoreView, key: &[u8]) -> Option<u64> {
+    store.get(key).map(|time| keys::number(&time))
+}
+
+pub(crate) fn set(context: &Context, store: &mut Store, slot: &[u8], ttl_ms: u64) {
+    clear(store, slot);
+    let at_ms = context.time_ms().saturating_add(ttl_ms);
+    store.put(keys::deadline(slot), at_ms.to_be_bytes());
+    store.put(keys::due(at_ms, slot), []);
+    wake_at(context, store, at_ms);
+}
+
+/// Makes the timer fire no later than `at_ms`.
+pub(crate) fn wake_at(context: &Context, store: &mut Store, at_ms: u64) {
+    MAY_HAVE_DEADLINES.set(Some(true));
+    if time(store, keys::EARLIEST).is_none_or(|earliest_ms| earliest_ms > at_ms) {
+        store.put(keys::EARLIEST, at_ms.to_be_bytes());
+        context.set_timer(TIMER, at_ms);
+    }
+}
+
+pub(crate) fn clear(store: &mut Store, slot: &[u8]) {
+    if is_used(store)
+        && let Some(at_ms) = time(store, &keys::deadline(slot))
+    {
+        store.delete(keys::deadline(slot));
+        store.delete(keys::due(at_ms, slot));
+    }
+}
+
+pub(crate) fn clear_interval(store: &mut Store, interval: &Interval) {
+    if is_used(store) {
+        let (start, end) = interval.stored(keys::DEADLINE);
+        let deadlines = store.range(&start, Some(&end)).take(UNINDEXED_MAX);
+        for due in deadlines.filter_map(|pair| keys::due_of(&pair)).collect::<Vec<_>>() {
+            store.delete(due);
+        }
+        store.delete_range(start, Some(&end));
+    }
+}
+
+pub(crate) fn fired(context: &Context, store: &mut Store) {
+    if let Some(at_ms) = sweep(context, store, EVENTS_MAX) {
+        context.set_timer(TIMER, at_ms);
+    }
+}
+
+/// Deletes up to `limit` expired keys, and returns when the next sweep is due.
+pub(crate) fn sweep(context: &Context, store: &mut Store, limit: usize) -> Option<u64> {
+    let earliest_ms = time(store, keys::EARLIEST)?;
+    if earliest_ms > context.time_ms() {
+        return Some(earliest_ms);
+    }
+    // Starting at the earliest deadline avoids the tombstones of earlier sweeps.
+    let index = store.range(keys::due(earliest_ms, &[]), Some(&[keys::DUE + 1]));
+    let page = u32::try_from(limit + 1).unwrap_or(u32::MAX);
+    let entries: Vec<_> = index.page(page).take(limit + 1).collect();
+    let offset = layout::key_offset(context, store);
+    for (swept, (at_ms, slot)) in entries.iter().filter_map(|entry| keys::read_due(&entry.key)).enumerate() {
+        if swept == limit || at_ms > context.time_ms() {
+            store.put(keys::EARLIEST, at_ms.to_be_bytes());
+            return Some(at_ms);
+        }
+        store.delete(keys::due(at_ms, slot));
+        if time(store, &keys::deadline(slot)) == Some(at_ms) {
+            store.delete(keys::deadline(slot));
+            store.delete(keys::entry(slot));
+            context.emit("expired", &slot[offset..]);
+        }
+    }
+    store.delete(keys::EARLIEST);
+    None
+}

@@ -1,0 +1,117 @@
+//! Maps keys to slots, under which they are stored, and checks that the range owns them.
+//!
+//! A key's slot is its position. The exception is a hashed range that was filled by a version without resharding: there
+//! the slot is the key, until the range is empty.
+
+use crate::keys;
+use quorate_guest::{Host, Store, StoreView};
+use std::{borrow::Cow, cell::Cell, thread::LocalKey};
+
+/// The length of the hash with which a position starts in a hashed group.
+const HASH_BYTES: usize = 8;
+
+/// Reads a flag at most once for each log entry, which runs on its own instance. Native tests have no instances.
+pub(crate) fn cached(flag: &'static LocalKey<Cell<Option<bool>>>, read: impl FnOnce() -> bool) -> bool {
+    let value = flag.get().filter(|_| cfg!(target_arch = "wasm32")).unwrap_or_else(read);
+    flag.set(Some(value));
+    value
+}
+
+/// Returns whether the slots of this hashed range are positions, and makes them so if it is empty.
+pub(crate) fn claim_positions(store: &mut Store) -> bool {
+    thread_local! { static IS_MARKED: Cell<Option<bool>> = const { Cell::new(None) }; }
+    // The flag is read before this entry can write the mark, so a rejected command cannot leave it set.
+    if cached(&IS_MARKED, || store.contains(keys::HASHED)) || store.contains(keys::HASHED) {
+        return true;
+    }
+    let is_empty = is_empty(store);
+    if is_empty {
+        store.put(keys::HASHED, []);
+    }
+    is_empty
+}
+
+/// Whether the range has no values and no sequences.
+pub(crate) fn is_empty(store: &StoreView) -> bool {
+    [keys::ENTRY, keys::SEQUENCE].iter().all(|mark| store.prefix([*mark]).page(1).next().is_none())
+}
+
+/// The number of bytes that precede the key in a slot.
+pub(crate) fn key_offset(host: &Host, store: &StoreView) -> usize {
+    if host.is_hashed() && store.contains(keys::HASHED) { HASH_BYTES } else { 0 }
+}
+
+/// The slot from which a query reads `key`.
+pub(crate) fn slot<'key>(store: &StoreView, key: &'key [u8]) -> Cow<'key, [u8]> {
+    let position = store.position_of(key);
+    if position.len() == key.len() || store.contains(keys::HASHED) { position } else { key.into() }
+}
+
+pub(crate) fn owns(host: &Host, key: &[u8]) -> bool {
+    host.bounds().contains(&host.position_of(key))
+}
+
+pub(crate) fn outside(key: &[u8]) -> String {
+    format!("{} belongs to another range; use it as the routing key", words::written(key))
+}
+
+pub(crate) fn crosses_ranges(key: &[u8]) -> String {
+    format!(
+        "BATCH_CROSSES_RANGES: {} belongs to another range, and a command is atomic only within one; \
+         send one command for each range",
+        words::written(key)
+    )
+}
+
+pub(crate) fn require_order(host: &Host) -> Result<(), String> {
+    if host.is_hashed() {
+        return Err("a hashed group has no key order; use an ordered group for prefixes and intervals".into());
+    }
+    Ok(())
+}
+
+/// The part of an interval of keys that this range owns.
+pub(crate) struct Interval {
+    pub(crate) start: Vec<u8>,
+    pub(crate) end: Option<Vec<u8>>,
+    /// The border at which the interval continues in another range.
+    pub(crate) border: Option<Vec<u8>>,
+}
+
+impl Interval {
+    /// An empty `end` is unbounded. The range must own the interval's first keys, or in reverse, its last keys.
+    pub(crate) fn clip(host: &Host, start: &[u8], end: &[u8], reverse: bool) -> Result<Self, String> {
+        require_order(host)?;
+        let (start, end, bounds) = (start.to_vec(), (!end.is_empty()).then(|| end.to_vec()), host.bounds());
+        if end.as_ref().is_some_and(|end| *end <= start) {
+            return Ok(Self { end: Some(start.clone()), start, border: None });
+        }
+        let above = bounds.end.clone().filter(|own| end.as_ref().is_none_or(|end| end > own));
+        if !reverse {
+            if !bounds.contains(&start) {
+                return Err(outside(&start));
+            }
+            return Ok(Self { start, end: above.clone().or(end), border: above });
+        }
+        if above.is_some() || end.as_ref().is_some_and(|end| *end <= bounds.start) {
+            return Err("the interval ends in another range; route the query to before its end".into());
+        }
+        let below = Some(bounds.start).filter(|own| *own > start);
+        Ok(Self { start: below.clone().unwrap_or(start), end, border: below })
+    }
+
+    /// The bounds of the interval's store keys that begin with `mark`.
+    pub(crate) fn stored(&self, mark: u8) -> (Vec<u8>, Vec<u8>) {
+        // A border can exceed the store's limit on keys. Its excess cannot affect a comparison with a valid key.
+        let bound = |key: &Vec<u8>| [&[mark], &key[..key.len().min(keys::KEY_BYTES_MAX + 1)]].concat();
+        (bound(&self.start), self.end.as_ref().map_or_else(|| vec![mark + 1], bound))
+    }
+}
+
+/// The last line of a reply that continues at `key`.
+pub(crate) fn more(key: &[u8]) -> String {
+    format!("# more: {}", words::written(key))
+}
+
+/// The reply line of a key that must be sent again.
+pub(crate) const SKIPPED: &str = "#";

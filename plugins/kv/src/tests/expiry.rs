@@ -1,0 +1,68 @@
+use super::{Kv, StoreHarness, kv};
+use crate::keys;
+
+fn run(kv: &mut StoreHarness<Kv>, commands: &str) -> String {
+    kv.apply(format!("batch {commands}")).reply_text()
+}
+
+fn keys_after(kv: &mut StoreHarness<Kv>, milliseconds: u64) -> String {
+    kv.advance_ms(milliseconds);
+    kv.fire_timers();
+    kv.query(r#"range "" "" 1000 keys"#).reply_text().replace('\n', " ")
+}
+
+#[test]
+fn keys_expire_at_their_deadlines_and_leave_nothing_behind() {
+    let mut kv = kv();
+    run(&mut kv, "put-expiring late 1 200 ; put-expiring early 1 100");
+    assert_eq!(kv.query("deadline late").reply_text(), (kv.position().time_ms + 200).to_string());
+    assert_eq!(keys_after(&mut kv, 99), "early late");
+    assert_eq!(keys_after(&mut kv, 1), "late");
+    assert_eq!(keys_after(&mut kv, 100), "");
+    let expired = kv.events().iter().filter(|event| event.topic == "expired");
+    assert_eq!(expired.map(|event| &event.payload[..]).collect::<Vec<_>>(), [&b"early"[..], b"late"]);
+    assert!(kv.pairs().is_empty() && kv.timers().is_empty());
+}
+
+#[test]
+fn replacing_a_value_removes_its_deadline_but_merging_does_not() {
+    let removing = ["put k 2", "swap k 2", "cas k 1 2", "persist k", "expire k 900", "delete k ; merge k 2"];
+    let keeping = ["merge k 2", "put-if-absent k 2", "expect k 1"];
+    for (commands, left) in [(&removing[..], "k"), (&["delete-range a z ; merge k 2"], "k"), (&keeping, "")] {
+        for command in commands {
+            let mut kv = kv();
+            run(&mut kv, &format!("put-expiring k 1 100 ; {command}"));
+            assert_eq!(keys_after(&mut kv, 100), left, "{command}");
+        }
+    }
+}
+
+#[test]
+fn a_deadline_needs_a_key_and_a_valid_time() {
+    let mut kv = kv();
+    assert_eq!(run(&mut kv, "expire k 10 ; persist k"), "false\nfalse");
+    for ttl in [0, u64::MAX] {
+        assert!(kv.apply(format!("put-expiring k 1 {ttl}")).rejection_text().contains("time to live"));
+    }
+    assert!(kv.pairs().is_empty());
+}
+
+#[test]
+fn a_stale_index_entry_deletes_nothing() {
+    let mut kv = kv();
+    run(&mut kv, "put k 1 ; put-expiring other 1 100");
+    kv.put(keys::due(kv.position().time_ms + 100, b"k"), []);
+    assert_eq!(keys_after(&mut kv, 100), "k");
+}
+
+#[test]
+fn a_backlog_is_swept_in_bounded_steps_by_the_timer_and_by_writes() {
+    let mut kv = kv();
+    for key in 100..359 {
+        run(&mut kv, &format!("put-expiring {key} 1 100"));
+    }
+    assert_eq!(keys_after(&mut kv, 100), "356 357 358");
+    run(&mut kv, "put-expiring new 1 100");
+    assert_eq!(keys_after(&mut kv, 0), "358 new");
+    assert_eq!(keys_after(&mut kv, 10), "new");
+}

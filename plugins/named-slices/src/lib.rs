@@ -1,0 +1,123 @@
+//! Resharding for plugins whose store keys are not in the order of their positions, such as `lock` and `queue`.
+//!
+//! The plugin has one record for each name, under a common prefix, and the name is the routing key. Slices have the
+//! format that [`Store::adopt_pairs`] reads.
+
+use quorate_guest::{Context, Host, Pair, Release, SnapshotWriter, Store, StoreView};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write},
+};
+
+/// The most names in one slice, which bounds the plugin's memory.
+const SLICE_NAMES_MAX: usize = 16_384;
+
+/// Ends the pairs of a slice.
+const END: u32 = u32::MAX;
+
+/// Rejects a command for a name that the range does not own.
+pub fn check_command(context: &Context, name: &[u8]) -> Result<(), String> {
+    if context.owns(&context.position_of(name)) { Ok(()) } else { Err(outside(name)) }
+}
+
+/// Rejects a query for a name that the range does not own.
+pub fn check_query(host: &Host, name: &[u8]) -> Result<(), String> {
+    if host.bounds().contains(&host.position_of(name)) { Ok(()) } else { Err(outside(name)) }
+}
+
+fn outside(name: &[u8]) -> String {
+    format!("{} belongs to another range; use it as the routing key", words::written(name))
+}
+
+/// Moves pairs from the store into a slice.
+#[derive(Debug)]
+pub struct Mover<'call> {
+    store: &'call mut Store,
+    slice: &'call mut SnapshotWriter,
+    bytes: usize,
+}
+
+impl Mover<'_> {
+    /// Moves a pair if it exists, and returns its value.
+    pub fn key(&mut self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        self.store.get(key).map(|value| self.pair(key, &value).map(|()| value)).transpose()
+    }
+
+    /// Moves the pairs with a prefix. `index_key` returns the key of a pair's index entry, which moves with it.
+    pub fn prefix(&mut self, prefix: &[u8], index_key: impl Fn(&Pair) -> Option<Vec<u8>>) -> io::Result<()> {
+        let (mut keys, mut index_keys) = (Vec::new(), Vec::new());
+        for pair in self.store.prefix(prefix) {
+            self.bytes += write(self.slice, &pair.key, &pair.value)?;
+            index_keys.extend(index_key(&pair));
+            keys.push(pair.key);
+        }
+        // A range tombstone for every name would slow all later reads.
+        keys.iter().for_each(|key| self.store.delete(key));
+        index_keys.iter().try_for_each(|key| self.key(key).map(drop))
+    }
+
+    fn pair(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.bytes += write(self.slice, key, value)?;
+        self.store.delete(key);
+        Ok(())
+    }
+}
+
+fn write(slice: &mut SnapshotWriter, key: &[u8], value: &[u8]) -> io::Result<usize> {
+    for field in [key, value] {
+        slice.write_all(&u32::try_from(field.len()).map_err(io::Error::other)?.to_be_bytes())?;
+        slice.write_all(field)?;
+    }
+    Ok(2 * size_of::<u32>() + key.len() + value.len())
+}
+
+/// Calls `move_name` for the highest names whose records start with the byte `mark`, until the slice is full. Returns
+/// the border. In a hashed group, this reads all records.
+pub fn release(
+    context: &Context,
+    store: &mut Store,
+    release: &mut Release,
+    mark: u8,
+    mut move_name: impl FnMut(&mut Mover, &[u8]) -> io::Result<()>,
+) -> io::Result<Vec<u8>> {
+    let mut names = highest_names(context, store, mark, &release.floor);
+    let mut mover = Mover { store, slice: &mut release.slice, bytes: 0 };
+    let (mut border, mut moved) = (release.floor.clone(), 0);
+    while let Some((position, name)) = names.pop_last() {
+        move_name(&mut mover, &name)?;
+        moved += 1;
+        if !names.is_empty() && (mover.bytes >= release.bytes || moved == SLICE_NAMES_MAX) {
+            border = position;
+            break;
+        }
+    }
+    // Earlier versions accepted names of other ranges. No slice includes them, and an emptied range is deleted.
+    if border == context.bounds().start && store.prefix([mark]).page(1).next().is_some() {
+        return Err(io::Error::other("the range holds names of other ranges, which a merge would lose"));
+    }
+    release.slice.write_all(&END.to_be_bytes())?;
+    Ok(border)
+}
+
+/// The highest names by position. One more than a slice can hold shows that names remain.
+fn highest_names(host: &Host, store: &StoreView, mark: u8, floor: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let (bounds, key) = (host.bounds(), |name: &[u8]| [&[mark], name].concat());
+    let records = if host.is_hashed() {
+        store.prefix([mark]).take(usize::MAX)
+    } else {
+        let end = bounds.end.as_deref().map_or_else(|| vec![mark + 1], key);
+        store.range(key(floor), Some(&end)).reversed().take(SLICE_NAMES_MAX + 1)
+    };
+    let mut names = BTreeMap::new();
+    for record in records {
+        let name = &record.key[1..];
+        let position = host.position_of(name);
+        if *position >= *floor && bounds.contains(&position) {
+            names.insert(position.into_owned(), name.to_vec());
+        }
+        if names.len() > SLICE_NAMES_MAX + 1 {
+            names.pop_first();
+        }
+    }
+    names
+}

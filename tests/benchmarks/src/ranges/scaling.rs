@@ -1,0 +1,102 @@
+//! The busiest node's CPU time per command, with the same ranges and load on 3, 6 and 9 nodes.
+
+use super::{Arguments, DEADLINE, Nodes, fixed, put};
+use crate::{
+    figures::{line, say},
+    goals::Goals,
+    process::CpuTimer,
+    table::microseconds,
+};
+use quorate_client::{GroupHandle, Partitioning};
+use std::time::{Duration, Instant};
+use tokio::{
+    task::JoinSet,
+    time::{interval, sleep},
+};
+
+const SIZES: [u64; 3] = [3, 6, 9];
+/// A multiple of every size, so that replicas and leaders can be spread evenly.
+const RANGES: u64 = 18;
+const KEYS_PER_RANGE: u64 = 1_000;
+const TURNS_PER_SECOND: u32 = 4;
+const WARM_UP_ROUNDS: u32 = 2;
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+struct Sample {
+    nodes: Nodes,
+    group: GroupHandle,
+    /// The CPU time of each node in the measured turns.
+    cpu: Vec<Duration>,
+    sent: u64,
+}
+
+pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
+    let mut samples = Vec::new();
+    for size in SIZES {
+        say(&format!("scaling: starting {size} nodes"));
+        let nodes = Nodes::start(arguments, size, true).await;
+        let borders = (1..RANGES).map(|range| range * KEYS_PER_RANGE);
+        let group = nodes.create("scaled", fixed(Partitioning::Ordered, borders)).await;
+        samples.push(Sample { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
+    }
+    let began = Instant::now();
+    for (sample, size) in samples.iter().zip(SIZES) {
+        while sample.shares().await.iter().any(|(_, leaders)| *leaders as u64 != RANGES / size)
+            && began.elapsed() < BALANCE_TIMEOUT
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+        let pause = DEADLINE * (arguments.seconds + 1);
+        sample.nodes.client.pause_placement(pause).await.expect("the driver pauses");
+    }
+    say(&format!("scaling: measuring for {} s", arguments.seconds as usize * SIZES.len()));
+    let rounds = arguments.seconds * TURNS_PER_SECOND;
+    for round in 0..WARM_UP_ROUNDS + rounds {
+        for sample in &mut samples {
+            sample.turn(arguments.rate, round >= WARM_UP_ROUNDS).await;
+        }
+    }
+    line(&format!("Scaling, with {RANGES} ranges and {} commands/s", arguments.rate));
+    let commands = f64::from(rounds * (arguments.rate / TURNS_PER_SECOND));
+    let busiest =
+        |sample: &Sample| microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / commands;
+    for (sample, size) in samples.iter().zip(SIZES) {
+        line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.shares().await));
+        let proportional = busiest(&samples[0]) * SIZES[0] as f64 / size as f64;
+        let mean = microseconds(sample.cpu.iter().sum()) / commands / size as f64;
+        let what = format!(
+            "  µs per command: mean {mean:.1}, busiest {:.1}; relative to proportional",
+            busiest(sample)
+        );
+        goals.at_most(&what, busiest(sample) / proportional, 1.2, 2);
+    }
+}
+
+impl Sample {
+    /// The replicas and leaders on each node.
+    async fn shares(&self) -> Vec<(usize, usize)> {
+        let ranges = self.nodes.client.list_ranges(self.group.name(), true).await.expect("the ranges").ranges;
+        let share = |node| {
+            let replicas = ranges.iter().filter(|range| range.nodes.contains(&node));
+            (replicas.count(), ranges.iter().filter(|range| range.leader_node == node).count())
+        };
+        (1..=self.cpu.len() as u64).map(share).collect()
+    }
+
+    async fn turn(&mut self, rate: u32, is_measured: bool) {
+        let timers: Vec<_> = self.nodes.processes().into_iter().map(CpuTimer::start).collect();
+        let (mut ticks, mut running) = (interval(Duration::from_secs(1) / rate), JoinSet::new());
+        for _ in 0..rate / TURNS_PER_SECOND {
+            ticks.tick().await;
+            let key = self.sent % RANGES * KEYS_PER_RANGE + self.sent / RANGES % KEYS_PER_RANGE;
+            let group = self.group.clone();
+            running.spawn(async move { put(&group, key, true).await });
+            self.sent += 1;
+        }
+        running.join_all().await;
+        if is_measured {
+            self.cpu.iter_mut().zip(timers).for_each(|(cpu, timer)| *cpu += timer.elapsed());
+        }
+    }
+}

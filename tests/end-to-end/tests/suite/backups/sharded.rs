@@ -1,0 +1,179 @@
+//! Backups, restores, forks and replays of a sharded group that splits and merges under load.
+
+use super::{
+    Fixture,
+    retained::{handle, read},
+    run::{LOG_ONLY, start, stop},
+};
+use quorate_client::{GroupHandle, WatchStart};
+use quorate_end_to_end::{Settings, wait};
+use serde_json::Value;
+use std::{
+    collections::BTreeSet,
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+const INITIAL_KEYS: usize = 80;
+/// Fits one page of a scan.
+const KEYS_MAX: usize = 400;
+
+/// Consecutive numbers are scattered over the key space.
+fn key(number: usize) -> String {
+    format!("k{:03}", number * 387 % 1000)
+}
+
+/// Returns whether the command was recognized as a retry.
+async fn put(group: &GroupHandle, number: usize) -> bool {
+    let key = key(number);
+    let command = format!("put {key} {}", "x".repeat(100));
+    group.for_key(key.clone()).submit_with_key(&key, command).await.expect("applied").repeated
+}
+
+fn ranges(fixture: &Fixture, name: &str) -> Vec<String> {
+    let listed = fixture.json(&format!("group ranges {name}"));
+    listed["ranges"]
+        .as_array()
+        .expect("ranges")
+        .iter()
+        .map(|range| range["name"].as_str().expect("a name").to_owned())
+        .collect()
+}
+
+/// Checks that a copy has the first `acknowledged` keys, and that each of its keys is in exactly one range and has
+/// exactly one event and an idempotency record.
+async fn check(fixture: &Fixture, name: &str, acknowledged: usize) {
+    let mut keys = BTreeSet::new();
+    for range in ranges(fixture, name) {
+        let scan = fixture.ok(&format!("query {range} 'scan k 1000'"));
+        for key in scan.split_whitespace().filter(|word| word.starts_with('k')) {
+            assert!(keys.insert(key.to_owned()), "{name} has {key} twice");
+        }
+    }
+    let group = handle(fixture, name);
+    for number in 0..KEYS_MAX {
+        if keys.contains(&key(number)) {
+            assert!(
+                number % 4 != 0 || put(&group, number).await,
+                "{name} lost the idempotency key of {number}"
+            );
+        } else {
+            assert!(number >= acknowledged, "{name} lost key {number} of {acknowledged}");
+        }
+    }
+    let events = read(&group, WatchStart::Oldest, keys.len()).await.expect("events");
+    let emitted: BTreeSet<_> =
+        events.iter().map(|event| String::from_utf8_lossy(&event.payload).into_owned()).collect();
+    assert_eq!(emitted, keys, "{name}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_from_the_middle_of_a_split_or_merge_has_every_key_once() {
+    let configuration = "[resharding]\nslice_bytes = 256\ntime_percent = 1\n".to_owned();
+    let fixture = Fixture::start_with(Settings { nodes: 2, configuration, ..Settings::default() }).await;
+    fixture.cluster.upload("kv").await;
+    fixture.ok("group create test/kv --plugin test/kv@1 --limit event_retention_ms=3600000");
+    fixture.ok("consumer create test/kv billing");
+    let group = handle(&fixture, "test/kv");
+    for number in 0..INITIAL_KEYS {
+        put(&group, number).await;
+    }
+    fixture.ok("backup create ARCHIVE test/kv");
+    fixture.ok("group shard test/kv --fixed");
+
+    let written = Arc::new(AtomicUsize::new(INITIAL_KEYS));
+    let counter = written.clone();
+    let writer = tokio::spawn(async move {
+        for number in INITIAL_KEYS..KEYS_MAX {
+            put(&group, number).await;
+            counter.store(number + 1, Ordering::Relaxed);
+            tokio::time::sleep(Duration::from_millis(30)).await;
+        }
+    });
+    fixture.ok("group split test/kv --at k300 --no-wait");
+    let before_backup = written.load(Ordering::Relaxed);
+    fixture.ok("backup create ARCHIVE test/kv");
+    let before_fork = written.load(Ordering::Relaxed);
+    fixture.ok("group fork test/kv test/fork");
+    writer.abort();
+    for node in fixture.cluster.nodes() {
+        node.reconfigure("slice_bytes = 256\ntime_percent = 1", "slice_bytes = 2048\ntime_percent = 100");
+        fixture.ok(&format!("node reload {}", node.id()));
+    }
+
+    let report = fixture.json("backup restore ARCHIVE test/kv --as test/restored")["groups"][0].take();
+    assert_eq!([&report["consumers"], &report["replicas"]], [1, 2], "{report}");
+    assert_eq!(report["retained_events"], report["idempotency_keys"]);
+    assert_eq!(fixture.json("group ranges test/restored")["sharding"]["fixed"], true);
+    check(&fixture, "test/restored", before_backup).await;
+    check(&fixture, "test/fork", before_fork).await;
+    assert_eq!(fixture.json("backup status")["backups"][0]["scope"], "test/kv");
+    assert!(fixture.ok("backup forget test/kv").contains("no backup"));
+    fixture.ok("group delete test/fork --purge");
+    fixture.ok("group delete test/restored --purge");
+
+    a_merge_is_restored_to_any_time(&fixture, written.load(Ordering::Relaxed)).await;
+}
+
+async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize) {
+    wait::until("the split has ended", async || {
+        let listed = fixture.json("group ranges test/kv");
+        listed["reshardings"][0].is_null().then_some(()).ok_or(listed.to_string())
+    })
+    .await;
+    fixture.cluster.upload("counter").await;
+    fixture.ok("group create test/count --plugin test/counter@1 --hashed 2");
+    fixture.ok("submit test/count --key ada 'add 5'");
+    let (source, service) = (ranges(fixture, "test/kv").remove(0), start(fixture, LOG_ONLY).await);
+    fixture.ok("group merge test/kv --at k300");
+    stop(service).await;
+
+    // A slice is adopted later than it is released, so at this time it is in neither range's state.
+    let listing = fixture.ok(&format!("replay ARCHIVE {source} --output json"));
+    let release = listing.lines().rfind(|line| line.contains("release slice 2 ")).expect(&listing);
+    let time_ms = serde_json::from_str::<Value>(release).expect("JSON")["operation"]["time_ms"]
+        .as_u64()
+        .expect(release);
+    let instant = format!("--date=@{}.{:03}", time_ms / 1000, time_ms % 1000);
+    let time = Command::new("date").args(["-u", &instant, "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
+    let time = String::from_utf8_lossy(time.trim_ascii());
+    assert!(
+        fixture
+            .ok(&format!("backup restore ARCHIVE test/kv --at {time} --as test/midway"))
+            .contains("2 ranges")
+    );
+    check(fixture, "test/midway", acknowledged).await;
+
+    // The emptied range still has unacknowledged events.
+    let report = fixture.json("backup restore ARCHIVE --tenant test --replace");
+    assert_eq!(report["groups"][1]["ranges"], 1, "{report}");
+    check(fixture, "test/kv", acknowledged).await;
+    assert_eq!(
+        fixture.json("consumer list test/kv")["consumers"][0]["pending_events"],
+        report["groups"][1]["retained_events"]
+    );
+    assert_eq!(fixture.ok("submit test/count --key ada 'add 1'"), "6");
+    assert_eq!(fixture.json("backup restore ARCHIVE --tenant test")["skipped"][1], "test/kv");
+    fixture.ok("group split test/kv --at k900");
+
+    fixture.ok(&format!(
+        "group fork {} test/count --replace",
+        report["groups"][0]["replaced"].as_str().expect("a name")
+    ));
+    assert_eq!(fixture.ok("query test/count --key ada get"), "5");
+    fixture.ok("backup verify ARCHIVE --replay");
+    fixture.fails("replay ARCHIVE test/kv", "RANGE_REQUIRED");
+    fixture.fails("backup restore ARCHIVE test/count --index 2 --as test/no", "RANGE_REQUIRED");
+    fixture.fails(&format!("backup restore ARCHIVE {source} --as test/no"), "RESTORE_REFUSED");
+    fixture.fails(
+        "backup restore ARCHIVE test/count --at 2020-01-01T00:00:00Z --as test/no",
+        "BACKUP_POINT_NOT_COVERED",
+    );
+    let base = fixture.objects("/groups/count/").remove(0);
+    std::fs::remove_dir_all(base.ancestors().nth(2).expect("the directory of a range")).expect("removable");
+    fixture.fails("backup verify ARCHIVE test/count --replay", "does not cover all keys");
+}

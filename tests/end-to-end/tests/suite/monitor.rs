@@ -1,0 +1,177 @@
+//! The cluster-wide views and the server-side fork, through one node of a cluster that requires tokens.
+
+use crate::retained_events::{json, run};
+use quorate_end_to_end::{Cluster, plain_http::ask, wait};
+use serde_json::{Value, json};
+
+/// Calls node 1 over HTTP with one token.
+struct Caller {
+    address: String,
+    token: String,
+}
+
+impl Caller {
+    async fn call(&self, method: &str, request: Value) -> Value {
+        let headers = format!("content-type: application/json\r\nauthorization: Bearer {}\r\n", self.token);
+        let response = ask(
+            &self.address,
+            &format!("POST /quorate.v1.{method}"),
+            &headers,
+            request.to_string().as_bytes(),
+        )
+        .await;
+        serde_json::from_str(&response.body).expect("JSON")
+    }
+
+    async fn with_role(&self, tenant: &str, role: &str) -> Self {
+        let request =
+            json!({"name": role.to_lowercase(), "tenant": tenant, "role": format!("TOKEN_ROLE_{role}")});
+        let created = self.call("Access/CreateToken", request).await;
+        Self { address: self.address.clone(), token: created["text"].as_str().expect("a token").to_owned() }
+    }
+
+    /// Waits until one field of all items in a list has the expected values. `path` is `list/field/...`.
+    async fn sees(&self, method: &str, request: Value, path: &str, expected: Value) -> Value {
+        let (list, field) = path.split_at(path.find('/').expect("a path"));
+        wait::until(&format!("{method} {request} has {path} = {expected}"), async || {
+            let response = self.call(&format!("Monitor/{method}"), request.clone()).await;
+            let items = response[list].as_array().into_iter().flatten();
+            let found: Value = items.map(|item| item.pointer(field).cloned().unwrap_or_default()).collect();
+            if found == expected && response["coverage"].is_object() {
+                Ok(response)
+            } else {
+                Err(response.to_string())
+            }
+        })
+        .await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_node_shows_the_whole_cluster_also_without_a_quorum() {
+    let mut cluster = Cluster::start().await;
+    populate(&cluster).await;
+    let anyone = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
+    let admin = anyone.with_role("", "ADMIN").await;
+    let (owner, stranger) =
+        (admin.with_role("test", "PUBLISH").await, admin.with_role("other", "ADMIN").await);
+    assert_eq!(admin.call("Access/SetSecurity", json!({"step": "SECURITY_STEP_REQUIRED"})).await, json!({}));
+
+    a_tenant_sees_its_groups_on_other_nodes(&owner).await;
+    backups_become_overdue(&owner, &admin).await;
+    for (method, list) in
+        [("Groups", "groups"), ("Consumers", "consumers"), ("Problems", "problems"), ("Plugins", "plugins")]
+    {
+        stranger.sees(method, json!({}), &format!("{list}/"), json!([])).await;
+    }
+    stranger.sees("Backups", json!({}), "backups/scope", json!([null])).await;
+    stranger.sees("Tokens", json!({}), "tokens/tenant", json!(["other"])).await;
+    assert_eq!(
+        stranger.call("Monitor/Logs", json!({"name": "test/loud"})).await["reason"],
+        "PERMISSION_DENIED"
+    );
+    admin
+        .sees("Audit", json!({"refusals": true, "contains": "monitor/logs"}), "refusals/node", json!(["1"]))
+        .await;
+    admin
+        .sees(
+            "Metrics",
+            json!({"names": ["quorate_groups_frozen"]}),
+            "nodes/series/0/value",
+            json!([null, null, 1.0]),
+        )
+        .await;
+    a_fork_can_be_awaited_on_another_node(&owner, cluster.node(2).address()).await;
+
+    cluster.node_mut(2).kill();
+    cluster.node_mut(3).kill();
+    let kinds = json!(["no_quorum", "node_unreachable", "node_unreachable", "no_leader"]);
+    let coverage = &admin.sees("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
+    assert_eq!([&coverage["stale"], &coverage["missing"][1]["node"]], [&json!(true), &json!("3")]);
+    admin.sees("Nodes", json!({}), "nodes/status/id", json!(["1", null, null])).await;
+    admin.sees("Tenants", json!({}), "tenants/name", json!(["other", "test"])).await;
+    owner
+        .sees("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
+        .await;
+}
+
+async fn populate(cluster: &Cluster) {
+    for (tenant, plugin) in [("test", "counter"), ("other", "faulty")] {
+        json(cluster, &format!("tenant create {tenant}"));
+        cluster.upload(plugin).await;
+    }
+    json(cluster, "group create test/count --plugin test/counter@1 --limit event_retention_ms=3600000");
+    json(cluster, "group create test/loud --plugin test/faulty@1 --nodes 3 --freeze-after 1");
+    json(cluster, "group create test/wide --plugin test/counter@1 --hashed 2 --nodes 2");
+    json(cluster, "consumer create test/count billing");
+    for (group, command) in [("count", "add 7"), ("loud", "log 2"), ("loud", "panic <b>boom")] {
+        cluster.submit(group, command).await;
+    }
+    wait::until("the command line shows the frozen group", async || {
+        let (problems, logs) = (run(cluster, "cluster problems"), run(cluster, "group logs test/loud"));
+        let groups = json(cluster, "group list --troubled")["groups"].take();
+        let is_shown = problems.code == 1
+            && problems.stdout.contains("`quorate group unfreeze test/loud`")
+            && logs.stdout.contains("line 1")
+            && logs.stdout.contains("<b>boom")
+            && (groups[0]["name"] == "test/loud" && groups[1].is_null());
+        is_shown.then_some(()).ok_or(format!("{problems:?} {logs:?} {groups}"))
+    })
+    .await;
+}
+
+async fn a_tenant_sees_its_groups_on_other_nodes(owner: &Caller) {
+    let names = async |request, expected| owner.sees("Groups", request, "groups/group/name", expected).await;
+    let first = names(json!({"pageSize": 2}), json!(["test/count", "test/loud"])).await;
+    assert_eq!(first["total"], 3);
+    let second = names(json!({"pageToken": first["nextPageToken"]}), json!(["test/wide"])).await;
+    assert_eq!(second["groups"][0]["ranges"], 2);
+    names(json!({"node": 2}), json!(["test/count", "test/wide"])).await;
+    names(json!({"plugin": "test/faulty"}), json!(["test/loud"])).await;
+    owner
+        .sees(
+            "Groups",
+            json!({"contains": "WID", "ranges": true}),
+            "groups/group/leaderNode",
+            json!(["2", "2"]),
+        )
+        .await;
+    owner.sees("Replicas", json!({"name": "test/count"}), "replicas/node", json!(["1", "2", "3"])).await;
+    owner.sees("Consumers", json!({}), "consumers/pendingEvents", json!(["1"])).await;
+    owner.sees("Plugins", json!({}), "plugins/groups", json!([2, 1])).await;
+    owner.sees("Logs", json!({"name": "test/loud", "traps": true}), "records/level", json!(["trap"])).await;
+    let metrics =
+        owner.sees("GroupMetrics", json!({"name": "test/loud"}), "nodes/series/1/value", json!([1.0])).await;
+    assert!(metrics["nodes"][0]["series"][3]["value"].as_f64() > Some(0.0), "no command latency: {metrics}");
+}
+
+async fn backups_become_overdue(owner: &Caller, admin: &Caller) {
+    let record = async |caller: &Caller, scope: &str, overdue_after_ms: u64| {
+        let request =
+            json!({"scope": scope, "archivedUntilMs": 1_u64 << 50, "overdueAfterMs": overdue_after_ms});
+        caller.call("Monitor/RecordBackup", request).await["reason"].take()
+    };
+    assert_eq!(record(owner, "test/missing", 1).await, "GROUP_NOT_FOUND");
+    assert_eq!(record(owner, "test/wide", 1).await, Value::Null);
+    owner.sees("Problems", json!({}), "problems/kind", json!(["frozen", "backup_stale"])).await;
+    assert_eq!(record(admin, "", 0).await, Value::Null);
+    owner.sees("Problems", json!({}), "problems/kind", json!(["frozen"])).await;
+}
+
+async fn a_fork_can_be_awaited_on_another_node(owner: &Caller, address: &str) {
+    let elsewhere = Caller { address: address.to_owned(), token: owner.token.clone() };
+    let mut request = json!({"source": "test/count", "name": "test/copy"});
+    request["operation"] = owner.call("Forks/Fork", request.clone()).await["operation"].take();
+    wait::until("the fork is complete", async || {
+        let response = elsewhere.call("Forks/Fork", request.clone()).await;
+        (response["group"]["name"] == "test/copy").then_some(()).ok_or(response.to_string())
+    })
+    .await;
+    // "get" and "7" in base64.
+    let answer = owner.call("Commands/Query", json!({"group": "test/copy", "request": "Z2V0"})).await;
+    assert_eq!(answer["outcome"]["reply"], "Nw==", "{answer}");
+    request["name"] = "test/loud".into();
+    assert_eq!(elsewhere.call("Forks/Fork", request.clone()).await["reason"], "FORK_NOT_FOUND");
+    request["operation"].take();
+    assert_eq!(owner.call("Forks/Fork", request).await["reason"], "NAME_TAKEN");
+}

@@ -1,0 +1,164 @@
+//! Splits and merges together with upgrades, quotas, the placement driver, crashes and recoveries.
+
+use super::*;
+use crate::{recovery::recovered, retained_events::crash};
+use quorate_client::{Consistency, Outcome};
+
+const KEYS: [&str; 8] = ["b", "e", "h", "k", "n", "q", "t", "w"];
+
+/// Creates a memory machine in which each key has a total of 1, and fills a slice.
+async fn create_ledger(cluster: &Cluster, name: &str, options: &str) {
+    json(cluster, &format!("group create test/{name} --plugin test/ledger-memory@1 {options}"));
+    let group = handle(cluster, name);
+    for key in KEYS {
+        for command in [format!("add {key} 1"), format!("pad {key} 5000")] {
+            group.for_key(key).submit(command).await.expect("applied");
+        }
+    }
+}
+
+/// The totals of all keys, concatenated. The ledger adds a slice that it adopts twice.
+async fn totals(cluster: &Cluster, name: &str) -> String {
+    let (group, mut totals) = (handle(cluster, name), String::new());
+    for key in KEYS {
+        let read = group.for_key(key).query(format!("get {key}"), Consistency::Linearizable).await;
+        let Outcome::Reply(total) = read.expect("answered").outcome else { panic!("{key} is rejected") };
+        totals += &String::from_utf8_lossy(&total);
+    }
+    totals
+}
+
+/// Waits until no resharding is in flight, and the map has this many ranges.
+async fn settles_at(cluster: &Cluster, name: &str, ranges: u32) {
+    let client = cluster.client(Default::default()).expect("valid addresses");
+    wait::until(&format!("{name} has {ranges} ranges"), async || {
+        let listed =
+            client.list_ranges(&format!("test/{name}"), true).await.map_err(|error| error.message)?;
+        let is_settled =
+            listed.sharding.is_some_and(|whole| (whole.ranges, whole.reshardings) == (ranges, 0));
+        if is_settled { Ok(()) } else { Err(format!("{listed:?}")) }
+    })
+    .await;
+}
+
+async fn upgrades_reach_new_ranges(cluster: &Cluster) {
+    create_ledger(cluster, "versions", "--hashed 1 --fixed").await;
+    json(cluster, &format!("plugin upload test/ledger-memory@2 {}", component("ledger-memory").display()));
+    json(cluster, "group split test/versions --no-wait");
+    for (step, version) in
+        [("upgrade test/versions test/ledger-memory@2", "@2"), ("rollback test/versions", "@1")]
+    {
+        json(cluster, &format!("group {step}"));
+        let ranges = json(cluster, "group ranges test/versions")["ranges"].take();
+        for range in [&ranges[0], &ranges[1]] {
+            assert!(text(&range["plugin"]).ends_with(version), "{ranges}");
+            let name = text(&range["name"]).trim_start_matches("test/");
+            assert_eq!(cluster.answer(name, "count").await, "4", "each range has half of the bytes");
+            cluster.replicas_are_equal(name).await;
+        }
+    }
+}
+
+async fn a_tenant_at_its_storage_quota_can_split(cluster: &Cluster) {
+    create_kv(cluster, "quota", "--ordered --fixed");
+    pad(cluster, "quota", &KEYS).await;
+    json(cluster, "tenant create test");
+    json(cluster, "tenant quota test --groups 3 --stored-bytes 1");
+    assert_fails(&run(cluster, "group split test/quota --at m"), reason::QUOTA_EXCEEDED);
+    let (group, mut number) = (handle(cluster, "quota"), 0);
+    let mut becomes_full = async || {
+        wait::until("the last range is full", async || {
+            number += 1;
+            let put = group
+                .for_key(format!("z{number}"))
+                .submit(format!("put z{number} {}", "x".repeat(20_000)))
+                .await;
+            put.err()
+                .filter(|error| error.reason == reason::QUOTA_EXCEEDED)
+                .ok_or_else(|| "it grows".to_owned())
+        })
+        .await
+    };
+    becomes_full().await;
+    json(cluster, "tenant quota test --update --groups 4");
+    json(cluster, "group split test/quota --at m");
+    becomes_full().await;
+    json(cluster, "group merge test/quota --at m");
+    assert_eq!(post(cluster, 1, "test/quota/queries?key=b-pad", "", "get b-pad").await.body.len(), 5_000);
+    json(cluster, "tenant quota test --remove groups --remove stored-bytes");
+}
+
+async fn a_refused_slice_returns_to_its_source(cluster: &Cluster) {
+    create_ledger(cluster, "refused", "--ordered --fixed --replicas 1").await;
+    let add =
+        async || post(cluster, 1, "test/refused/commands?key=!refused", "", "add !refused 1").await.body;
+    assert_eq!(add().await, "1");
+    assert_fails(&run(cluster, "group split test/refused --at !"), reason::RESHARDING_FAILED);
+    assert_eq!([add().await, totals(cluster, "refused").await], ["2", "11111111"]);
+    let explained = run(cluster, "placement explain test/refused");
+    assert!(explained.stdout.contains("stays in the first range"), "{explained:?}");
+}
+
+async fn the_driver_splits_by_size_and_by_load(cluster: &Cluster) {
+    create_ledger(cluster, "large", "--ordered --split-size 30KiB --merge-after 1s").await;
+    create_ledger(cluster, "busy", "--ordered --replicas 1 --split-load 1 --split-after 1ms").await;
+    json(cluster, "placement set --mode act");
+    wait::until("the load causes a split", async || {
+        for _ in 0..20 {
+            assert_eq!(totals(cluster, "busy").await, "11111111");
+        }
+        let history = run(cluster, "placement history test/busy");
+        if history.stdout.contains("split-load") { Ok(()) } else { Err(format!("{history:?}")) }
+    })
+    .await;
+    settles_at(cluster, "large", 2).await;
+    assert_eq!(totals(cluster, "large").await, "11111111");
+    json(cluster, "placement set --mode advise");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ranges_are_upgraded_limited_and_split_automatically() {
+    let cluster = cluster(3).await;
+    cluster.upload("ledger-memory").await;
+    upgrades_reach_new_ranges(&cluster).await;
+    a_tenant_at_its_storage_quota_can_split(&cluster).await;
+    a_refused_slice_returns_to_its_source(&cluster).await;
+    the_driver_splits_by_size_and_by_load(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ranges_survive_crashes_and_the_loss_of_nodes() {
+    let mut cluster = cluster(3).await;
+    cluster.upload("ledger-memory").await;
+    // The splits start one after the other, so the crash finds them at different steps.
+    let names = ["first", "second", "third", "fourth"];
+    for name in names {
+        create_ledger(&cluster, name, "--ordered --fixed").await;
+    }
+    create_ledger(&cluster, "single", "--ordered --split-at m --nodes 1").await;
+    let lost = range_of(&cluster, "single", "m")["name"].take();
+    json(&cluster, &format!("group members set {} --voters 3", text(&lost)));
+    for name in names {
+        json(&cluster, &format!("group split test/{name} --at c --no-wait"));
+    }
+    crash(&mut cluster).await;
+    for name in names {
+        settles_at(&cluster, name, 2).await;
+        assert_eq!(totals(&cluster, name).await, "11111111");
+    }
+
+    let replace = format!("group replace-range {} --accept-loss", text(&lost));
+    assert_fails(&run(&cluster, &replace), reason::RESHARDING_REFUSED);
+    let ranges = ["a", "z"].map(|key| range_of(&cluster, "first", key)["name"].take());
+    for range in &ranges {
+        cluster.replicas_are_equal(text(range).trim_start_matches("test/")).await;
+    }
+    (2..=3).for_each(|node| cluster.node_mut(node).kill());
+    for group in ["quorate/catalog", text(&ranges[0]), text(&ranges[1])] {
+        recovered(&cluster, 1, group, "1").await;
+    }
+    assert_eq!(totals(&cluster, "first").await, "11111111");
+    json(&cluster, "group merge test/first --at c");
+    json(&cluster, &replace);
+    assert_eq!([totals(&cluster, "first").await, totals(&cluster, "single").await], ["11111111", "11110000"]);
+}

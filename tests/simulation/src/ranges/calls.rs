@@ -1,0 +1,209 @@
+//! Calls to a replica, over a network that loses and delays them, and that repeats proposals much later.
+
+use super::{resharding::Leader, route};
+use crate::{
+    Bug,
+    cluster::Simulation,
+    events::Event,
+    faults::FaultKind,
+    network::delay,
+    node::{ApplyInput, Caller},
+};
+use quorate_consensus::{Command, Input, ReadMode, Request, RequestId};
+use quorate_node::{QueryOutcome, applying::Answer};
+use quorate_replica::{RangeOrder, ReadPoint, ports::Outcome};
+use quorate_types::{GroupId, NodeId, RangeState};
+use std::{sync::Arc, time::Duration};
+
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// The share of proposals that arrive a second time, and the longest delay of that copy.
+const REPEATED_PER_MILLE: u64 = 200;
+const REPEAT_DELAY_MS_MAX: u64 = 3_000;
+
+/// The events of the scenario.
+#[derive(Debug)]
+pub(crate) enum RangeEvent {
+    Tick,
+    Step(Leader),
+    /// A call reaches its node.
+    Arrive(Call),
+    /// A copy of a proposal reaches whichever node leads by then.
+    Repeat(GroupId, Payload),
+    Return(Origin, Reply),
+    Expire(RequestId),
+    LoseMajority(GroupId),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    /// None if the caller has given up.
+    origin: Option<Origin>,
+    pub(super) node: NodeId,
+    pub(super) group: GroupId,
+    pub(super) payload: Payload,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Origin {
+    Client(usize),
+    Resharder(Leader),
+    /// The first half of a resharder's refresh.
+    CatalogBarrier(Leader),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Payload {
+    Command(Command),
+    Order(RangeOrder),
+    Query(String, ReadMode),
+    Barrier,
+}
+
+#[derive(Debug)]
+pub(crate) enum Reply {
+    Outcome(Outcome),
+    /// The state after an order or a barrier.
+    State(Option<Arc<RangeState>>),
+    /// The call failed, or its outcome is unknown.
+    Failed,
+}
+
+impl Simulation {
+    pub(super) fn push_range_event(&mut self, after: Duration, event: RangeEvent) {
+        self.push(after, Event::Ranges(Box::new(event)));
+    }
+
+    pub(crate) fn handle_range_event(&mut self, event: RangeEvent) {
+        match event {
+            RangeEvent::Tick => self.tick_ranges(),
+            RangeEvent::Step(leader) => self.step_resharder(leader),
+            RangeEvent::Arrive(call) => self.receive_call(call),
+            RangeEvent::Repeat(group, payload) => {
+                if let Some(node) = self.leader_of(group) {
+                    self.receive_call(Call { origin: None, node, group, payload });
+                }
+            }
+            RangeEvent::Return(Origin::Client(client), reply) => self.client_answered(client, reply),
+            RangeEvent::Return(Origin::CatalogBarrier(leader), Reply::State(_)) => {
+                self.call(Origin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
+            }
+            RangeEvent::Return(Origin::Resharder(leader) | Origin::CatalogBarrier(leader), reply) => {
+                self.resharder_answered(leader, reply);
+            }
+            RangeEvent::Expire(request) => self.end_range_call(request, Reply::Failed),
+            RangeEvent::LoseMajority(group) => self.lose_majority(group),
+        }
+    }
+
+    /// Starts a call, which returns to `origin` exactly once. Without a node, it fails.
+    pub(super) fn call(&mut self, origin: Origin, node: Option<NodeId>, group: GroupId, payload: Payload) {
+        let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
+        if is_proposal
+            && self.faults.has(FaultKind::Duplicate)
+            && self.ranges.random.chance(REPEATED_PER_MILLE)
+        {
+            let after = Duration::from_millis(self.ranges.random.below(REPEAT_DELAY_MS_MAX));
+            self.push_range_event(after, RangeEvent::Repeat(group, payload.clone()));
+        }
+        match node {
+            Some(node) => {
+                self.transmit(
+                    origin,
+                    RangeEvent::Arrive(Call { origin: Some(origin), node, group, payload }),
+                );
+            }
+            None => self.transmit(origin, RangeEvent::Return(origin, Reply::Failed)),
+        }
+    }
+
+    fn transmit(&mut self, origin: Origin, event: RangeEvent) {
+        if self.ranges.random.chance(self.faults.drop_per_mille) {
+            return self.push_range_event(TIMEOUT, RangeEvent::Return(origin, Reply::Failed));
+        }
+        let after = delay(&mut self.ranges.random, self.faults.message_delay_us_max);
+        self.push_range_event(after, event);
+    }
+
+    fn receive_call(&mut self, mut call: Call) {
+        let early_reply = self.distort_call(&mut call);
+        let (request, Call { node, group, payload, .. }) = (self.request(call.node), call.clone());
+        self.ranges.calls.insert(request, call);
+        if let Some(reply) = early_reply {
+            return self.end_range_call(request, reply);
+        }
+        let input = match payload {
+            Payload::Command(command) => Input::command(group, request, command),
+            Payload::Order(order) => Input::request(group, request, Request::ProposeOrder(order.into())),
+            Payload::Query(_, mode) => Input::request(group, request, Request::Read(mode)),
+            Payload::Barrier => Input::request(group, request, Request::Read(ReadMode::Linearizable)),
+        };
+        self.tell(node, [input]);
+        self.push_range_event(TIMEOUT, RangeEvent::Expire(request));
+    }
+
+    /// Returns the reply to a request, if it is a call of this scenario that is still in flight.
+    pub(crate) fn end_range_call(&mut self, request: RequestId, reply: Reply) {
+        if let Some(origin) = self.ranges.calls.remove(&request).and_then(|call| call.origin) {
+            self.transmit(origin, RangeEvent::Return(origin, reply));
+        }
+    }
+
+    /// Takes the answer to a proposal, and the range's state after its entry.
+    pub(crate) fn answer_range_call(
+        &mut self,
+        request: RequestId,
+        answer: &Answer,
+        range: Option<&Arc<RangeState>>,
+    ) {
+        let reply = match answer.clone() {
+            Answer::Submitted(submitted) => Reply::Outcome(submitted.outcome),
+            Answer::RangeRefused(refusal) => Reply::Outcome(Outcome::Range(refusal)),
+            Answer::SessionRefused(refusal) => {
+                Reply::Outcome(Outcome::Session(quorate_replica::ports::SessionAnswer::Refused(refusal)))
+            }
+            Answer::Ordered => Reply::State(range.cloned()),
+            _ => Reply::Failed,
+        };
+        self.end_range_call(request, reply);
+    }
+
+    /// Takes the index that a read must wait for.
+    pub(crate) fn confirm_range_read(&mut self, request: RequestId, index: u64) {
+        if let Some(&Call { node, group, .. }) = self.ranges.calls.get(&request) {
+            self.work(
+                node,
+                group,
+                ApplyInput::Read { index, who: Caller::Range(request), wants_state: true },
+            );
+        }
+    }
+
+    pub(crate) fn serve_range_read(&mut self, request: RequestId, point: &ReadPoint) {
+        let reply = match self.ranges.calls.get(&request).cloned() {
+            Some(Call { node, group, payload: Payload::Query(key, _), .. }) => {
+                self.read_counter(node, group, point, &key).map_or(Reply::Failed, Reply::Outcome)
+            }
+            _ => Reply::State(point.applied().range.clone()),
+        };
+        self.end_range_call(request, reply);
+    }
+
+    pub(super) fn read_counter(
+        &mut self,
+        node: NodeId,
+        group: GroupId,
+        point: &ReadPoint,
+        key: &str,
+    ) -> Option<Outcome> {
+        let route = (self.settings.bug != Some(Bug::BoundsBeforeReadIndex)).then(|| route(key));
+        match self.local(node, group)?.observer.query(point, &format!("@{key}").into(), None, route.as_ref())
+        {
+            QueryOutcome::Answered(call) => Some(call.outcome),
+            QueryOutcome::Failed(fault) => {
+                self.work(node, group, ApplyInput::ObserverFailed { number: 0, fault });
+                None
+            }
+            QueryOutcome::Missed | QueryOutcome::NoRoom | QueryOutcome::Renewing => None,
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Clients that follow the protocol of the libraries: a ticket stays with its range until that gives a final answer.
+
+use super::{
+    KEYS,
+    calls::{Origin, Payload, Reply},
+    key, route,
+};
+use crate::{
+    checks::{Invariant, number},
+    cluster::Simulation,
+};
+use quorate_catalog::ShardedGroup;
+use quorate_consensus::{Command, ReadMode, Ticket};
+use quorate_replica::ports::{Outcome, SessionAnswer};
+use quorate_types::{GroupId, RangeRefusal, SessionId};
+use std::collections::BTreeMap;
+
+pub(super) const CLIENTS: usize = 4;
+const SESSION_TIMEOUT_MS: u64 = 5_000;
+const DEADLINE_MS_MAX: u64 = 2_000;
+/// The share of operations that start at any range, as with a very old or a premature map.
+const MISROUTED_PER_MILLE: u64 = 200;
+
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    operation: Option<Operation>,
+    is_waiting: bool,
+    /// The session at each range, and its last sequence number.
+    sessions: BTreeMap<GroupId, (SessionId, u64)>,
+}
+
+#[derive(Debug)]
+struct Operation {
+    key: String,
+    /// Unique for each operation.
+    command: String,
+    kind: Kind,
+    /// The range for the next attempt; none to consult the map.
+    range: Option<GroupId>,
+    /// The highest count of the key that any client had seen when the operation began.
+    floor: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Read(ReadMode),
+    Keyed,
+    InSession(Option<Ticket>),
+}
+
+impl Client {
+    pub(super) fn unfinished(&self) -> Option<String> {
+        self.operation.as_ref().map(|operation| format!("a client still waits for {operation:?}"))
+    }
+
+    /// The next attempt of the operation, or the opening of the session that it needs.
+    fn attempt(&mut self, sharded: &ShardedGroup) -> Option<(GroupId, Payload)> {
+        let Operation { key, command, kind, range, .. } = self.operation.as_mut()?;
+        let route = route(key);
+        let range =
+            *range.get_or_insert_with(|| sharded.range_of(&sharded.partitioning.locate(&route)).group);
+        let command = match (kind, self.sessions.get_mut(&range)) {
+            (Kind::Read(mode), _) => return Some((range, Payload::Query(key.clone(), *mode))),
+            (Kind::Keyed, _) => Command::keyed(command.clone(), command.parse().expect("a key")),
+            (Kind::InSession(_), None) => Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS, scope: 0 },
+            (Kind::InSession(ticket), Some((session, last))) => {
+                let ticket = ticket.get_or_insert_with(|| {
+                    *last += 1;
+                    // Like a pipeline, it acknowledges late, so that delayed copies still find their tickets.
+                    Ticket { session: *session, sequence: *last, answered_below: last.saturating_sub(8) }
+                });
+                Command::ticketed(command.clone(), Some(*ticket))
+            }
+        };
+        Some((range, Payload::Command(command.with_route(Some(route)))))
+    }
+}
+
+impl Simulation {
+    pub(super) fn run_client(&mut self, place: usize, sharded: &ShardedGroup) {
+        if self.ranges.clients[place].operation.is_none() && !self.healing {
+            self.ranges.clients[place].operation = self.draw_operation(sharded);
+        }
+        let client = &mut self.ranges.clients[place];
+        if client.is_waiting {
+            return;
+        }
+        let Some((range, payload)) = client.attempt(sharded) else { return };
+        if self.ranges.catalog.was_deleted(range) {
+            client.operation = None;
+            return;
+        }
+        client.is_waiting = true;
+        let node = match payload {
+            Payload::Query(..) => self.ranges.random.pick(&Vec::from_iter(self.holders(range))),
+            _ => self.leader_of(range),
+        };
+        self.call(Origin::Client(place), node, range, payload);
+    }
+
+    fn draw_operation(&mut self, sharded: &ShardedGroup) -> Option<Operation> {
+        let (id, key) = (self.number().0, self.ranges.some_key());
+        let random = &mut self.ranges.random;
+        let verb = if random.chance(200) {
+            format!("arm {}", random.between(1, DEADLINE_MS_MAX))
+        } else {
+            "add".to_owned()
+        };
+        let read = Kind::Read(random.pick(&[ReadMode::Linearizable, ReadMode::Lease])?);
+        let kind = random.pick(&[read, Kind::Keyed, Kind::InSession(None), Kind::InSession(None)])?;
+        let range =
+            random.pick(&Vec::from_iter(sharded.groups())).filter(|_| random.chance(MISROUTED_PER_MILLE));
+        let floor = self.ranges.model.seen(&key);
+        Some(Operation { command: format!("{verb} #{id} @{key}"), key, kind, range, floor })
+    }
+
+    pub(super) fn client_answered(&mut self, place: usize, reply: Reply) {
+        let client = &mut self.ranges.clients[place];
+        client.is_waiting = false;
+        let (Reply::Outcome(outcome), Some(operation)) = (reply, &mut client.operation) else { return };
+        let Some(range) = operation.range else { return };
+        match outcome {
+            Outcome::Session(SessionAnswer::Opened(opened)) => {
+                client.sessions.insert(range, (opened.session, 0));
+            }
+            // The session has ended, so the outcome stays unknown.
+            Outcome::Session(_) => {
+                client.sessions.remove(&range);
+                client.operation = None;
+            }
+            Outcome::Range(RangeRefusal::Moving | RangeRefusal::Fenced) => self.coverage.requests_paused += 1,
+            Outcome::Range(RangeRefusal::WrongRange(redirect)) => {
+                self.coverage.requests_redirected += 1;
+                let partitioning =
+                    self.ranges.catalog.sharded_groups().next().map(|sharded| sharded.partitioning);
+                let position = partitioning.unwrap_or_default().position(operation.key.as_bytes());
+                operation.range = redirect.neighbor.filter(|_| !redirect.bounds.ends_above(&position));
+                if let Kind::InSession(ticket) = &mut operation.kind {
+                    *ticket = None;
+                }
+            }
+            Outcome::Reply(reply) => {
+                self.coverage.routed_requests += 1;
+                let command =
+                    (!matches!(operation.kind, Kind::Read(_))).then_some(operation.command.as_str());
+                let count = number(&reply).expect("a count");
+                if !self.ranges.model.explains(&operation.key, command, operation.floor, count) {
+                    self.checks.violate(Invariant::Linearizable, format!("{operation:?} returns {count}"));
+                }
+                client.operation = None;
+            }
+            other => self.checks.violate(Invariant::Available, format!("{operation:?} ends with {other:?}")),
+        }
+    }
+
+    /// Describes a key whose range does not have the model's count.
+    pub(super) fn compare_counters(&mut self, sharded: &ShardedGroup) -> Option<String> {
+        (0..KEYS).map(key).find_map(|key| {
+            let range = sharded.range_of(&sharded.partitioning.locate(&route(&key))).group;
+            let expected = self.ranges.model.count(&key)?;
+            let found = self.leader_of(range).and_then(|node| {
+                let point = self.local(node, range)?.replica().read_point().ok()?;
+                self.read_counter(node, range, &point, &key)
+            });
+            (found != Some(Outcome::Reply(expected.to_string().into())))
+                .then(|| format!("range {range} has {found:?} for {key}, and the model has {expected}"))
+        })
+    }
+}

@@ -1,0 +1,164 @@
+//! The ranges scenario, in which the real resharder splits and merges one sharded group of counters.
+//!
+//! Amid the usual faults, clients increment and read keys through stale maps, a watcher follows all ranges, and an
+//! operator starts and stops reshardings and upgrades. Calls are lost, and repeated seconds later. Once the faults end,
+//! the reshardings must finish, and the ranges must equal an unsharded model.
+
+mod bugs;
+mod calls;
+mod clients;
+mod model;
+mod operator;
+mod resharding;
+mod restore;
+mod watcher;
+
+pub(crate) use calls::{RangeEvent, Reply};
+
+use crate::{
+    Scenario,
+    cluster::Simulation,
+    faults::FaultKind,
+    plan::Plan,
+    random::{Random, Stream},
+};
+use quorate_catalog::{CatalogState, ShardedGroup};
+use quorate_consensus::RequestId;
+use quorate_node::{applying::AppliedEntry, resharding::Resharder};
+use quorate_replica::ports::AppliedPoint;
+use quorate_replica_testing::Flaw;
+use quorate_types::{GroupId, NodeId, Route};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// Few enough that requests often meet a slice in flight.
+const KEYS: u64 = 16;
+const TICK: Duration = Duration::from_millis(50);
+/// Makes targets refuse some slices, and sources fail to take some back.
+pub(crate) const FLAW: Flaw = Flaw::AdoptFails(11);
+
+/// The state of the scenario. Other scenarios leave it unused.
+pub(crate) struct Ranges {
+    random: Random,
+    /// The newest catalog that any node has applied.
+    catalog: Arc<CatalogState>,
+    model: model::Model,
+    /// The entries of all ranges, in the order in which they were first applied.
+    entries: Vec<restore::Recorded>,
+    calls: BTreeMap<RequestId, calls::Call>,
+    resharders: BTreeMap<resharding::Leader, Resharder>,
+    clients: [clients::Client; clients::CLIENTS],
+    watcher: Option<watcher::Watcher>,
+    /// The previous slice that each target was sent, for [`Bug::AdoptTwice`](crate::Bug::AdoptTwice).
+    previous_slices: BTreeMap<GroupId, bytes::Bytes>,
+}
+
+impl Ranges {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            random: Random::new(seed, Stream::Ranges),
+            catalog: Arc::default(),
+            model: model::Model::default(),
+            entries: Vec::new(),
+            calls: BTreeMap::new(),
+            resharders: BTreeMap::new(),
+            clients: Default::default(),
+            watcher: None,
+            previous_slices: BTreeMap::new(),
+        }
+    }
+
+    /// Turns the general scenario's cluster into a finalized one, and returns the faults to leave out.
+    pub(crate) fn adapt(&mut self, plan: &mut Plan) -> &'static [FaultKind] {
+        use FaultKind::{Corrupt, Damage, Majority};
+        (plan.members_by_catalog, plan.control.finalizes_upgrades) = (true, true);
+        (plan.begins_old, plan.removes_nodes, plan.uses_retention, plan.backups) =
+            (false, false, false, None);
+        // Leaves time for a few slices between two faults.
+        plan.calm_us_max = self.random.between(2_000_000, 8_000_000);
+        // A recovery may lose commands, which excuses their keys from most checks.
+        if self.random.chance(400) {
+            (plan.nodes, plan.founders) = (5, 5);
+            return &[Corrupt, Damage];
+        }
+        &[Corrupt, Damage, Majority]
+    }
+
+    fn sharded(&self) -> Option<Arc<ShardedGroup>> {
+        self.catalog.sharded_groups().next().cloned()
+    }
+
+    fn some_key(&mut self) -> String {
+        key(self.random.below(KEYS))
+    }
+}
+
+fn key(number: u64) -> String {
+    format!("k{number:02}")
+}
+
+fn route(key: &str) -> Route {
+    Route::to(key.to_owned())
+}
+
+impl Simulation {
+    pub(crate) fn has_ranges(&self) -> bool {
+        self.settings.scenario == Scenario::Ranges
+    }
+
+    pub(crate) fn tick_ranges(&mut self) {
+        self.push_range_event(TICK, RangeEvent::Tick);
+        if !self.healing {
+            self.operate_ranges();
+        }
+        let Some(sharded) = self.ranges.sharded() else { return };
+        self.start_resharders();
+        (0..clients::CLIENTS).for_each(|client| self.run_client(client, &sharded));
+        self.run_range_watcher(&sharded);
+    }
+
+    /// Checks an entry when the first replica applies it.
+    pub(crate) fn check_range_entry(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        applied: &AppliedEntry,
+        point: &AppliedPoint,
+    ) {
+        let checked = if group.is_catalog() {
+            self.ranges.catalog = self.known_catalog(id);
+            self.ranges.model.follow_catalog(&self.ranges.catalog, &mut self.coverage)
+        } else {
+            let events = applied.result.commands.iter().flat_map(|call| &call.events);
+            let keys = events.map(|event| event.topic.to_string()).collect();
+            self.ranges.entries.push(restore::Recorded { range: group, index: point.index, keys });
+            self.maybe_lose_step(&applied.entry.body);
+            self.ranges.model.apply(&self.ranges.catalog, group, applied, point, &mut self.coverage)
+        };
+        if let Err((invariant, what)) = checked {
+            self.checks.violate(invariant, format!("group {group}, entry {}: {what}", point.index));
+        }
+    }
+
+    /// Notes that a range continues from a survivor's log, which may lack committed entries.
+    pub(crate) fn range_recovered(&mut self, group: GroupId, old_epoch: u64, has_lost: bool) {
+        self.ranges.model.recovered(group, old_epoch, has_lost);
+        self.ranges.watcher = None;
+    }
+
+    /// The work that is left after the faults have ended. Once there is none, compares all keys with the model.
+    pub(crate) fn unsettled_ranges(&mut self) -> Option<String> {
+        let sharded = self.ranges.sharded()?;
+        let Ranges { model, clients, watcher, .. } = &self.ranges;
+        if !sharded.reshardings.is_empty()
+            || !sharded.retired.is_empty()
+            || sharded.record.upgrade().is_some()
+        {
+            return Some(format!("the sharded group is still changing: {sharded:?}\n{}", model.describe()));
+        }
+        let unsettled = model.unsettled(&sharded);
+        unsettled
+            .or_else(|| clients.iter().find_map(clients::Client::unfinished))
+            .or_else(|| watcher.as_ref()?.lag(model))
+            .or_else(|| self.compare_counters(&sharded))
+    }
+}

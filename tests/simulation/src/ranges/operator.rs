@@ -1,0 +1,149 @@
+//! Creates the sharded group, and requests splits, merges, upgrades and snapshots.
+
+use super::{KEYS, calls::RangeEvent, key};
+use crate::{
+    actions::plugins,
+    cluster::Simulation,
+    disk::lock,
+    faults::FaultKind,
+    machine::{VERSIONS, reference},
+    node::{ApplyInput, Caller},
+    plan::Plan,
+};
+use quorate_catalog::{
+    Change, Goal, NewGroup, NewRange, NewSharded, RangeChange, RangeNodes, RangePolicy, RangePolicyEdit,
+    ShardedGroup,
+};
+use quorate_replica::{EntryBody, Order, RangeOrder, ports::GroupLimits};
+use quorate_types::{
+    Bounds, CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind, NodeId,
+    Partitioning,
+};
+use std::time::Duration;
+
+/// The share of ticks at which the operator acts.
+const ACTS_PER_MILLE: u64 = 400;
+const RANGES_MAX: usize = 4;
+/// Short enough that retired ranges are deleted within a run.
+const EVENT_RETENTION_MS: u64 = 8_000;
+
+impl Simulation {
+    pub(super) fn operate_ranges(&mut self) {
+        let catalog = self.ranges.catalog.clone();
+        if !self.ranges.random.chance(ACTS_PER_MILLE) || catalog.level() < Level::RANGES {
+            return;
+        }
+        let change = if let Some(sharded) = self.ranges.sharded() {
+            self.change_sharded(&sharded)
+        } else if let Some(group) = catalog.groups().next() {
+            Some(Change::Ranges(RangeChange::Shard {
+                name: group.name.clone(),
+                edit: RangePolicyEdit::default(),
+            }))
+        } else if plugins().all(|plugin| catalog.plugin(&plugin.reference).is_some()) {
+            self.creation()
+        } else {
+            return plugins().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
+        };
+        change.into_iter().for_each(|change| self.change_catalog(change));
+    }
+
+    fn three_nodes(&mut self) -> Vec<NodeId> {
+        let first = self.ranges.random.below(self.plan.nodes);
+        (first..first + 3).map(|place| NodeId(1 + place % self.plan.nodes)).collect()
+    }
+
+    /// Creates two ranges, or a group that is sharded later.
+    fn creation(&mut self) -> Option<Change> {
+        let (nodes, random) = (self.three_nodes(), &mut self.ranges.random);
+        let group = NewGroup {
+            name: "acme/counters".parse().expect("a name"),
+            plugin: reference(random.pick(&[MachineKind::Memory, MachineKind::Store])?, 1),
+            nodes,
+            witnesses: Vec::new(),
+            execution: random.pick(&ExecutionVersion::ALL)?,
+            limits: GroupLimits { event_retention_ms: EVENT_RETENTION_MS, ..Plan::limits() },
+            freeze_after_traps: 0,
+            checkpoints: random.pick(&[CheckpointMode::Inline, CheckpointMode::Background])?,
+            placement: GroupPlacement::default(),
+        };
+        let Some(partitioning) =
+            random.pick(&[None, Some(Partitioning::Ordered), Some(Partitioning::Hashed)])?
+        else {
+            return Some(Change::CreateGroup(group));
+        };
+        let border = partitioning.position(key(KEYS / 2).as_bytes());
+        let halves =
+            [Bounds { end: Some(border.clone()), ..Bounds::all() }, Bounds { start: border, end: None }];
+        let ranges = halves.map(|bounds| NewRange {
+            group: group.clone(),
+            bounds: Some(bounds),
+            generation: 1,
+            is_manual: true,
+        });
+        Some(Change::Ranges(RangeChange::Create(NewSharded {
+            partitioning,
+            policy: RangePolicy::default(),
+            ranges: ranges.into(),
+        })))
+    }
+
+    /// A random request, which the catalog may well refuse.
+    fn change_sharded(&mut self, sharded: &ShardedGroup) -> Option<Change> {
+        let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
+        let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
+        let goal = match self.ranges.random.below(100) {
+            0..30 if may_split => Goal::At(sharded.partitioning.position(self.ranges.some_key().as_bytes())),
+            30..45 if may_split => Goal::Bytes(self.ranges.random.between(30, 200)),
+            45..70 => Goal::Merge,
+            70..72 => return Some(Change::Ranges(RangeChange::Stop(range))),
+            72 if self.faults.has(FaultKind::Versions) => {
+                let version = self.ranges.random.pick(&[1, 2, VERSIONS])?;
+                return Some(Change::UpgradeGroup {
+                    name,
+                    plugin: Some(reference(sharded.record.kind, version)),
+                });
+            }
+            73..83 if self.faults.has(FaultKind::Snapshots) => {
+                self.work(
+                    self.leader_of(entry.group)?,
+                    entry.group,
+                    ApplyInput::SnapshotAsked(Caller::Operator),
+                );
+                return None;
+            }
+            _ => return None,
+        };
+        let voters = if goal == Goal::Merge { Vec::new() } else { self.three_nodes() };
+        let nodes = RangeNodes { voters, witnesses: Vec::new() };
+        Some(Change::Ranges(RangeChange::Begin { range, generation: entry.generation, goal, nodes }))
+    }
+
+    /// When one range acts on a step of the other that a voter still lacks, the other loses its majority. Recoveries at
+    /// random times would hardly ever lose a release or an adoption.
+    pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
+        let other =
+            self.partner_in(body).filter(|_| self.faults.has(FaultKind::Majority) && !self.ends_alone);
+        let Some((other, index)) =
+            other.and_then(|other| Some((other, self.ranges.model.changed_at(other)?)))
+        else {
+            return;
+        };
+        let mut logs = self.nodes.values().filter_map(|node| node.disk.log(other));
+        if logs.any(|log| lock(log).entries.range(index..).next().is_none()) {
+            self.push_range_event(Duration::ZERO, RangeEvent::LoseMajority(other));
+        }
+    }
+
+    /// The range whose step has caused this entry.
+    fn partner_in(&self, body: &EntryBody) -> Option<GroupId> {
+        let EntryBody::Order { order: Order::Range(order), .. } = body else { return None };
+        match order.as_ref() {
+            RangeOrder::Adopt(part) => Some(part.slice.source),
+            RangeOrder::Settle { slice, .. } => Some(
+                self.ranges.sharded()?.reshardings.iter().find(|it| it.number == slice.resharding)?.target,
+            ),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Runs a resharder at the leader of each range that has work, in place of the runtime.
+
+use super::calls::{Origin, Payload, RangeEvent, Reply};
+use crate::{Bug, cluster::Simulation, random::mix};
+use quorate_catalog::CatalogCommand;
+use quorate_consensus::Command;
+use quorate_node::resharding::{Facts, Pace, Resharder, Step, StepOutcome, has_work};
+use quorate_replica::RangeOrder;
+use quorate_types::{GroupId, NodeId};
+use std::time::Duration;
+
+/// A slice has about one to four keys.
+const SLICE_BYTES: [u32; 3] = [1, 60, 130];
+/// The share of parts that are halved, so that small slices also arrive in several entries.
+const HALVED_PER_MILLE: u64 = 200;
+
+/// A replica that believes that it leads, in one life of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Leader {
+    pub(super) node: NodeId,
+    life: u64,
+    pub(super) group: GroupId,
+}
+
+impl Simulation {
+    /// None if the replica no longer leads.
+    fn with_facts<T>(
+        &mut self,
+        leader: Leader,
+        decide: impl FnOnce(&mut Self, &Facts<'_>) -> T,
+    ) -> Option<T> {
+        let Leader { node, life, group } = leader;
+        let is_alive = self.nodes[&node].life == life;
+        let applied =
+            self.local(node, group).filter(|local| is_alive && local.leads())?.replica().applied_point();
+        let (catalog, wall_ms) = (self.known_catalog(node), self.clocks(node).wall_ms);
+        let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
+        let pace = Pace { slice_bytes, time_percent: 80 };
+        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, pace }))
+    }
+
+    pub(super) fn start_resharders(&mut self) {
+        let leaders = self.nodes.values().flat_map(|node| {
+            let led =
+                node.running.iter().flat_map(|running| &running.replicas).filter(|(_, local)| local.leads());
+            led.map(|(&group, _)| Leader { node: node.id, life: node.life, group })
+        });
+        for leader in
+            leaders.filter(|leader| !self.ranges.resharders.contains_key(leader)).collect::<Vec<_>>()
+        {
+            if self.with_facts(leader, |_, facts| has_work(facts)) == Some(true) {
+                self.ranges.resharders.insert(leader, Resharder::default());
+                self.step_resharder(leader);
+            }
+        }
+    }
+
+    pub(super) fn step_resharder(&mut self, leader: Leader) {
+        let now = self.clocks(leader.node).monotonic;
+        let step = self.with_facts(leader, |this, facts| {
+            this.ranges.resharders.entry(leader).or_default().next(now, facts)
+        });
+        if self.trace.keeps_lines() {
+            self.trace.say(format_args!("    resharder {leader:?}: {step:?}"));
+        }
+        let (group, payload) = match step.unwrap_or(Step::Done) {
+            Step::Done => return drop(self.ranges.resharders.remove(&leader)),
+            Step::Wait(pause) => {
+                return self.push_range_event(pause + Duration::from_millis(1), RangeEvent::Step(leader));
+            }
+            Step::Refresh => {
+                return self.call(
+                    Origin::CatalogBarrier(leader),
+                    Some(leader.node),
+                    GroupId::CATALOG,
+                    Payload::Barrier,
+                );
+            }
+            Step::Change(change) => {
+                let command = CatalogCommand { actor: "resharder".into(), change, requester: None };
+                (GroupId::CATALOG, Payload::Command(Command::new(command.encode())))
+            }
+            Step::Call { group, order: Some(RangeOrder::Adopt(mut part)) } => {
+                if self.ranges.random.chance(HALVED_PER_MILLE) && self.settings.bug != Some(Bug::AdoptTwice) {
+                    part.data.truncate(part.data.len().div_ceil(2));
+                }
+                (group, Payload::Order(RangeOrder::Adopt(part)))
+            }
+            Step::Call { group, order } => (group, order.map_or(Payload::Barrier, Payload::Order)),
+        };
+        let node = if group == leader.group { Some(leader.node) } else { self.leader_of(group) };
+        let node = node.filter(|node| *node == leader.node || self.hears(leader.node, *node));
+        self.call(Origin::Resharder(leader), node, group, payload);
+    }
+
+    pub(super) fn resharder_answered(&mut self, leader: Leader, reply: Reply) {
+        let outcome = match reply {
+            Reply::State(Some(range)) => StepOutcome::Range(range),
+            Reply::Outcome(_) => StepOutcome::Done,
+            Reply::State(None) | Reply::Failed => StepOutcome::Failed,
+        };
+        let now = self.clocks(leader.node).monotonic;
+        self.ranges.resharders.entry(leader).or_default().answered(now, outcome);
+        self.step_resharder(leader);
+    }
+}

@@ -1,0 +1,72 @@
+//! Checks the restore planner on the logs of a run, as if each had been archived with a different lag.
+
+use super::{KEYS, key};
+use crate::{checks::Invariant, cluster::Simulation};
+use quorate_backup_plan::cut::{self, Cut, Holding, Step, Timeline};
+use quorate_replica::ports::AppliedPoint;
+use quorate_types::{GroupId, Partitioning};
+use std::collections::{BTreeMap, BTreeSet};
+
+const RESTORES: u64 = 100;
+/// The longest lag of an archived log, in entries of all ranges.
+const LAG_ENTRIES_MAX: u64 = 150;
+
+/// An entry of a range, and the keys that it incremented.
+pub(super) struct Recorded {
+    pub(super) range: GroupId,
+    pub(super) index: u64,
+    pub(super) keys: Vec<String>,
+}
+
+impl Simulation {
+    pub(crate) fn check_range_restores(&mut self) {
+        // A recovery starts a new history in the archive.
+        let Some(sharded) = self.ranges.sharded().filter(|_| self.coverage.majorities_lost == 0) else {
+            return;
+        };
+        let ranges: BTreeSet<_> = self.ranges.entries.iter().map(|entry| entry.range).collect();
+        for _ in 0..RESTORES {
+            let moment = self.ranges.random.below(self.ranges.entries.len() as u64);
+            let timelines =
+                ranges.iter().filter_map(|&range| Some((range, self.archived_timeline(range, moment)?)));
+            let timelines: BTreeMap<_, _> = timelines.collect();
+            let cut = cut::latest(timelines.clone());
+            if !cut.as_ref().is_some_and(|cut| self.is_consistent(cut, sharded.partitioning)) {
+                return self
+                    .checks
+                    .violate(Invariant::Restorable, format!("{timelines:?} are restored as {cut:?}"));
+            }
+            self.coverage.restores_cut_back +=
+                u64::from(cut.is_some_and(|cut| cut.omitted_from_ms.is_some()));
+        }
+    }
+
+    /// A range's log up to a random time before `moment`, which counts the entries of all ranges.
+    fn archived_timeline(&mut self, range: GroupId, moment: u64) -> Option<Timeline> {
+        let end = usize::try_from(moment.saturating_sub(self.ranges.random.below(LAG_ENTRIES_MAX))).ok()?;
+        let last = self.ranges.entries[..end].iter().rfind(|entry| entry.range == range);
+        let last = last.map_or(AppliedPoint::FIRST, |entry| entry.index);
+        let mut points = self.checks.points(range);
+        let (initial, mut steps) = (Holding::of(points.next()?.range.as_deref()), Vec::<Step>::new());
+        for point in points.take_while(|point| point.index <= last) {
+            let holding = Holding::of(point.range.as_deref());
+            if holding != *steps.last().map_or(&initial, |step| &step.holding) {
+                steps.push(Step { index: point.index, time_ms: point.time_ms, holding });
+            }
+        }
+        Some(Timeline { initial, steps, last })
+    }
+
+    /// Whether each key is in one piece, and the pieces include a prefix of its history.
+    fn is_consistent(&self, cut: &Cut, partitioning: Partitioning) -> bool {
+        let is_omitted = |entry: &Recorded| {
+            !cut.pieces.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)
+        };
+        (0..KEYS).map(key).all(|key| {
+            let position = partitioning.position(key.as_bytes());
+            let history = self.ranges.entries.iter().filter(|entry| entry.keys.contains(&key));
+            cut.pieces.iter().filter(|piece| piece.bounds.contains(&position)).count() == 1
+                && history.map(is_omitted).is_sorted()
+        })
+    }
+}

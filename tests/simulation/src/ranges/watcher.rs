@@ -1,0 +1,171 @@
+//! A watch of the sharded group. It runs the server's merge on feeds that answer in any order, and reconnects by cursor.
+
+use super::{KEYS, key, model::Model};
+use crate::{
+    checks::{Invariant, number},
+    cluster::Simulation,
+};
+use quorate_catalog::ShardedGroup;
+use quorate_node::watching::{
+    FeedPage, Merge, MergeEffect, NextPage, Opening, RangeSet, RetainedReader, Topics, WatchMessage,
+    WatchSpec, WatchStart,
+};
+use quorate_replica::ports::RetentionRefusal;
+use quorate_types::GroupId;
+use std::{collections::BTreeMap, mem};
+
+/// The chance that a pending read completes at a tick.
+const READS_PER_MILLE: u64 = 400;
+/// A third of the feeds stall for this long, so that a key often moves while its old events are unread.
+const STALL_SECONDS: u64 = 2;
+const RECONNECTS_PER_MILLE: u64 = 10;
+
+pub(super) struct Watcher {
+    merge: Merge,
+    feeds: BTreeMap<GroupId, RetainedReader>,
+    /// The pending work for each range, and for the catalog.
+    pending: BTreeMap<GroupId, MergeEffect>,
+    cursor: Option<String>,
+    /// The last count of each key since the last reported gap.
+    counts: BTreeMap<String, i64>,
+    /// The counts when the watch was first confirmed. Its feeds open at different times, so only later events are promised.
+    confirmed: Option<BTreeMap<String, i64>>,
+}
+
+fn spec(start: WatchStart) -> WatchSpec {
+    WatchSpec { start, topics: Topics::default(), progress: true, is_strict: true }
+}
+
+impl Watcher {
+    fn open(start: WatchStart, set: &RangeSet) -> Option<Self> {
+        let merge = Merge::open(&spec(start), set).ok()?;
+        Some(Self {
+            merge,
+            feeds: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            cursor: None,
+            counts: BTreeMap::new(),
+            confirmed: None,
+        })
+    }
+
+    fn reconnect(self, set: &RangeSet) -> Option<Self> {
+        let start = WatchStart::after(self.cursor.as_ref()?).expect("the watch returned this cursor");
+        Some(Self {
+            cursor: self.cursor,
+            counts: self.counts,
+            confirmed: self.confirmed,
+            ..Self::open(start, set)?
+        })
+    }
+
+    /// Completes the work that `is_ready` selects, and returns the messages. An error is a reported gap.
+    fn advance(
+        &mut self,
+        model: &Model,
+        set: &RangeSet,
+        mut is_ready: impl FnMut(GroupId) -> bool,
+    ) -> Result<Vec<WatchMessage>, RetentionRefusal> {
+        if is_ready(GroupId::CATALOG) {
+            self.merge.ranges(set, 0)?;
+        }
+        for (group, effect) in mem::take(&mut self.pending) {
+            if !is_ready(group) || !self.complete(model, set, group, &effect)? {
+                self.pending.insert(group, effect);
+            }
+        }
+        let messages = self.merge.messages();
+        self.pending.extend(self.merge.effects().into_iter().map(|effect| match effect {
+            MergeEffect::Open { range, .. }
+            | MergeEffect::Read { range, .. }
+            | MergeEffect::Close { range } => (range, effect),
+            MergeEffect::ReadCatalog { .. } => (GroupId::CATALOG, effect),
+        }));
+        Ok(messages)
+    }
+
+    /// False if the range cannot answer yet.
+    fn complete(
+        &mut self,
+        model: &Model,
+        set: &RangeSet,
+        range: GroupId,
+        effect: &MergeEffect,
+    ) -> Result<bool, RetentionRefusal> {
+        let (point, messages, round) = match (effect, model.point(range)) {
+            (MergeEffect::ReadCatalog { round }, _) => return self.merge.ranges(set, *round).map(|()| true),
+            (MergeEffect::Close { .. }, _) => return Ok(true),
+            (_, None) => return Ok(false),
+            (MergeEffect::Open { start, .. }, Some(point)) => {
+                let Opening::Retained { reader, first } = spec(start.resolve(point)).open(point, true)?
+                else {
+                    return Ok(false);
+                };
+                self.feeds.insert(range, reader);
+                (point, first, 0)
+            }
+            (MergeEffect::Read { round, .. }, Some(point)) => {
+                let page = self.feeds.get_mut(&range).expect("the feed is open").read(point)?;
+                (point, page.messages, if page.next == NextPage::OnChange { *round } else { 0 })
+            }
+        };
+        let generation = point.range.as_ref().map_or(0, |range| range.generation);
+        self.merge.page(range, FeedPage { messages, generation, round });
+        Ok(true)
+    }
+
+    /// Describes a key whose last event has not arrived.
+    pub(super) fn lag(&self, model: &Model) -> Option<String> {
+        let (key, count) = self.counts.iter().find(|(key, count)| model.count(key) > Some(**count))?;
+        Some(format!("the watcher has {key} only up to {count}: {:?}", self.merge))
+    }
+}
+
+impl Simulation {
+    pub(super) fn run_range_watcher(&mut self, sharded: &ShardedGroup) {
+        let (set, ranges) = (RangeSet::from(sharded), &mut self.ranges);
+        let watcher = match ranges.watcher.take() {
+            Some(watcher) if ranges.random.chance(RECONNECTS_PER_MILLE) => watcher.reconnect(&set),
+            Some(watcher) => Some(watcher),
+            None => Watcher::open(WatchStart::Now, &set),
+        };
+        let Some(mut watcher) = watcher else { return };
+        let period = self.now.as_secs() / STALL_SECONDS;
+        let is_ready =
+            |group: GroupId| !(group.0 + period).is_multiple_of(3) && ranges.random.chance(READS_PER_MILLE);
+        let Ok(messages) = watcher.advance(&ranges.model, &set, is_ready) else {
+            return;
+        };
+        for message in messages {
+            match message {
+                WatchMessage::Event { event, cursor, .. } => {
+                    self.coverage.events_merged += 1;
+                    watcher.cursor = Some(cursor);
+                    let (key, count) = (event.topic, number(&event.payload).expect("a count"));
+                    if watcher.confirmed.as_ref().and_then(|counts| counts.get(&key)) >= Some(&count) {
+                        continue;
+                    }
+                    let previous = watcher.counts.insert(key.clone(), count);
+                    if ranges.model.count(&key).is_some()
+                        && previous.is_some_and(|previous| previous + 1 != count)
+                    {
+                        self.checks.violate(
+                            Invariant::GapsReported,
+                            format!("a watcher of {key} sees {count} after {previous:?}"),
+                        );
+                    }
+                }
+                WatchMessage::Started { .. } if watcher.confirmed.is_none() => {
+                    let counts = (0..KEYS)
+                        .map(key)
+                        .filter_map(|key| ranges.model.count(&key).map(|count| (key, count)));
+                    watcher.counts = counts.collect();
+                    watcher.confirmed = Some(watcher.counts.clone());
+                }
+                WatchMessage::Missed { .. } => watcher.counts.clear(),
+                _ => {}
+            }
+        }
+        ranges.watcher = Some(watcher);
+    }
+}
