@@ -152,6 +152,16 @@ mod tests {
     }
 
     #[test]
+    fn namespaces_map_to_the_groups_in_the_shared_vectors() {
+        let vectors: Vec<(String, u32, String)> =
+            serde_json::from_str(include_str!("../namespace-vectors.json")).unwrap();
+        for (namespace, count, expected) in vectors {
+            let groups = Divided::new(Division::of(count), |part| part.group("nacos", Data::Config));
+            assert_eq!(**groups.of(&namespace), expected, "{namespace}");
+        }
+    }
+
+    #[test]
     fn a_namespace_stays_where_it_is_and_many_are_spread() {
         let four = Division::of(4);
         assert_eq!(["public", "dev", "Prod_EU:1"].map(|namespace| four.place_of(namespace)), [0, 1, 0]);

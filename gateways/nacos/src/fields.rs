@@ -67,8 +67,9 @@ impl<'value> Fields<'value> {
                 "pageNo" | "pageSize" => (self.count(name).is_some(), "a non-negative integer"),
                 "configListenContexts" | "instances" => (value.is_array(), "a list"),
                 "additionMap" => (value.is_object(), "an object"),
-                "casMd5" | "cluster" | "clusterName" | "clusters" | "customNamespaceId" | "dataId"
-                | "group" | "groupName" | "ip" | "namespace" | "namespaceId" | "serviceName" | "tenant" => (
+                "betaIps" | "casMd5" | "cluster" | "clusterName" | "clusters" | "customNamespaceId"
+                | "dataId" | "group" | "groupName" | "ip" | "namespace" | "namespaceId" | "serviceName"
+                | "tag" | "tenant" => (
                     value.as_str().is_some_and(|text| !contains_token(text)),
                     "a string that contains no token",
                 ),

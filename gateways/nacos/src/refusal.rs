@@ -125,7 +125,7 @@ impl From<config::Refused> for Refusal {
     fn from(refused: config::Refused) -> Self {
         let kind = match refused.reason {
             config::Refusal::TooLarge => Kind::TooLarge,
-            config::Refusal::OtherMd5 => Kind::OtherMd5,
+            config::Refusal::OtherMd5 | config::Refusal::Conflict => Kind::OtherMd5,
             config::Refusal::NoSuchNamespace => Kind::NoSuchNamespace,
             config::Refusal::Invalid | config::Refusal::NamespaceExists | config::Refusal::NamespaceInUse => {
                 Kind::Invalid

@@ -7,7 +7,7 @@ use crate::gateway::Gateway;
 use crate::grpc::{Service, payload::request};
 use crate::log_interval::LogInterval;
 use crate::wire::{bi_request_stream_server::BiRequestStreamServer, request_server::RequestServer};
-use crate::{health_checks, http, open_files, setup, systemd};
+use crate::{health_checks, http, listeners, open_files, setup, systemd};
 use quorate_client::ClientError;
 use serde_json::json;
 use std::io;
@@ -97,7 +97,9 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
         tasks.spawn(async move { telling.tell_news().await });
         tasks.spawn(health_checks::check(naming.clone(), arguments.check_network.clone()));
     }
-    for (_, configs) in gateway.configs.all() {
+    let address = listeners::display_address(arguments.listen);
+    for ((_, configs), (_, naming)) in gateway.configs.all().zip(gateway.naming.all()) {
+        tasks.spawn(listeners::report(configs.clone(), naming.clone(), address.clone()));
         let configs = configs.clone();
         tasks.spawn(async move { configs.tell_news().await });
     }

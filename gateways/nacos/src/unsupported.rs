@@ -4,21 +4,18 @@ use crate::fields::Fields;
 use crate::refusal::{Kind, Refusal};
 use serde_json::Value;
 
-pub(crate) const GRAY_RELEASES: &str = "beta, tag and gray releases of a configuration";
+const GRAY_RULES: &str = "gray rules other than beta and tag";
 const ZIP_FILES: &str = "zip import and export";
 
-const CONFIG_FLAGS: [(&str, &str); 5] = [
-    ("beta", GRAY_RELEASES),
+const CONFIG_FLAGS: [(&str, &str); 4] = [
     ("export", ZIP_FILES),
     ("exportV2", ZIP_FILES),
     ("import", ZIP_FILES),
     ("clone", "cloning configurations"),
 ];
-const CONFIG_TEXTS: [(&str, &str); 6] = [
-    ("betaIps", GRAY_RELEASES),
-    ("tag", GRAY_RELEASES),
-    ("grayName", GRAY_RELEASES),
-    ("grayRuleExp", GRAY_RELEASES),
+const CONFIG_TEXTS: [(&str, &str); 4] = [
+    ("grayName", GRAY_RULES),
+    ("grayRuleExp", GRAY_RULES),
     ("delType", "deleting configurations by ID"),
     ("ids", "selecting configurations by ID"),
 ];

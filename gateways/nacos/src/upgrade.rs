@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) const REMEDY: &str = "the group runs an earlier plugin version; run `quorate-nacos upgrade`";
 /// Parts of the messages with which version 1 of the plugins refuses requests that the gateway has found valid.
-const VERSION_1_REFUSALS: [&str; 3] =
-    ["must not have", "characters; the most is 1024", "unknown variant `namespaces`"];
+const VERSION_1_REFUSALS: [&str; 4] =
+    ["must not have", "characters; the most is 1024", "unknown variant `", "unknown field `gray`"];
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(600);
 

@@ -1,6 +1,6 @@
 //! What a command does. One that is refused has changed nothing.
 
-use crate::configs::Configs;
+use crate::configs::{Configs, Precondition};
 use nacos_rules::config::{Answer, Command, Refused};
 
 impl Configs<'_> {
@@ -10,10 +10,23 @@ impl Configs<'_> {
 
     fn try_apply(&mut self, command: Command, content: &[u8]) -> Result<Answer, Refused> {
         match command {
-            Command::Publish { config, cas_md5, about, by } => {
-                return self.publish(config, content, cas_md5.as_deref(), about, by);
+            Command::Publish { config, cas_md5, expect, gray, about, by } => {
+                let precondition = Precondition { cas_md5, expect };
+                return match gray {
+                    None => self.publish(config, content, &precondition, about, by),
+                    Some(rule) => self.publish_gray(config, rule, content, &precondition, about, by),
+                };
             }
-            Command::Remove { config, by } => return Ok(self.remove(&config, by)),
+            Command::Remove { config, cas_md5, expect, gray, by } => match gray {
+                None => self.remove(&config, &Precondition { cas_md5, expect }, by)?,
+                Some(name) => self.remove_gray(&config, &name, &Precondition { cas_md5, expect })?,
+            },
+            Command::Promote { config, gray, expect, expect_gray, by } => {
+                let [of_gray, of_published] =
+                    [expect_gray, expect].map(|expect| Precondition { cas_md5: None, expect });
+                return self.promote_gray(config, &gray, &of_gray, &of_published, by);
+            }
+            Command::ReportListeners(report) => self.report_listeners(report)?,
             Command::DescribeNamespace { namespace, new } => self.describe_namespace(namespace, new)?,
             Command::RemoveNamespace { id } => self.remove_namespace(&id)?,
         }

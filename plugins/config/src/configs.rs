@@ -1,17 +1,42 @@
 //! Configurations: what a command changes, and what is written behind it.
 
-use crate::keys;
 use crate::record::{Clock, line, read};
+use crate::{grays, keys};
 use change_index::Entry;
 use nacos_rules::config::{
-    About, Answer, Author, By, CONTENT_BYTES_MAX, Change, ConfigName, Head, Past, Refusal, Refused,
+    About, Answer, Author, By, CONTENT_BYTES_MAX, Change, ConfigName, Expected, Head, Past, Refusal, Refused,
 };
 use quorate_guest::{Caller, Context, Store};
 
-/// The one timer: for the history that is old first.
+/// The timer for the history that is old first.
 const TIMER: u64 = 0;
 
 const KINDS: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+
+/// The conditions under which a command may change a configuration or gray release.
+pub(crate) struct Precondition {
+    pub(crate) cas_md5: Option<String>,
+    pub(crate) expect: Option<Expected>,
+}
+
+impl Precondition {
+    pub(crate) fn check(&self, config: &ConfigName, stored: Option<&Head>) -> Result<(), Refused> {
+        if let (Some(wanted), Some(head)) = (&self.cas_md5, stored)
+            && *wanted != head.md5
+        {
+            let why = format!("the content of {} has the md5 {}, not {wanted}", config.data_id, head.md5);
+            return Err(Refusal::OtherMd5.because(why));
+        }
+        let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });
+        let problem = match (self.expect, actual) {
+            (Some(Expected::Absent), Some(_)) => "already exists",
+            (Some(Expected::Version { .. }), None) => "was removed in the meantime",
+            (Some(expected), Some(actual)) if expected != actual => "was changed in the meantime",
+            _ => return Ok(()),
+        };
+        Err(Refusal::Conflict.because(format!("{} {problem}; read it again before retrying", config.data_id)))
+    }
+}
 
 /// All configurations at the time of a command.
 pub(crate) struct Configs<'call> {
@@ -51,38 +76,21 @@ impl<'call> Configs<'call> {
         &mut self,
         config: ConfigName,
         content: &[u8],
-        cas_md5: Option<&str>,
+        precondition: &Precondition,
         about: About,
         by: By,
     ) -> Result<Answer, Refused> {
         config.check().map_err(|why| Refusal::Invalid.because(why))?;
-        check(content)?;
+        check_content(content)?;
         let before: Option<Head> = read(self.store, &keys::head(&config));
-        if let (Some(wanted), Some(head)) = (cas_md5, &before)
-            && wanted != head.md5
-        {
-            let why = format!("the content of {} has the md5 {}, not {wanted}", config.data_id, head.md5);
-            return Err(Refusal::OtherMd5.because(why));
-        }
-        let md5 = format!("{:x}", md5::compute(content));
-        let now_ms = self.context.time_ms();
-        let is_changed = before.as_ref().is_none_or(|before| before.md5 != md5);
-        let mut head = Head {
-            id: before.as_ref().map_or_else(|| self.next_id(), |before| before.id),
-            md5: md5.clone(),
-            bytes: content.len() as u64,
-            created_ms: before.as_ref().map_or(now_ms, |before| before.created_ms),
-            modified_ms: now_ms,
-            revision: before.as_ref().map_or(0, |before| before.revision),
-            about: complete(about, before.as_ref()),
-            config,
-        };
-        if is_changed {
+        precondition.check(&config, before.as_ref())?;
+        let mut head = self.next_head(config, content, about, before.as_ref());
+        if before.as_ref().is_none_or(|before| before.md5 != head.md5) {
             self.tell_change(&mut head, true);
         }
         match before {
             Some(before) => {
-                let old = self.store.get(keys::content(&head.config)).unwrap_or_default();
+                let old = self.store.get(keys::content_of(&head)).unwrap_or_default();
                 self.remember(Change::Updated, by, before, &old);
             }
             None => {
@@ -91,36 +99,73 @@ impl<'call> Configs<'call> {
             }
         }
         self.store.put(keys::head(&head.config), line(&head));
-        self.store.put(keys::content(&head.config), content);
-        Ok(Answer::Published { md5 })
+        self.store.put(keys::content_of(&head), content);
+        Ok(Answer::Published { md5: head.md5 })
     }
 
-    pub(crate) fn remove(&mut self, config: &ConfigName, by: By) -> Answer {
-        let Some(mut head) = read::<Head>(self.store, &keys::head(config)) else { return Answer::Done };
-        let content = self.store.get(keys::content(config)).unwrap_or_default();
+    /// The head of the version that replaces `before`.
+    pub(crate) fn next_head(
+        &mut self,
+        config: ConfigName,
+        content: &[u8],
+        about: About,
+        before: Option<&Head>,
+    ) -> Head {
+        let now_ms = self.context.time_ms();
+        Head {
+            id: before.map_or_else(|| self.next_id(), |before| before.id),
+            md5: format!("{:x}", md5::compute(content)),
+            bytes: content.len() as u64,
+            created_ms: before.map_or(now_ms, |before| before.created_ms),
+            // Commands can share a time, and `Expected::Version` must distinguish them.
+            modified_ms: before.map_or(now_ms, |before| now_ms.max(before.modified_ms + 1)),
+            revision: before.map_or(0, |before| before.revision),
+            about: complete(about, before),
+            gray: None,
+            config,
+        }
+    }
+
+    pub(crate) fn remove(
+        &mut self,
+        config: &ConfigName,
+        precondition: &Precondition,
+        by: By,
+    ) -> Result<(), Refused> {
+        let head: Option<Head> = read(self.store, &keys::head(config));
+        precondition.check(config, head.as_ref())?;
+        for gray in grays::all(self.store, config) {
+            self.delete_gray(gray.head);
+        }
+        let Some(mut head) = head else { return Ok(()) };
+        let content = self.store.get(keys::content_of(&head)).unwrap_or_default();
         self.tell_change(&mut head, false);
         self.store.delete(keys::head(config));
-        self.store.delete(keys::content(config));
+        self.store.delete(keys::content_of(&head));
         self.count(&config.namespace, -1);
         self.remember(Change::Removed, by, head, &content);
-        Answer::Done
+        Ok(())
     }
 
-    fn tell_change(&mut self, head: &mut Head, exists: bool) {
-        let key = keys::name(&head.config);
+    pub(crate) fn tell_change(&mut self, head: &mut Head, exists: bool) {
+        let key = keys::version(head);
         let entry = Entry { name: &head.config, key: &key, before: head.revision, exists };
         self.clock.revisions.change(self.context, self.store, &[entry]);
         head.revision = self.clock.revisions.last;
     }
 
+    pub(crate) fn author(&self) -> Option<Author> {
+        self.context.caller().map(|Caller { tenant, name, role }| Author { tenant, name, role })
+    }
+
     fn remember(&mut self, change: Change, by: By, head: Head, content: &[u8]) {
         let id = self.next_id();
-        let author = self.context.caller().map(|Caller { tenant, name, role }| Author { tenant, name, role });
+        let author = self.author();
         self.add_to_history(&Past { id, change, at_ms: self.context.time_ms(), by, author, head }, content);
     }
 }
 
-fn check(content: &[u8]) -> Result<(), Refused> {
+pub(crate) fn check_content(content: &[u8]) -> Result<(), Refused> {
     if content.is_empty() {
         return Err(Refusal::Invalid.because("the content is empty"));
     }

@@ -9,14 +9,24 @@
 //! | `h` CONFIG, id | an entry of the history: `Past`, a line end, the content |
 //! | `k` CONFIG | `Kept`: how much history there is |
 //! | `x` time, id | `Old`: the entry that is to be forgotten 30 days later |
+//! | `g` CONFIG, gray name | `Gray` |
+//! | `v` CONFIG, gray name | the content of a gray release |
+//! | `a` gateway | the gateway's `Lease` |
+//! | `l` gateway, subject as JSON | the gateway's listeners: `Counts`, a line end, a list of `Client` |
 //! | `d` namespace | `Namespace` |
 //! | `q` namespace | how many configurations it has |
 //! | `r` | what changed: see the crate `change-index` |
 
-use nacos_rules::config::ConfigName;
+use crate::record::line;
+use nacos_rules::config::{ConfigName, Head};
+use nacos_rules::gray::GrayName;
+use nacos_rules::listeners::Subject;
 
 pub(crate) const CLOCK: &[u8] = b"t";
 pub(crate) const HEADS: &[u8] = b"c";
+pub(crate) const GRAYS: &[u8] = b"g";
+pub(crate) const KEPT: &[u8] = b"k";
+pub(crate) const LEASES: &[u8] = b"a";
 pub(crate) const OLD: &[u8] = b"x";
 pub(crate) const NAMESPACES: &[u8] = b"d";
 pub(crate) const COUNTS: &[u8] = b"q";
@@ -31,13 +41,52 @@ pub(crate) fn head(config: &ConfigName) -> Vec<u8> {
     [HEADS, &name(config)].concat()
 }
 
-/// Before all configurations of a namespace.
-pub(crate) fn heads_of(namespace: &str) -> Vec<u8> {
-    [HEADS, namespace.as_bytes(), &[0]].concat()
+/// The configuration in a key that starts with a letter and CONFIG.
+pub(crate) fn read_name(key: &[u8]) -> Option<ConfigName> {
+    let mut parts = str::from_utf8(key.get(1..)?).ok()?.split('\0').map(str::to_owned);
+    Some(ConfigName { namespace: parts.next()?, group: parts.next()?, data_id: parts.next()? })
 }
 
-pub(crate) fn content(config: &ConfigName) -> Vec<u8> {
-    [b"v", &name(config)[..]].concat()
+/// The prefix of a namespace's rows in a table.
+pub(crate) fn in_namespace(table: &[u8], namespace: &str) -> Vec<u8> {
+    [table, namespace.as_bytes(), &[0]].concat()
+}
+
+/// A key after all of a configuration's rows in a table. UTF-8 never contains 0xff.
+pub(crate) fn after(table: &[u8], config: &ConfigName) -> Vec<u8> {
+    [table, &name(config), &[0xff]].concat()
+}
+
+/// CONFIG, followed by the name of the gray release if the head belongs to one.
+pub(crate) fn version(head: &Head) -> Vec<u8> {
+    let gray = head.gray.as_ref().map(|rule| rule.name().to_string()).unwrap_or_default();
+    [name(&head.config), gray.into_bytes()].concat()
+}
+
+pub(crate) fn content_of(head: &Head) -> Vec<u8> {
+    [b"v", &version(head)[..]].concat()
+}
+
+/// The prefix of a configuration's gray releases.
+pub(crate) fn grays(config: &ConfigName) -> Vec<u8> {
+    [GRAYS, &name(config)].concat()
+}
+
+pub(crate) fn gray(config: &ConfigName, gray: &GrayName) -> Vec<u8> {
+    [grays(config), gray.to_string().into_bytes()].concat()
+}
+
+pub(crate) fn lease(gateway: &str) -> Vec<u8> {
+    [LEASES, gateway.as_bytes()].concat()
+}
+
+/// The prefix of a gateway's summaries.
+pub(crate) fn summaries(gateway: &str) -> Vec<u8> {
+    [b"l", gateway.as_bytes(), &[0]].concat()
+}
+
+pub(crate) fn summary(gateway: &str, subject: &Subject) -> Vec<u8> {
+    [summaries(gateway), line(subject).into_bytes()].concat()
 }
 
 /// Before the history of a configuration.
@@ -50,7 +99,7 @@ pub(crate) fn past(config: &ConfigName, id: u64) -> Vec<u8> {
 }
 
 pub(crate) fn kept(config: &ConfigName) -> Vec<u8> {
-    [b"k", &name(config)[..]].concat()
+    [KEPT, &name(config)].concat()
 }
 
 pub(crate) fn old(at_ms: u64, id: u64) -> Vec<u8> {

@@ -4,11 +4,14 @@
 
 mod commands;
 mod configs;
+mod grays;
 mod history;
 mod keys;
+mod listeners;
 mod namespaces;
 mod query;
 mod record;
+mod search;
 #[cfg(test)]
 mod tests;
 
@@ -46,10 +49,14 @@ impl StoreMachine for Config {
 }
 
 impl StoreTimers for Config {
-    /// Some of the history is old.
-    fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
+    /// Some of the history is old, or a gateway's lease has expired.
+    fn fired(&self, context: &Context, store: &mut Store, id: u64) -> Result<(), Rejection> {
         let mut configs = Configs::new(context, store);
-        configs.forget_old_history();
+        if id == listeners::TIMER {
+            configs.expire_listeners();
+        } else {
+            configs.forget_old_history();
+        }
         configs.finish();
         Ok(())
     }

@@ -1,3 +1,8 @@
+mod grays;
+mod listeners;
+mod preconditions;
+mod search;
+
 use crate::{Config, history};
 use nacos_rules::config::{History, Past};
 use quorate_guest::Caller;
@@ -19,6 +24,24 @@ fn publish(config: &mut Harness, content: &str) {
 
 fn apply(config: &mut Harness, command: &Value) -> Value {
     serde_json::from_str(&config.apply(command.to_string()).reply_text()).unwrap()
+}
+
+/// The `expect` value that matches a head.
+fn version(head: &Value) -> Value {
+    json!({ "version": { "id": head["id"], "modified_ms": head["modified_ms"] } })
+}
+
+/// Asserts that a command is refused and changes nothing.
+fn assert_refused(config: &mut Harness, command: &Value, reason: &str) {
+    let before = config.pairs();
+    let reply: Value =
+        serde_json::from_str(&config.apply(format!("{command}\nrefused")).reply_text()).unwrap();
+    assert_eq!(reply["refused"]["reason"], reason, "{command}");
+    assert_eq!(config.pairs(), before);
+}
+
+fn app() -> Value {
+    json!({ "data_id": "app" })
 }
 
 /// The line of an answer, and the content behind it.

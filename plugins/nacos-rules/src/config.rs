@@ -1,10 +1,13 @@
 //! What `config` is told and answers. Commands and answers are a line of JSON; a content stands behind it, as it
 //! is.
 
+use crate::gray::{GrayName, Labels, Rule};
+use crate::listeners::{Report, Subject};
 use crate::names::{
     check_data_id, check_group, check_namespace, default_group, default_namespace, is_default_group,
     is_default_namespace,
 };
+use crate::search::Search;
 use serde::{Deserialize, Serialize};
 
 /// The largest content.
@@ -92,10 +95,24 @@ pub struct Author {
     pub role: String,
 }
 
+/// The state that a command requires. Unlike `cas_md5`, it also detects removals and changes of metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Expected {
+    /// The configuration or gray release does not exist.
+    Absent,
+    /// It has not been published or removed since the [`Head`] with these values was read.
+    Version {
+        /// [`Head::id`].
+        id: u64,
+        /// [`Head::modified_ms`].
+        modified_ms: u64,
+    },
+}
+
 /// A command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[expect(clippy::large_enum_variant, reason = "there is one at a time, and it is taken apart at once")]
 pub enum Command {
     /// Publishes the content behind this line.
     Publish {
@@ -104,6 +121,12 @@ pub enum Command {
         /// Only if what is there has this md5. One that does not exist is published all the same.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cas_md5: Option<String>,
+        /// The required state.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expect: Option<Expected>,
+        /// Publishes a gray release, to which the conditions then apply.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        gray: Option<Rule>,
         /// What is said of it.
         #[serde(default)]
         about: About,
@@ -111,14 +134,41 @@ pub enum Command {
         #[serde(default)]
         by: By,
     },
-    /// Removes a configuration; its history stays.
+    /// Removes a configuration and its gray releases; its history stays.
     Remove {
         /// The configuration.
         config: ConfigName,
+        /// The MD5 hash that the content must have, if it exists.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cas_md5: Option<String>,
+        /// The required state.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expect: Option<Expected>,
+        /// Removes only this gray release, to which the conditions then apply.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        gray: Option<GrayName>,
         /// Who removes it.
         #[serde(default)]
         by: By,
     },
+    /// Publishes a gray release's content and type to all clients, and removes the release.
+    Promote {
+        /// The configuration.
+        config: ConfigName,
+        /// The release.
+        gray: GrayName,
+        /// The required state of the configuration.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expect: Option<Expected>,
+        /// The required state of the release.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expect_gray: Option<Expected>,
+        /// The publisher.
+        #[serde(default)]
+        by: By,
+    },
+    /// Updates a gateway's summaries of listeners and subscribers.
+    ReportListeners(Report),
     /// Gives a namespace a name for people.
     DescribeNamespace {
         /// The namespace.
@@ -168,6 +218,8 @@ pub enum Refusal {
     TooLarge,
     /// What is there has another md5.
     OtherMd5,
+    /// The state is not the expected one.
+    Conflict,
     /// There is such a namespace.
     NamespaceExists,
     /// There is no such namespace.
@@ -219,27 +271,34 @@ pub enum Query {
     Get {
         /// The configuration.
         config: ConfigName,
+        /// Returns the gray release that selects this client, if there is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        client: Option<Labels>,
     },
+    /// One gray release, in the format of `Get`.
+    GetGray {
+        /// The configuration.
+        config: ConfigName,
+        /// The release.
+        gray: GrayName,
+    },
+    /// A list of [`Gray`](crate::gray::Gray), in order of precedence.
+    Grays {
+        /// The configuration.
+        config: ConfigName,
+    },
+    /// The reported clients: [`Listeners`](crate::listeners::Listeners).
+    Listeners(Subject),
     /// The md5 of each content, as a list; an empty one for what does not exist.
     Md5s {
         /// The configurations.
         configs: Vec<ConfigName>,
+        /// Uses the gray releases that select this client.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        client: Option<Labels>,
     },
     /// Configurations of a namespace: [`Found`]. In the patterns `*` stands for any text.
-    Search {
-        /// Its namespace.
-        #[serde(default = "default_namespace")]
-        namespace: String,
-        /// What the names must be like.
-        #[serde(default = "anything")]
-        data_id: String,
-        /// What their groups must be like.
-        #[serde(default = "anything")]
-        group: String,
-        /// Those behind this one.
-        #[serde(default)]
-        after: Option<ConfigName>,
-    },
+    Search(Search),
     /// What a configuration was, the newest first: [`History`].
     Past {
         /// The configuration.
@@ -279,13 +338,16 @@ pub struct Head {
     pub bytes: u64,
     /// When it was first published: milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// When it was last published.
+    /// When it was last published. Increases with every publication, even within a millisecond.
     pub modified_ms: u64,
     /// The revision in which the content last changed.
     pub revision: u64,
     /// What was said of it.
     #[serde(default)]
     pub about: About,
+    /// The rule, if this is a gray release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gray: Option<Rule>,
 }
 
 /// Some configurations.
@@ -296,6 +358,9 @@ pub struct Found {
     /// The last name that was looked at; none: that was all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ConfigName>,
+    /// The IDs of the published configurations on this page that have gray releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with_gray: Vec<u64>,
 }
 
 /// Some of what a configuration was.
@@ -344,10 +409,6 @@ pub enum Change {
     Updated,
     /// It was removed.
     Removed,
-}
-
-fn anything() -> String {
-    "*".to_owned()
 }
 
 /// Whether a text is like a pattern, in which `*` stands for any text.

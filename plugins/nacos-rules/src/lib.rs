@@ -5,8 +5,12 @@
 
 pub mod changes;
 pub mod config;
+pub mod gray;
+pub mod inspection;
+pub mod listeners;
 mod names;
 pub mod naming;
+pub mod search;
 mod selection;
 
 pub use names::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};

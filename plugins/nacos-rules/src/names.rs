@@ -13,6 +13,7 @@ const SERVICE_CHARACTERS_MAX: usize = 512;
 const CLUSTER_CHARACTERS_MAX: usize = 64;
 const DATA_ID_CHARACTERS_MAX: usize = 256;
 const IP_CHARACTERS_MAX: usize = 128;
+const TAG_CHARACTERS_MAX: usize = 16;
 const GATEWAY_CHARACTERS_MAX: usize = 64;
 
 pub(crate) fn default_namespace() -> String {
@@ -92,6 +93,10 @@ pub(crate) fn check_data_id(text: &str) -> Result<(), String> {
 
 pub(crate) fn check_ip(text: &str) -> Result<(), String> {
     check("ip", text, IP_CHARACTERS_MAX, is_visible)
+}
+
+pub(crate) fn check_tag(text: &str) -> Result<(), String> {
+    check("tag", text, TAG_CHARACTERS_MAX, is_identifier)
 }
 
 pub(crate) fn check_gateway(text: &str) -> Result<(), String> {

@@ -1,5 +1,6 @@
 //! What `naming` is told and answers.
 
+use crate::inspection::ServiceSearch;
 use crate::names::{
     check_cluster, check_gateway, check_group, check_ip, check_namespace, check_service, default_cluster,
     default_group, default_namespace, is_default_cluster, is_default_group, is_default_namespace,
@@ -381,6 +382,13 @@ pub enum Query {
         skip: usize,
         /// How many to name.
         limit: usize,
+    },
+    /// Services with instance counts: [`FoundServices`](crate::inspection::FoundServices).
+    Search(ServiceSearch),
+    /// A service's publishers and overrides: [`Inspection`](crate::inspection::Inspection), or `null`.
+    Inspect {
+        /// The service.
+        service: ServiceName,
     },
     /// The namespaces that contain a service, as a sorted list of IDs.
     Namespaces,

@@ -134,3 +134,8 @@ pub(crate) fn ending(at_ms: u64, of: &[u8]) -> Vec<u8> {
 pub(crate) fn read_number(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
+
+/// The connection ID in the key of an instance that a connection published.
+pub(crate) fn read_connection(key: &[u8]) -> u64 {
+    key.last_chunk().map_or(0, |id| u64::from_be_bytes(*id))
+}

@@ -4,6 +4,7 @@
 
 mod beats;
 mod budget;
+mod inspection;
 mod instances;
 mod keys;
 mod leases;

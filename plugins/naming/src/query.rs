@@ -1,7 +1,7 @@
 //! What may be asked.
 
-use crate::keys;
 use crate::record::{Clock, Override, Published, Service, line, parse, read};
+use crate::{inspection, keys};
 use nacos_rules::naming::{Instance, Listed, Query, ServiceName, Services, View};
 use nacos_rules::select;
 use quorate_guest::StoreView;
@@ -21,13 +21,15 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> String {
         Query::List { namespace, group, skip, limit } => {
             line(&list(store, &namespace, group.as_deref(), skip, limit))
         }
+        Query::Search(search) => line(&inspection::search(store, &search)),
+        Query::Inspect { service } => line(&inspection::inspect(store, &service)),
         Query::Namespaces => line(&namespaces(store)),
         Query::Persistent { after } => line(&persistent(store, after.as_ref())),
         Query::Changes { since } => line(&clock(store).revisions.since::<ServiceName>(store, since)),
     }
 }
 
-fn clock(store: &StoreView) -> Clock {
+pub(crate) fn clock(store: &StoreView) -> Clock {
     read(store, keys::CLOCK).unwrap_or_default()
 }
 
@@ -47,7 +49,7 @@ fn services(store: &StoreView, names: Vec<ServiceName>) -> Services {
 }
 
 /// About as many bytes as it has in an answer.
-fn size(view: &View) -> usize {
+pub(crate) fn size(view: &View) -> usize {
     const AROUND: usize = 100;
     let metadata = |instance: &Instance| -> usize {
         instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 8).sum()
@@ -55,21 +57,30 @@ fn size(view: &View) -> usize {
     AROUND + view.instances.iter().map(|instance| AROUND + metadata(instance)).sum::<usize>()
 }
 
-/// A service with all its instances, at each address the newest.
-fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View {
-    let service: Option<Service> = read(store, &keys::service(&name));
-    let mut newest: BTreeMap<Vec<u8>, Published> = BTreeMap::new();
-    if service.is_some() {
-        for pair in store.prefix(keys::instances(&name)) {
-            let Some(published) = parse::<Published>(&pair.value) else { continue };
-            let key = keys::overridden(&name, &published.instance.address());
-            let is_newer = newest.get(&key).is_none_or(|other| other.order < published.order);
-            if is_newer {
-                newest.insert(key, published);
-            }
+/// The key and record of the newest registration of each address, by the key of the address's override.
+pub(crate) fn newest_registrations(
+    store: &StoreView,
+    name: &ServiceName,
+) -> BTreeMap<Vec<u8>, (Vec<u8>, Published)> {
+    let mut newest: BTreeMap<_, (_, Published)> = BTreeMap::new();
+    for pair in store.prefix(keys::instances(name)) {
+        let Some(published) = parse::<Published>(&pair.value) else { continue };
+        let key = keys::overridden(name, &published.instance.address());
+        if newest.get(&key).is_none_or(|(_, other)| other.order < published.order) {
+            newest.insert(key, (pair.key, published));
         }
+    }
+    newest
+}
+
+/// A service with all its instances, at each address the newest.
+pub(crate) fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View {
+    let service: Option<Service> = read(store, &keys::service(&name));
+    let mut newest = BTreeMap::new();
+    if service.is_some() {
+        newest = newest_registrations(store, &name);
         for pair in store.prefix(keys::overrides(&name)) {
-            if let Some(published) = newest.get_mut(&pair.key)
+            if let Some((_, published)) = newest.get_mut(&pair.key)
                 && let Some(wanted) = parse::<Override>(&pair.value)
             {
                 wanted.lay_over(&mut published.instance);
@@ -82,13 +93,13 @@ fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> View {
         // Whatever comes of an unknown service is newer than this.
         changed_ms: service.as_ref().map_or(clock.changed_ms, |service| service.changed_ms),
         settings: service.and_then(|service| service.settings),
-        instances: newest.into_values().map(|published| published.instance).collect(),
+        instances: newest.into_values().map(|(_, published)| published.instance).collect(),
         service: name,
     }
 }
 
 /// The name in the key of a service.
-fn name(key: &[u8]) -> Option<ServiceName> {
+pub(crate) fn name(key: &[u8]) -> Option<ServiceName> {
     let text = str::from_utf8(key.strip_prefix(keys::SERVICES)?).ok()?;
     let mut parts = text.split('\0').map(str::to_owned);
     Some(ServiceName { namespace: parts.next()?, group: parts.next()?, name: parts.next()? })

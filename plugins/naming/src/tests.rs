@@ -1,3 +1,4 @@
+mod inspection;
 mod leases;
 mod model;
 mod services;

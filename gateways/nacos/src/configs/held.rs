@@ -6,6 +6,7 @@ use crate::connections::Connection;
 use crate::division::Divided;
 use crate::refusal::Refusal;
 use nacos_rules::config::ConfigName;
+use nacos_rules::listeners::Profile;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -39,10 +40,15 @@ impl Divided<Configs> {
     }
 
     /// Those of which a client has something else than there is.
-    pub(crate) async fn differing(&self, identity: &Identity, held: &[Held]) -> Result<Vec<Held>, Refusal> {
+    pub(crate) async fn differing(
+        &self,
+        identity: &Identity,
+        profile: &Profile,
+        held: &[Held],
+    ) -> Result<Vec<Held>, Refusal> {
         let mut differing = differing_invalid(held);
         for (configs, held) in self.having(held) {
-            differing.extend(configs.differing(identity, &held).await?);
+            differing.extend(configs.differing(identity, profile, &held).await?);
         }
         Ok(differing)
     }
@@ -52,11 +58,12 @@ impl Divided<Configs> {
         &self,
         identity: &Identity,
         connection: &Arc<Connection>,
+        profile: &Arc<Profile>,
         held: &[Held],
     ) -> Result<Vec<Held>, Refusal> {
         let mut differing = differing_invalid(held);
         for (configs, held) in self.having(held) {
-            differing.extend(configs.listen(identity, connection, &held).await?);
+            differing.extend(configs.listen(identity, connection, profile, &held).await?);
         }
         Ok(differing)
     }
@@ -66,9 +73,9 @@ impl Divided<Configs> {
     }
 
     /// Whoever has this number is woken when one of these configurations changes.
-    pub(crate) fn wait_for(&self, held: &[Held], number: u64, changed: &Arc<Notify>) {
+    pub(crate) fn wait_for(&self, profile: &Arc<Profile>, held: &[Held], number: u64, changed: &Arc<Notify>) {
         for (configs, held) in self.having(held) {
-            configs.wait_for(&held, number, changed);
+            configs.wait_for(profile, &held, number, changed);
         }
     }
 

@@ -1,10 +1,11 @@
 //! Configurations, as the plugin `config` has them in one group.
 
+pub(crate) mod gray;
 mod held;
 
 pub(crate) use held::Held;
 
-use crate::audience::{Audience, Listener};
+use crate::audience::{Audience, Listener, Presence};
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Subject};
 use crate::division::{Data, Part};
@@ -14,6 +15,9 @@ use bytes::Bytes;
 use nacos_rules::config::{
     About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Found, Head, History, Namespace, Past, Query,
 };
+use nacos_rules::gray::{GrayName, Rule};
+use nacos_rules::listeners::{self, Listeners, Profile, Report};
+use nacos_rules::search::Search;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -27,6 +31,7 @@ pub(crate) struct Configs {
     itself: Arc<Identity>,
     group: String,
     audience: Audience<ConfigName>,
+    gray_support: gray::Support,
 }
 
 /// A line and what stands behind it.
@@ -41,10 +46,25 @@ fn text(content: &[u8]) -> String {
     String::from_utf8_lossy(content).into_owned()
 }
 
+/// Parses the reply to `get` or `get-gray`.
+fn version(answer: &Bytes) -> Result<Option<(Head, String)>, Refusal> {
+    let (line, content) = split(answer);
+    Ok(read::<Option<Head>>(&line)?.map(|head| (head, text(&content))))
+}
+
 impl Configs {
     pub(crate) fn new(itself: &Arc<Identity>, tenant: &str, part: Part) -> Self {
         let group = part.group(tenant, Data::Config);
-        Self { itself: itself.clone(), group, audience: Audience::new() }
+        Self {
+            itself: itself.clone(),
+            group,
+            audience: Audience::new(),
+            gray_support: gray::Support::default(),
+        }
+    }
+
+    pub(crate) fn audience(&self) -> &Audience<ConfigName> {
+        &self.audience
     }
 
     async fn ask(&self, identity: &Identity, query: &Query) -> Result<Bytes, Refusal> {
@@ -70,6 +90,7 @@ impl Configs {
     pub(crate) async fn publish(
         &self,
         config: ConfigName,
+        gray: Option<Rule>,
         content: &str,
         cas_md5: Option<String>,
         about: About,
@@ -82,13 +103,21 @@ impl Configs {
         // Done twice, it would fail against its own result.
         let is_harmless = cas_md5.is_none();
         let identity = caller.identity.clone();
-        let publish = Command::Publish { config, cas_md5, about, by: caller.into() };
-        self.submit(&identity, &publish, content, is_harmless).await.map(drop)
+        let publish = Command::Publish { config, cas_md5, expect: None, gray, about, by: caller.into() };
+        self.submit(&identity, &publish, content, is_harmless).await?;
+        self.gray_support.invalidate();
+        Ok(())
     }
 
-    pub(crate) async fn remove(&self, config: ConfigName, caller: Caller) -> Result<(), Refusal> {
+    pub(crate) async fn remove(
+        &self,
+        config: ConfigName,
+        gray: Option<GrayName>,
+        caller: Caller,
+    ) -> Result<(), Refusal> {
         let identity = caller.identity.clone();
-        self.submit(&identity, &Command::Remove { config, by: caller.into() }, "", true).await.map(drop)
+        let remove = Command::Remove { config, cas_md5: None, expect: None, gray, by: caller.into() };
+        self.submit(&identity, &remove, "", true).await.map(drop)
     }
 
     pub(crate) async fn get(
@@ -96,10 +125,19 @@ impl Configs {
         identity: &Identity,
         config: &ConfigName,
     ) -> Result<Option<(Head, String)>, Refusal> {
-        let answer = self.ask(identity, &Query::Get { config: config.clone() }).await?;
-        let (line, content) = split(&answer);
-        let head: Option<Head> = read(&line)?;
-        Ok(head.map(|head| (head, text(&content))))
+        self.select(identity, config, None, None).await
+    }
+
+    pub(crate) async fn report_listeners(&self, report: Report) -> Result<(), Refusal> {
+        self.submit(&self.itself, &Command::ReportListeners(report), "", true).await.map(drop)
+    }
+
+    pub(crate) async fn listeners(
+        &self,
+        identity: &Identity,
+        config: ConfigName,
+    ) -> Result<Listeners, Refusal> {
+        read(&self.ask(identity, &Query::Listeners(listeners::Subject::Config(config))).await?)
     }
 
     /// All configurations that match.
@@ -114,7 +152,7 @@ impl Configs {
         let mut after = None;
         loop {
             let (namespace, data_id, group) = (namespace.to_owned(), data_id.to_owned(), group.to_owned());
-            let search = Query::Search { namespace, data_id, group, after };
+            let search = Query::Search(Search { namespace, data_id, group, after, ..Search::default() });
             let found: Found = read(&self.ask(identity, &search).await?)?;
             all.extend(found.configs);
             after = found.after;
@@ -164,11 +202,19 @@ impl Configs {
     }
 
     /// Those of which a client has something else than there is.
-    async fn differing(&self, identity: &Identity, held: &[Held]) -> Result<Vec<Held>, Refusal> {
+    async fn differing(
+        &self,
+        identity: &Identity,
+        profile: &Profile,
+        held: &[Held],
+    ) -> Result<Vec<Held>, Refusal> {
         let mut differing = Vec::new();
         for some in held.chunks(MD5S_PER_QUERY) {
-            let configs = some.iter().map(|held| held.config.clone()).collect();
-            let md5s: Vec<String> = read(&self.ask(identity, &Query::Md5s { configs }).await?)?;
+            let query = |client| Query::Md5s {
+                configs: some.iter().map(|held| held.config.clone()).collect(),
+                client,
+            };
+            let md5s: Vec<String> = read(&self.ask_for(identity, &profile.labels, query).await?)?;
             let pairs = some.iter().zip(md5s);
             differing.extend(pairs.filter(|(held, md5)| held.md5 != *md5).map(|(held, _)| held.clone()));
         }
@@ -180,14 +226,16 @@ impl Configs {
         &self,
         identity: &Identity,
         connection: &Arc<Connection>,
+        profile: &Arc<Profile>,
         held: &[Held],
     ) -> Result<Vec<Held>, Refusal> {
         for held in held {
             connection.listen(&held.config, held.namespace.clone());
             let listener = Listener::Connection(connection.clone());
-            self.audience.enter(&held.config, connection.number(), listener);
+            let presence = Presence::new(profile, &held.md5);
+            self.audience.enter(&held.config, connection.number(), listener, presence);
         }
-        let differing = self.differing(identity, held).await;
+        let differing = self.differing(identity, profile, held).await;
         let is_refused = differing.as_ref().is_err_and(|refusal| refusal.kind == Kind::Forbidden);
         if is_refused || connection.ended().is_cancelled() {
             held.iter().for_each(|held| self.ignore(connection, &held.config));
@@ -201,9 +249,10 @@ impl Configs {
     }
 
     /// Whoever has this number is woken when one of these configurations changes.
-    fn wait_for(&self, held: &[Held], number: u64, changed: &Arc<Notify>) {
+    fn wait_for(&self, profile: &Arc<Profile>, held: &[Held], number: u64, changed: &Arc<Notify>) {
         for held in held {
-            self.audience.enter(&held.config, number, Listener::Poll(changed.clone()));
+            let presence = Presence::new(profile, &held.md5);
+            self.audience.enter(&held.config, number, Listener::Poll(changed.clone()), presence);
         }
     }
 
@@ -217,6 +266,7 @@ impl Configs {
     pub(crate) async fn tell_news(&self) {
         let (client, group) = (self.itself.client().clone(), self.group.clone());
         follow(client, group, |news| {
+            self.gray_support.invalidate();
             let names = match news {
                 News::Changed(names) => Some(names),
                 News::Anything => None,

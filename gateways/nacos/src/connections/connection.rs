@@ -4,6 +4,7 @@ use crate::guarded::Guarded;
 use crate::refusal::Refusal;
 use crate::wire::Payload;
 use nacos_rules::config::ConfigName;
+use nacos_rules::listeners::Profile;
 use nacos_rules::naming::{Instance, ServiceName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -52,6 +53,7 @@ struct State {
     subscribed: BTreeMap<ServiceName, String>,
     /// The namespace as the client wrote it, if it did.
     listened: BTreeMap<ConfigName, Option<String>>,
+    profile: Arc<Profile>,
     pushes: Pushes,
     streams: Vec<Stream>,
     /// When it last said anything.
@@ -95,6 +97,14 @@ impl Connection {
 
     pub(crate) fn remote(&self) -> SocketAddr {
         self.remote
+    }
+
+    pub(crate) fn profile(&self) -> Arc<Profile> {
+        self.state.lock().profile.clone()
+    }
+
+    pub(crate) fn set_profile(&self, profile: Profile) {
+        self.state.lock().profile = Arc::new(profile);
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

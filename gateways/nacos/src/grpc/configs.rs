@@ -1,11 +1,12 @@
 use super::Asked;
 use super::payload::{answered, refused};
-use crate::configs::Held;
+use crate::configs::{Held, gray};
 use crate::fields::{Fields, or_default};
 use crate::refusal::{Kind, Refusal};
 use crate::unsupported::check_config;
 use crate::wire::Payload;
 use nacos_rules::config::{About, ConfigName, Head};
+use nacos_rules::gray::{GrayName, Rule};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::{Value, json};
 
@@ -41,6 +42,11 @@ fn named(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
     config_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))
 }
 
+/// The gray release to read or remove.
+fn gray_name(fields: Fields<'_>) -> Result<Option<GrayName>, Refusal> {
+    gray::requested_name(fields.flag("beta", false), fields.text("betaIps"), fields.text("tag"))
+}
+
 /// What is said of a configuration, in the words of Nacos.
 pub(crate) fn about(fields: Fields<'_>) -> About {
     let text = |name: &str| fields.text(name).to_owned();
@@ -61,7 +67,9 @@ impl Asked<'_> {
         let fields = self.fields;
         check_config(fields)?;
         let config = lookup_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))?;
-        let found = self.gateway.configs.of(&config.namespace).get(&*self.identity().await?, &config).await?;
+        let (configs, identity) = (self.gateway.configs.of(&config.namespace), self.identity().await?);
+        let found =
+            configs.select(&identity, &config, gray_name(fields)?, Some(&self.profile().labels)).await?;
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
     }
 
@@ -74,7 +82,8 @@ impl Asked<'_> {
                     "md5": head.md5,
                     "contentType": head.about.kind,
                     "lastModified": head.modified_ms,
-                    "beta": false,
+                    // `tag` is omitted, because clients disagree on its type.
+                    "beta": matches!(head.gray, Some(Rule::Beta(_))),
                 });
                 if !head.about.encrypted_data_key.is_empty() {
                     fields["encryptedDataKey"] = head.about.encrypted_data_key.into();
@@ -88,6 +97,7 @@ impl Asked<'_> {
     async fn try_publish_config(self) -> Result<(), Refusal> {
         let config = named(self.fields)?;
         let more = self.fields.inner("additionMap");
+        more.check()?;
         check_config(more)?;
         let about = About {
             encrypted_data_key: more
@@ -97,9 +107,12 @@ impl Asked<'_> {
             ..about(more)
         };
         let cas_md5 = self.fields.given("casMd5").filter(|md5| !md5.is_empty()).map(str::to_owned);
+        let text = |name| more.given(name).filter(|text| !text.is_empty()).unwrap_or(self.fields.text(name));
+        let is_beta = more.flag("beta", false) || self.fields.flag("beta", false);
+        let rule = gray::requested_rule(is_beta, text("betaIps"), text("tag"))?;
         let content = self.fields.text("content");
         let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
-        configs.publish(config, content, cas_md5, about, caller).await
+        configs.publish(config, rule, content, cas_md5, about, caller).await
     }
 
     pub(super) async fn publish_config(self) -> Payload {
@@ -109,7 +122,7 @@ impl Asked<'_> {
     async fn try_remove_config(self) -> Result<(), Refusal> {
         let config = named(self.fields)?;
         let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
-        configs.remove(config, caller).await
+        configs.remove(config, gray_name(self.fields)?, caller).await
     }
 
     pub(super) async fn remove_config(self) -> Payload {
@@ -127,7 +140,8 @@ impl Asked<'_> {
             held.iter().for_each(|held| self.gateway.configs.ignore(self.connection, &held.config));
             return Ok(Vec::new());
         }
-        let differing = self.gateway.configs.listen(&*self.identity().await?, self.connection, &held).await?;
+        let (identity, profile) = (self.identity().await?, self.profile());
+        let differing = self.gateway.configs.listen(&identity, self.connection, &profile, &held).await?;
         let changed = |held: Held| {
             let mut changed = json!({ "dataId": held.config.data_id, "group": held.config.group });
             // Clients compare it with what they wrote.

@@ -10,8 +10,10 @@ use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Stream, push};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
+use crate::profile;
 use crate::refusal::{Kind, Refusal};
 use crate::wire::{Metadata, Payload, bi_request_stream_server::BiRequestStream, request_server::Request};
+use nacos_rules::listeners::Profile;
 use payload::{answered, failed, request};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -37,12 +39,23 @@ struct Asked<'request> {
 }
 
 impl Asked<'_> {
+    fn header(&self, name: &str) -> Option<&str> {
+        let header = self.metadata.and_then(|metadata| metadata.headers.get(name));
+        header.map(String::as_str).or_else(|| self.fields.inner("headers").given(name))
+    }
+
+    /// The connection's profile, with the request's own tag if it has one.
+    fn profile(&self) -> Arc<Profile> {
+        let mut profile = self.connection.profile();
+        if let Some(tag) = self.header(profile::TAG_LABEL).filter(|tag| !tag.is_empty()) {
+            Arc::make_mut(&mut profile).labels.tag = profile::bounded(tag);
+        }
+        profile
+    }
+
     /// By whose right it is asked, which is that of the whole connection from now on.
     async fn identity(&self) -> Result<Arc<Identity>, Refusal> {
-        let headers = self.metadata.map(|metadata| &metadata.headers);
-        let token = headers.and_then(|headers| headers.get("accessToken")).map(String::as_str);
-        let token = token.or_else(|| self.fields.inner("headers").given("accessToken"));
-        let identity = self.gateway.callers.find(token).await?;
+        let identity = self.gateway.callers.find(self.header("accessToken")).await?;
         self.connection.belongs_to(&identity);
         Ok(identity)
     }
@@ -164,6 +177,8 @@ async fn hear(
             version = Fields(&fields).text("clientVersion"),
             "connected"
         );
+        let stated_ip = payload.metadata.as_ref().map_or("", |metadata| &metadata.client_ip);
+        connection.set_profile(profile::of_setup(Fields(&fields), stated_ip, connection.remote()));
         if connection.set_up(stream.clone()) {
             tokio::spawn(push(gateway.clone(), connection.clone()));
         }

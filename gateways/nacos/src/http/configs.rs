@@ -1,9 +1,11 @@
+use super::gray::describe_rule;
 use super::reply::{Reply, response};
 use super::request::Asked;
 use crate::grpc::{about, config_name, lookup_name};
 use crate::refusal::{Kind, Refusal};
-use crate::unsupported::{self, GRAY_RELEASES};
 use nacos_rules::config::{Change, ConfigName, Head, Past};
+use nacos_rules::gray::Rule;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
@@ -33,7 +35,7 @@ pub(crate) fn page(count: usize, (skip, size): (usize, usize), items: &[Value]) 
 
 pub(super) fn described(head: &Head, content: &str) -> Value {
     let about = &head.about;
-    json!({
+    let mut description = json!({
         "id": head.id.to_string(),
         "dataId": head.config.data_id,
         "group": head.config.group,
@@ -54,7 +56,11 @@ pub(super) fn described(head: &Head, content: &str) -> Value {
         "createTime": head.created_ms,
         "modifyTime": head.modified_ms,
         "lastModified": head.modified_ms,
-    })
+    });
+    if let Some(rule) = &head.gray {
+        describe_rule(&mut description, rule);
+    }
+    description
 }
 
 fn remembered(past: &Past, content: &str) -> Value {
@@ -81,14 +87,18 @@ fn remembered(past: &Past, content: &str) -> Value {
 }
 
 impl Asked<'_> {
-    fn config(&self) -> Result<ConfigName, Refusal> {
+    pub(super) fn config(&self) -> Result<ConfigName, Refusal> {
         config_name(self.namespace(), self.group(), self.fields().text("dataId"))
     }
 
-    async fn found(&self) -> Result<(Head, String), Refusal> {
+    pub(super) async fn found(&self) -> Result<(Head, String), Refusal> {
         let config = lookup_name(self.namespace(), self.group(), self.fields().text("dataId"))?;
         let configs = self.gateway.configs.of(&config.namespace);
-        let found = configs.get(&*self.identity().await?, &config).await?;
+        // An editor must get the published version, even at an address that is in a beta release.
+        let is_admin = self.path.contains("/admin/") || self.fields().text("show") == "all";
+        let client = (!is_admin).then(|| self.profile().labels);
+        let found =
+            configs.select(&*self.identity().await?, &config, self.gray_name()?, client.as_ref()).await?;
         found.ok_or_else(|| Kind::NoSuchConfig.because("config data not exist"))
     }
 
@@ -97,7 +107,14 @@ impl Asked<'_> {
         let (head, content) = self.found().await?;
         let mut response = response(200, content_type(&head.about.kind), content);
         let modified_at = SystemTime::UNIX_EPOCH + Duration::from_millis(head.modified_ms);
+        let (gray_header, gray) = match &head.gray {
+            Some(Rule::Beta(_)) => ("isBeta", "true".to_owned()),
+            Some(Rule::Tag(tag)) if tag.is_ascii() => ("tag", tag.clone()),
+            Some(Rule::Tag(tag)) => ("tag", utf8_percent_encode(tag, NON_ALPHANUMERIC).to_string()),
+            None => ("tag", String::new()),
+        };
         for (name, value) in [
+            (gray_header, &gray),
             ("Content-MD5", &head.md5),
             ("Config-Type", &head.about.kind),
             ("Last-Modified", &httpdate::fmt_http_date(modified_at)),
@@ -121,15 +138,12 @@ impl Asked<'_> {
 
     pub(crate) async fn publish_config(&self) -> Result<Reply, Refusal> {
         let fields = self.fields();
-        if self.headers.get("betaIps").is_some_and(|ips| !ips.is_empty()) {
-            return Err(unsupported::refusal("betaIps", GRAY_RELEASES));
-        }
         let cas_md5 =
             self.header("casMd5").into_iter().chain(fields.given("casMd5")).find(|md5| !md5.is_empty());
         let (config, content) = (self.config()?, fields.text("content"));
         let cas_md5 = cas_md5.map(str::to_owned);
         let (configs, caller) = (self.gateway.configs.of(&config.namespace), self.caller().await?);
-        match configs.publish(config, content, cas_md5, about(fields), caller).await {
+        match configs.publish(config, self.gray_rule()?, content, cas_md5, about(fields), caller).await {
             Ok(()) => Ok(json!(true).into()),
             Err(refusal) if refusal.kind == Kind::OtherMd5 && self.path.starts_with("/v1/") => {
                 Ok(Reply::Whole(response(refusal.kind.codes().http, content_type("json"), "false")))
@@ -141,7 +155,7 @@ impl Asked<'_> {
     pub(crate) async fn remove_config(&self) -> Result<Reply, Refusal> {
         let config = self.config()?;
         let configs = self.gateway.configs.of(&config.namespace);
-        configs.remove(config, self.caller().await?).await?;
+        configs.remove(config, self.gray_name()?, self.caller().await?).await?;
         Ok(json!(true).into())
     }
 

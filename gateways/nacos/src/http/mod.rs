@@ -6,6 +6,7 @@ mod catalog;
 mod configs;
 mod console;
 mod form;
+mod gray;
 mod instances;
 mod polling;
 mod probes;

@@ -54,6 +54,7 @@ pub(super) fn changed(held: &[Held]) -> String {
 
 impl Asked<'_> {
     pub(crate) async fn listen(&self) -> Result<Reply, Refusal> {
+        self.refuse_gray()?;
         let text = self.fields().given("Listening-Configs");
         let text = text.ok_or_else(|| Kind::Missing.because("invalid probeModify"))?;
         // Some clients encode twice.
@@ -62,7 +63,8 @@ impl Asked<'_> {
         let wait =
             wait.map_err(|_| Kind::Invalid.because("Long-Pulling-Timeout must be a number of milliseconds"))?;
         let Some(wait) = wait.map(Duration::from_millis) else {
-            let changed = changed(&self.gateway.configs.differing(&*self.identity().await?, &held).await?);
+            let identity = self.identity().await?;
+            let changed = changed(&self.gateway.configs.differing(&identity, &self.profile(), &held).await?);
             let mut response = response(200, "text/plain;charset=UTF-8", "");
             if let Ok(value) = changed.parse() {
                 response.headers_mut().insert("Probe-Modify-Response-New", value);
@@ -90,11 +92,12 @@ impl Poll<'_> {
     async fn wait(&self, until: Instant) -> Result<String, Refusal> {
         let configs = &self.asked.gateway.configs;
         let woken = Arc::new(Notify::new());
-        configs.wait_for(self.held, self.number, &woken);
+        let profile = Arc::new(self.asked.profile());
+        configs.wait_for(&profile, self.held, self.number, &woken);
         loop {
             // Its token may have been revoked while it waited.
             let identity = self.asked.identity().await?;
-            let differing = configs.differing(&identity, self.held).await?;
+            let differing = configs.differing(&identity, &profile, self.held).await?;
             if !differing.is_empty() {
                 return Ok(changed(&differing));
             }

@@ -2,10 +2,12 @@ use super::{body, form};
 use crate::callers::{Caller, Identity, Secret};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
+use crate::profile;
 use crate::refusal::Refusal;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::{HeaderMap, Method, Request};
+use nacos_rules::listeners::Profile;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -87,6 +89,10 @@ impl<'gateway> Asked<'gateway> {
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
+    }
+
+    pub(crate) fn profile(&self) -> Profile {
+        profile::of_headers(&self.headers, self.remote)
     }
 
     /// By whose right it is asked.

@@ -12,6 +12,11 @@ pub(crate) async fn answer(asked: &Asked<'_>) -> Result<Reply, Refusal> {
     }
     match (method, asked.path.as_str()) {
         ("GET", "/v1/cs/configs") if asked.fields().given("search").is_some() => asked.search_configs().await,
+        ("GET", "/v1/cs/configs") if asked.is_beta() => asked.get_beta().await,
+        ("DELETE", "/v1/cs/configs") if asked.is_beta() => asked.stop_beta().await,
+        ("GET", "/v3/admin/cs/config/beta") => asked.get_config().await,
+        ("DELETE", "/v3/admin/cs/config/beta") => asked.remove_config().await,
+        ("GET", "/v1/cs/configs/listener" | "/v3/admin/cs/config/listener") => asked.config_listeners().await,
         ("GET", "/v1/cs/configs") if asked.fields().text("show") == "all" => asked.get_config().await,
         ("GET", "/v1/cs/configs") => asked.get_config_itself().await,
         ("POST", "/v1/cs/configs") => asked.publish_config().await,

@@ -44,6 +44,7 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn search_configs(&self) -> Result<Reply, Refusal> {
+        self.refuse_gray()?;
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
         let (configs, identity) = (self.gateway.configs.of(&namespace), self.identity().await?);
         let pattern = or_default(self.any(["configDetail", "config_detail"]), "*");

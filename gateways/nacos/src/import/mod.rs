@@ -160,7 +160,7 @@ async fn import_configs(
         let done = match config_name(namespace, &group, &data_id) {
             Ok(config) => {
                 let configs = gateway.configs.of(&config.namespace);
-                configs.publish(config, &content, None, about, caller).await
+                configs.publish(config, None, &content, None, about, caller).await
             }
             Err(refusal) => Err(refusal),
         };

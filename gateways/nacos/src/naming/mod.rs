@@ -6,6 +6,7 @@ mod standing;
 mod views;
 mod write;
 
+pub(crate) use lease::new_name;
 pub(crate) use write::Writer;
 
 use crate::audience::Audience;
@@ -101,6 +102,10 @@ impl Naming {
     /// All gateways that are there, as far as was heard.
     pub(crate) fn gateways(&self) -> Vec<String> {
         self.gateways.lock().clone()
+    }
+
+    pub(crate) fn audience(&self) -> &Audience<ServiceName> {
+        &self.audience
     }
 
     /// Whether somebody may read, and perhaps write, what is here, as far as that can be told without the cluster.

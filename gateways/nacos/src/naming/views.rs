@@ -1,7 +1,7 @@
 //! Services as clients see them, and who subscribed to them.
 
 use super::Naming;
-use crate::audience::Listener;
+use crate::audience::{Listener, Presence};
 use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
@@ -132,7 +132,8 @@ impl Naming {
             );
         }
         connection.subscribe(service, clusters);
-        self.audience.enter(service, connection.number(), Listener::Connection(connection.clone()));
+        let presence = Presence::new(&connection.profile(), "");
+        self.audience.enter(service, connection.number(), Listener::Connection(connection.clone()), presence);
         let view = match self.view(identity, service).await {
             Ok(view) => view,
             Err(refusal) => {

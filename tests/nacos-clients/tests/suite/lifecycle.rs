@@ -105,6 +105,9 @@ async fn groups_of_released_plugins_are_recreated_and_upgraded() {
         ("POST /v1/cs/configs?dataId=%E8%AE%A2&content=1", 400, "true"),
         (&large, 400, "ok"),
         ("GET /prometheus", 500, "[::1]:1"),
+        ("POST /v1/cs/configs?dataId=a&group=g&content=tagged&tag=blue", 500, "true"),
+        ("DELETE /v1/cs/configs?dataId=a&group=g&beta=true", 500, "true"),
+        ("GET /v1/cs/configs/listener?dataId=a&group=g", 500, "collectStatus"),
     ];
     for (call, status, _) in new_calls {
         checks.send(call, "", b"", status, "quorate-nacos upgrade");
@@ -118,6 +121,7 @@ async fn groups_of_released_plugins_are_recreated_and_upgraded() {
         checks.send(call, "", b"", 200, expected);
     }
     checks.script("GET /v1/cs/configs?dataId=a&group=g -> 200 after");
+    checks.send("GET /v1/cs/configs?dataId=a&group=g", "Vipserver-Tag: blue", b"", 200, "tagged");
     checks.script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "instanceId":"own""#);
     checks.finish();
 }

@@ -4,6 +4,7 @@ mod checks;
 mod clients;
 mod frameworks;
 mod gateways;
+mod gray;
 mod http_server;
 mod importer;
 mod lifecycle;

@@ -22,12 +22,11 @@ GET /v1/cs/configs?search=blur&pageSize=1&pageNo=2 -> 200 "dataId":"b"
 GET /v1/cs/configs?search=blur&pageSize=many -> 400 'pageSize'
 GET /v1/cs/configs?search=other -> 400 'search'
 GET /v1/cs/configs?exportV2=true&dataId=a&group=G -> 501 zip
-GET /v1/cs/configs?beta=true&dataId=a&group=G -> 501 'beta'
 POST /v1/cs/configs?import=true -> 501 zip
 POST /v1/cs/configs?clone=true -> 501 cloning
 POST /v2/cs/config?dataId=a&group=G&content=gray&grayName=x -> 501 'grayName'
-DELETE /v1/cs/configs?beta=true&dataId=a&group=G -> 501 'beta'
-DELETE /v2/cs/config?tag=x&dataId=a&group=G -> 501 'tag'
+DELETE /v1/cs/configs?beta=true&dataId=a&group=G -> 200 stop beta ok
+DELETE /v2/cs/config?tag=x&dataId=a&group=G -> 200 true
 DELETE /v1/cs/configs?delType=ids&ids=9&dataId=a&group=G -> 501 'delType'
 DELETE /v1/cs/configs?dataId=c&dataId=a&group=G -> 400 twice
 DELETE /v1/cs/configs?dataId=a&group=G&tenant=dev&namespaceId=public -> 400 differ
@@ -81,8 +80,8 @@ async fn grpc(checks: &mut Checks) {
     let large = json!({ "ip": "::1", "port": 1, "metadata": { "methods": "m".repeat(8_000) } });
     let service = json!({ "serviceName": "rpc" });
     for (name, request, expected) in [
-        ("ConfigQueryRequest", tagged.clone(), r#""errorCode":501"#),
-        ("ConfigRemoveRequest", tagged, r#""errorCode":501"#),
+        ("ConfigQueryRequest", tagged.clone(), r#""errorCode":300"#),
+        ("ConfigRemoveRequest", tagged, r#""success":true"#),
         ("ConfigQueryRequest", json!({ "dataId": "b", "group": "G" }), r#""content":"other""#),
         (
             "ConfigBatchListenRequest",

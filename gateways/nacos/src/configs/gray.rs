@@ -1,0 +1,93 @@
+//! Gray releases: their request parameters, and reads on behalf of a client.
+
+use super::{Configs, version};
+use crate::callers::Identity;
+use crate::refusal::{Kind, Refusal};
+use bytes::Bytes;
+use nacos_rules::config::{ConfigName, Head, Query};
+use nacos_rules::gray::{GrayName, Labels, Rule};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Part of the message with which version 1 of the plugin rejects a client's labels.
+const LABELS_REJECTED: &str = "unknown field `client`";
+
+/// The rule in a request to publish. Empty parameters count as absent.
+pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<Rule>, Refusal> {
+    if is_beta && beta_ips.is_empty() {
+        return Err(Kind::Missing.because("A beta release requires 'betaIps'."));
+    }
+    let rule = match requested_name(!beta_ips.is_empty(), beta_ips, tag)? {
+        None => return Ok(None),
+        Some(GrayName::Beta) => Rule::Beta(beta_ips.split_terminator(',').map(str::to_owned).collect()),
+        Some(GrayName::Tag(tag)) => Rule::Tag(tag),
+    };
+    rule.normalized().map(Some).map_err(|why| Kind::Invalid.because(why))
+}
+
+/// The release that a request names.
+pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<GrayName>, Refusal> {
+    if !is_beta && !beta_ips.is_empty() {
+        return Err(Kind::Invalid.because("'betaIps' applies only to publishing; pass beta=true instead."));
+    }
+    match (is_beta, tag) {
+        (_, "") => Ok(is_beta.then_some(GrayName::Beta)),
+        (true, _) => Err(Kind::Invalid.because("Param 'tag' cannot be combined with a beta release.")),
+        (false, _) => {
+            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|why| Kind::Invalid.because(why))?;
+            Ok(Some(rule.name()))
+        }
+    }
+}
+
+/// Remembers that the group's plugin lacks gray releases, so that reads do not need two queries each. That holds until
+/// the next change, because an upgraded group has no gray release before then.
+#[derive(Debug, Default)]
+pub(super) struct Support {
+    changes: AtomicU64,
+    /// The plugin counts as version 1 while `changes` is below this.
+    lacking_until: AtomicU64,
+}
+
+impl Support {
+    pub(super) fn invalidate(&self) {
+        self.changes.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+impl Configs {
+    /// Runs a query with the client's labels, or without them on version 1 of the plugin.
+    pub(super) async fn ask_for(
+        &self,
+        identity: &Identity,
+        client: &Labels,
+        query: impl Fn(Option<Labels>) -> Query,
+    ) -> Result<Bytes, Refusal> {
+        let Support { changes, lacking_until } = &self.gray_support;
+        let changes = changes.load(Ordering::SeqCst);
+        if changes >= lacking_until.load(Ordering::SeqCst) {
+            match self.ask(identity, &query(Some(client.clone()))).await {
+                Err(refusal) if refusal.message.contains(LABELS_REJECTED) => {
+                    lacking_until.store(changes + 1, Ordering::SeqCst);
+                }
+                answer => return answer,
+            }
+        }
+        self.ask(identity, &query(None)).await
+    }
+
+    /// Reads the named gray release, or else the version for the client, or else the published version.
+    pub(crate) async fn select(
+        &self,
+        identity: &Identity,
+        config: &ConfigName,
+        gray: Option<GrayName>,
+        client: Option<&Labels>,
+    ) -> Result<Option<(Head, String)>, Refusal> {
+        let get = |client| Query::Get { config: config.clone(), client };
+        version(&match (gray, client) {
+            (Some(gray), _) => self.ask(identity, &Query::GetGray { config: config.clone(), gray }).await?,
+            (None, Some(client)) => self.ask_for(identity, client, get).await?,
+            (None, None) => self.ask(identity, &get(None)).await?,
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! Beta and tag releases, and the listeners that show whether a release has arrived.
+
+use super::configs::described;
+use super::reply::Reply;
+use super::request::Asked;
+use crate::configs::gray;
+use crate::refusal::{Kind, Refusal};
+use nacos_rules::gray::{GrayName, Rule};
+use serde_json::{Map, Value, json};
+
+impl Asked<'_> {
+    /// Nacos reads the header, and some clients send a parameter.
+    fn beta_ips(&self) -> Result<&str, Refusal> {
+        let header = self.headers.get("betaIps").map(|value| value.to_str()).transpose();
+        let header = header.map_err(|_| Kind::Invalid.because("Header 'betaIps' must list IP addresses."))?;
+        match (header.unwrap_or_default(), self.fields().text("betaIps")) {
+            (ips, "") | ("", ips) => Ok(ips),
+            (header, parameter) if header == parameter => Ok(header),
+            _ => Err(Kind::Invalid.because("The header and the param 'betaIps' differ.")),
+        }
+    }
+
+    pub(super) fn is_beta(&self) -> bool {
+        self.fields().flag("beta", false) || self.path.ends_with("/beta")
+    }
+
+    /// The rule of the release to publish.
+    pub(super) fn gray_rule(&self) -> Result<Option<Rule>, Refusal> {
+        gray::requested_rule(self.is_beta(), self.beta_ips()?, self.fields().text("tag"))
+    }
+
+    /// The release to read or remove.
+    pub(super) fn gray_name(&self) -> Result<Option<GrayName>, Refusal> {
+        gray::requested_name(self.is_beta(), self.beta_ips()?, self.fields().text("tag"))
+    }
+
+    /// For calls that cannot be limited to one release.
+    pub(super) fn refuse_gray(&self) -> Result<(), Refusal> {
+        match self.gray_name()? {
+            None => Ok(()),
+            Some(_) => Err(Kind::Invalid.because("Params 'beta' and 'tag' do not apply to this call.")),
+        }
+    }
+
+    pub(super) async fn get_beta(&self) -> Result<Reply, Refusal> {
+        let data = match self.found().await {
+            Ok((head, content)) => described(&head, &content),
+            Err(refusal) if refusal.kind == Kind::NoSuchConfig => Value::Null,
+            Err(refusal) => return Err(refusal),
+        };
+        Ok(json!({ "code": 200, "message": "query beta ok", "data": data }).into())
+    }
+
+    pub(super) async fn stop_beta(&self) -> Result<Reply, Refusal> {
+        self.remove_config().await?;
+        Ok(json!({ "code": 200, "message": "stop beta ok", "data": true }).into())
+    }
+
+    pub(super) async fn config_listeners(&self) -> Result<Reply, Refusal> {
+        self.refuse_gray()?;
+        let (config, identity) = (self.config()?, self.identity().await?);
+        let mut clients =
+            self.gateway.configs.of(&config.namespace).listeners(&identity, config).await?.clients;
+        // Nacos' format has one hash for each address, so an outdated client must win.
+        clients.sort_by_key(|status| status.current == Some(false));
+        let md5s: Map<String, Value> = clients
+            .into_iter()
+            .map(|status| (status.client.profile.labels.ip, status.client.md5.into()))
+            .collect();
+        Ok(Reply::Value(if self.path.starts_with("/v1/") {
+            // The misspelling is part of Nacos' API.
+            json!({ "collectStatus": 200, "lisentersGroupkeyStatus": md5s })
+        } else {
+            json!({ "queryType": "config", "listenersStatus": md5s })
+        }))
+    }
+}
+
+/// Adds a release's rule to its description, in the formats of API versions 1 and 3.
+pub(super) fn describe_rule(description: &mut Value, rule: &Rule) {
+    let (kind, field, expression, priority) = match rule {
+        Rule::Beta(ips) => ("beta", "betaIps", ips.join(","), i32::MAX),
+        Rule::Tag(tag) => ("tag", "tag", tag.clone(), i32::MAX - 1),
+    };
+    let stored = json!({ "type": kind, "version": "1.0.0", "expr": expression, "priority": priority });
+    description["grayName"] = rule.name().to_string().into();
+    description["grayRule"] = stored.to_string().into();
+    description["beta"] = matches!(rule, Rule::Beta(_)).into();
+    description[field] = expression.into();
+}

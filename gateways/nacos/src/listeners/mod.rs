@@ -1,0 +1,62 @@
+//! Reports this gateway's listeners and subscribers to a `config` group, where the console reads them.
+
+mod reported;
+
+use crate::configs::Configs;
+use crate::log_interval::LogInterval;
+use crate::naming::{Naming, new_name};
+use crate::refusal::Kind;
+use crate::upgrade;
+use nacos_rules::listeners::{LEASE_MS, Report, SUBJECTS_MAX, Subject};
+use reported::Reported;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
+
+/// A wildcard address does not identify the gateway, so the host name replaces it where Linux provides one.
+pub(crate) fn display_address(listen: SocketAddr) -> String {
+    match std::fs::read_to_string("/proc/sys/kernel/hostname") {
+        Ok(host) if listen.ip().is_unspecified() => format!("{}:{}", host.trim(), listen.port()),
+        _ => listen.to_string(),
+    }
+}
+
+/// Runs until it is dropped. A gateway without listeners or subscribers writes nothing.
+pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: String) {
+    let (gateway, mut log_interval) = (new_name(), LogInterval::default());
+    let (mut reported, mut sequence, mut renewed) = (Reported::default(), 0, Instant::now());
+    loop {
+        sleep(REPORT_INTERVAL).await;
+        let mut revisions = BTreeMap::new();
+        revisions.extend(configs.audience().revisions(Subject::Config));
+        revisions.extend(naming.audience().revisions(Subject::Service));
+        let summaries = reported.update(&revisions, |subject| match subject {
+            Subject::Config(config) => configs.audience().presences(config),
+            Subject::Service(service) => naming.audience().presences(service),
+        });
+        if summaries.is_empty() && (revisions.is_empty() || renewed.elapsed() < RENEWAL_INTERVAL) {
+            continue;
+        }
+        let partial = revisions.len() > SUBJECTS_MAX;
+        let report =
+            Report { gateway: gateway.clone(), address: address.clone(), sequence, partial, summaries };
+        let Err(refusal) = configs.report_listeners(report).await else {
+            (sequence, renewed) = (sequence + 1, Instant::now());
+            continue;
+        };
+        (reported, sequence) = (Reported::default(), 0);
+        // A conflict means that the lease expired or the group was restored, which starting over resolves.
+        if refusal.kind != Kind::OtherMd5 {
+            // An outdated plugin was already logged at startup.
+            if !refusal.message.contains(upgrade::REMEDY) && log_interval.is_over() {
+                tracing::warn!("failed to report listeners: {refusal}");
+            }
+            sleep(RENEWAL_INTERVAL).await;
+        }
+    }
+}

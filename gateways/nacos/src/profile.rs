@@ -1,0 +1,47 @@
+//! Reads a client's description of itself, for gray releases and listener summaries.
+
+use crate::fields::Fields;
+use hyper::HeaderMap;
+use nacos_rules::gray::{Labels, canonical_ip};
+use nacos_rules::listeners::Profile;
+use quorate_client::mask_tokens;
+use std::net::SocketAddr;
+
+/// The header or connection label that holds a client's tag.
+pub(crate) const TAG_LABEL: &str = "Vipserver-Tag";
+/// Longer than any valid tag or hash, so that a truncated one matches nothing.
+const TEXT_CHARACTERS_MAX: usize = 64;
+
+/// Makes a client's text safe to store: bounded, and free of tokens.
+pub(crate) fn bounded(text: &str) -> String {
+    mask_tokens(text).chars().take(TEXT_CHARACTERS_MAX).collect()
+}
+
+/// As in Nacos, the stated address takes precedence, because the socket's may be that of a load balancer.
+fn labels(stated_ip: &str, remote: SocketAddr, tag: &str) -> Labels {
+    let ip = canonical_ip(stated_ip).unwrap_or_else(|| remote.ip().to_canonical().to_string());
+    Labels { ip, tag: bounded(tag) }
+}
+
+/// The profile in a `ConnectionSetupRequest`.
+pub(crate) fn of_setup(setup: Fields<'_>, stated_ip: &str, remote: SocketAddr) -> Profile {
+    let own = setup.inner("labels");
+    Profile {
+        // Clients prefix the labels that the application configures.
+        labels: labels(stated_ip, remote, own.any([&format!("app_{TAG_LABEL}"), TAG_LABEL])),
+        app: bounded(own.text("AppName")),
+        agent: bounded(setup.text("clientVersion")),
+    }
+}
+
+pub(crate) fn of_headers(headers: &HeaderMap, remote: SocketAddr) -> Profile {
+    let first = |names: &[&str]| {
+        names.iter().find_map(|name| str::from_utf8(headers.get(*name)?.as_bytes()).ok()).unwrap_or_default()
+    };
+    let stated_ip = first(&["X-Forwarded-For", "X-Real-IP"]).split(',').next().unwrap_or_default();
+    Profile {
+        labels: labels(stated_ip, remote, first(&[TAG_LABEL])),
+        app: bounded(first(&["Client-AppName"])),
+        agent: bounded(first(&["User-Agent", "Client-Version"])),
+    }
+}

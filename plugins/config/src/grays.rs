@@ -1,0 +1,112 @@
+//! Gray releases. Each has its own record, content and row in the change index, and no history.
+
+use crate::configs::{Configs, Precondition, check_content};
+use crate::keys;
+use crate::record::{line, parse, read};
+use nacos_rules::config::{About, Answer, By, ConfigName, Head, Refusal, Refused};
+use nacos_rules::gray::{GRAYS_MAX, Gray, GrayName, Labels, Rule};
+use quorate_guest::StoreView;
+
+/// A configuration's gray releases in order of precedence: the beta release sorts before the tags.
+pub(crate) fn all(store: &StoreView, config: &ConfigName) -> Vec<Gray> {
+    store.prefix(keys::grays(config)).filter_map(|pair| parse(&pair.value)).collect()
+}
+
+pub(crate) fn head(store: &StoreView, config: &ConfigName, name: &GrayName) -> Option<Head> {
+    read::<Gray>(store, &keys::gray(config, name)).map(|gray| gray.head)
+}
+
+pub(crate) fn selects(head: &Head, client: &Labels) -> bool {
+    head.gray.as_ref().is_some_and(|rule| rule.matches(client))
+}
+
+/// The version that a client receives. Uses point reads, because every listener's check runs it.
+pub(crate) fn resolve(store: &StoreView, config: &ConfigName, client: Option<&Labels>) -> Option<Head> {
+    let gray = client.and_then(|client| {
+        let tag = (!client.tag.is_empty()).then(|| GrayName::Tag(client.tag.clone()));
+        let names = [GrayName::Beta].into_iter().chain(tag);
+        names.filter_map(|name| head(store, config, &name)).find(|head| selects(head, client))
+    });
+    gray.or_else(|| read(store, &keys::head(config)))
+}
+
+impl Configs<'_> {
+    pub(crate) fn publish_gray(
+        &mut self,
+        config: ConfigName,
+        rule: Rule,
+        content: &[u8],
+        precondition: &Precondition,
+        about: About,
+        by: By,
+    ) -> Result<Answer, Refused> {
+        let rule =
+            config.check().and_then(|()| rule.normalized()).map_err(|why| Refusal::Invalid.because(why))?;
+        check_content(content)?;
+        let name = rule.name();
+        let before = head(self.store, &config, &name);
+        precondition.check(&config, before.as_ref())?;
+        if before.is_none() && self.store.prefix(keys::grays(&config)).count() >= GRAYS_MAX {
+            let why = format!("{} already has {GRAYS_MAX} gray releases; stop one first", config.data_id);
+            return Err(Refusal::Invalid.because(why));
+        }
+        // Clients parse content by its type, which Nacos' gray APIs usually omit.
+        let kind = match read::<Head>(self.store, &keys::head(&config)) {
+            Some(published) if about.kind.is_empty() => published.about.kind,
+            _ => about.kind,
+        };
+        let mut head = self.next_head(config, content, About { kind, ..about }, before.as_ref());
+        head.gray = Some(rule);
+        self.tell_change(&mut head, true);
+        self.store.put(keys::content_of(&head), content);
+        let gray = Gray { head, by, author: self.author() };
+        self.store.put(keys::gray(&gray.head.config, &name), line(&gray));
+        Ok(Answer::Published { md5: gray.head.md5 })
+    }
+
+    pub(crate) fn remove_gray(
+        &mut self,
+        config: &ConfigName,
+        name: &GrayName,
+        precondition: &Precondition,
+    ) -> Result<(), Refused> {
+        let head = head(self.store, config, name);
+        precondition.check(config, head.as_ref())?;
+        if let Some(head) = head {
+            self.delete_gray(head);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn delete_gray(&mut self, mut head: Head) {
+        self.tell_change(&mut head, false);
+        self.store.delete(keys::content_of(&head));
+        self.store.delete([keys::GRAYS, &keys::version(&head)].concat());
+    }
+
+    /// Publishes and stops a gray release in one command, so that its clients never see the old content again.
+    pub(crate) fn promote_gray(
+        &mut self,
+        config: ConfigName,
+        name: &GrayName,
+        of_gray: &Precondition,
+        of_published: &Precondition,
+        by: By,
+    ) -> Result<Answer, Refused> {
+        let gray = head(self.store, &config, name).ok_or_else(|| {
+            Refusal::Conflict.because(format!("{} has no gray release {name}", config.data_id))
+        })?;
+        of_gray.check(&config, Some(&gray))?;
+        let content = self.store.get(keys::content_of(&gray)).unwrap_or_default();
+        let own = gray.about.clone();
+        let about = match read::<Head>(self.store, &keys::head(&config)) {
+            Some(published) => {
+                About { kind: own.kind, encrypted_data_key: own.encrypted_data_key, ..published.about }
+            }
+            None => own,
+        };
+        let answer = self.publish(config, &content, of_published, about, by)?;
+        self.delete_gray(gray);
+        Ok(answer)
+    }
+}

@@ -1,0 +1,21 @@
+use super::*;
+
+#[test]
+fn expect_detects_creation_metadata_changes_and_removal() {
+    let mut config = Harness::new();
+    let command = |name: &str, expect: &Value| json!({ name: { "config": app(), "expect": expect } });
+    publish_as(&mut config, &json!({ "expect": "absent" }), "a");
+    assert_refused(&mut config, &command("publish", &json!("absent")), "conflict");
+
+    let first = version(&get(&mut config).0);
+    publish_as(&mut config, &json!({ "expect": first, "about": { "description": "new" } }), "a");
+    assert_refused(&mut config, &command("publish", &first), "conflict");
+    assert_refused(&mut config, &command("remove", &first), "conflict");
+    assert_refused(&mut config, &json!({ "remove": { "config": app(), "cas_md5": "0" } }), "other-md5");
+
+    let second = version(&get(&mut config).0);
+    assert_eq!(apply(&mut config, &command("remove", &second)), "done");
+    assert_refused(&mut config, &command("publish", &second), "conflict");
+    publish(&mut config, "a");
+    assert_refused(&mut config, &command("publish", &first), "conflict");
+}

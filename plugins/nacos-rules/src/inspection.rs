@@ -1,0 +1,106 @@
+//! The queries of `naming` for operators.
+
+use crate::names::default_namespace;
+use crate::naming::{Instance, ServiceName, Settings};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A search for services in one namespace. `*` in a pattern matches any text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceSearch {
+    /// The namespace.
+    #[serde(default = "default_namespace")]
+    pub namespace: String,
+    /// A pattern for the name.
+    pub name: Option<String>,
+    /// A pattern for the group.
+    pub group: Option<String>,
+    /// The `after` of the previous page.
+    pub after: Option<ServiceName>,
+    /// The maximum page size. A shorter page is the last only if it has no `after`.
+    pub limit: usize,
+}
+
+/// A page of services, ordered by group and name.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FoundServices {
+    /// The matching services.
+    pub services: Vec<ServiceSummary>,
+    /// Continues the search. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<ServiceName>,
+}
+
+/// A service with instance counts.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ServiceSummary {
+    /// The name.
+    pub service: ServiceName,
+    /// Whether instances stay until they are deregistered.
+    pub persistent: bool,
+    /// The protection threshold, if the service has settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub threshold: Option<f64>,
+    /// The number of instances.
+    pub instances: usize,
+    /// The number of healthy instances.
+    pub healthy: usize,
+    /// The number of disabled instances.
+    pub disabled: usize,
+}
+
+/// A service with the origin of each instance's values.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Inspection {
+    /// Whether instances stay until they are deregistered.
+    pub persistent: bool,
+    /// The settings, if any were stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Settings>,
+    /// The newest registration of each address.
+    pub instances: Vec<Registration>,
+}
+
+/// An instance before overrides are applied.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Registration {
+    /// The values that the publisher registered.
+    pub instance: Instance,
+    /// The publisher.
+    pub publisher: Publisher,
+    /// The values that replace the publisher's.
+    pub overrides: Overrides,
+}
+
+/// The owner of a registration, which determines its lifetime.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Publisher {
+    /// A gRPC connection. `deregister` does not affect its instances.
+    Connection {
+        /// The gateway's ID.
+        gateway: String,
+        /// The connection's ID at that gateway.
+        connection: u64,
+    },
+    /// A client that sends heartbeats.
+    Heartbeat,
+    /// None: the instance stays until it is deregistered.
+    Persistent,
+}
+
+/// The values that an operator has set for an instance.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Overrides {
+    /// Replaces the weight.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<f64>,
+    /// Replaces the enabled flag.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// Replaces or adds these keys.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata: BTreeMap<String, String>,
+}

@@ -1,0 +1,114 @@
+//! Summaries of the clients that listen to a configuration or subscribe to a service. Gateways report both kinds to the
+//! `config` group that stores the namespace.
+
+use crate::config::ConfigName;
+use crate::gray::{GrayName, Labels};
+use crate::naming::ServiceName;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A gateway's summaries are deleted this long after its last report.
+pub const LEASE_MS: u64 = 30_000;
+/// The maximum number of subjects that one gateway reports to one group.
+pub const SUBJECTS_MAX: usize = 10_000;
+/// The maximum number of clients that a summary lists. The others are only counted.
+pub const CLIENTS_MAX: usize = 100;
+/// The maximum number of distinct MD5 hashes that a summary counts.
+pub const VERSIONS_MAX: usize = 32;
+
+/// A configuration or service that clients follow.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Subject {
+    /// A configuration with listeners.
+    Config(ConfigName),
+    /// A service with subscribers.
+    Service(ServiceName),
+}
+
+/// A client, as it describes itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Profile {
+    /// Its address and tag.
+    pub labels: Labels,
+    /// The application's name.
+    pub app: String,
+    /// The client library and its version.
+    pub agent: String,
+}
+
+/// A client that follows one subject.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Client {
+    /// The client's description.
+    pub profile: Profile,
+    /// The MD5 hash of the content that it has. Empty if it has none, and for a service.
+    pub md5: String,
+}
+
+/// The number of clients that follow one subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// All clients.
+    pub total: u32,
+    /// Clients by the MD5 hash that they have.
+    pub md5s: BTreeMap<String, u32>,
+}
+
+/// One gateway's clients of one subject.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Summary {
+    /// The configuration or service.
+    pub subject: Subject,
+    /// A total of zero deletes the summary.
+    pub counts: Counts,
+    /// At most [`CLIENTS_MAX`] of the clients.
+    pub clients: Vec<Client>,
+}
+
+/// The summaries that changed since a gateway's previous report. Any report renews the gateway's lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Report {
+    /// An ID that is unique to the gateway process.
+    pub gateway: String,
+    /// The gateway's address, for display.
+    pub address: String,
+    /// One more than in the previous report, or 0 to discard all earlier reports.
+    pub sequence: u64,
+    /// Whether the gateway has more than [`SUBJECTS_MAX`] subjects.
+    #[serde(default)]
+    pub partial: bool,
+    /// The changed summaries.
+    pub summaries: Vec<Summary>,
+}
+
+/// The clients of one subject on all gateways.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listeners {
+    /// Includes the clients that are not listed.
+    pub counts: Counts,
+    /// Whether some gateway may have clients of this subject that it did not report.
+    pub partial: bool,
+    /// A bounded selection of the clients.
+    pub clients: Vec<ListenerStatus>,
+}
+
+/// A reported client, compared with the stored configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListenerStatus {
+    /// The client.
+    pub client: Client,
+    /// The address of its gateway.
+    pub gateway: String,
+    /// The time of that gateway's last report, in milliseconds since the Unix epoch.
+    pub reported_ms: u64,
+    /// The gray release that the client should have, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gray: Option<GrayName>,
+    /// Whether it has the content that it would receive now. Absent for a service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current: Option<bool>,
+}

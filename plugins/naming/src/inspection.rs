@@ -1,0 +1,69 @@
+//! Queries for operators: services with counts, and the origin of each instance's values.
+
+use crate::keys;
+use crate::query::{clock, name, newest_registrations, size, view};
+use crate::record::{Override, Service, read};
+use nacos_rules::config::is_like;
+use nacos_rules::inspection::{
+    FoundServices, Inspection, Overrides, Publisher, Registration, ServiceSearch, ServiceSummary,
+};
+use nacos_rules::naming::{ServiceName, View};
+use quorate_guest::StoreView;
+
+/// A page ends after this many names, or this many bytes of instances, to stay within a query's fuel.
+const NAMES_PER_PAGE_MAX: usize = 5000;
+const BYTES_PER_PAGE_MAX: usize = 256 * 1024;
+
+pub(crate) fn search(store: &StoreView, search: &ServiceSearch) -> FoundServices {
+    let (clock, prefix) = (clock(store), keys::services_of(&search.namespace, None));
+    let start = search
+        .after
+        .as_ref()
+        .map_or_else(|| prefix.clone(), |name| [&keys::service(name)[..], &[0]].concat());
+    let pairs = store.range(start, None).take_while(|pair| pair.key.starts_with(&prefix));
+    let matches = |text: &str, pattern: Option<&str>| pattern.is_none_or(|pattern| is_like(text, pattern));
+    let (mut found, mut bytes) = (FoundServices::default(), 0);
+    for (scanned, service) in pairs.filter_map(|pair| name(&pair.key)).enumerate() {
+        let is_full = found.services.len() >= search.limit.max(1);
+        if is_full || scanned == NAMES_PER_PAGE_MAX || bytes >= BYTES_PER_PAGE_MAX {
+            return found;
+        }
+        if matches(&service.name, search.name.as_deref()) && matches(&service.group, search.group.as_deref())
+        {
+            let view = view(store, &clock, service.clone());
+            bytes += size(&view);
+            found.services.push(summarize(view));
+        }
+        found.after = Some(service);
+    }
+    FoundServices { after: None, ..found }
+}
+
+fn summarize(view: View) -> ServiceSummary {
+    ServiceSummary {
+        service: view.service,
+        persistent: view.persistent,
+        threshold: view.settings.map(|settings| settings.threshold),
+        instances: view.instances.len(),
+        healthy: view.instances.iter().filter(|instance| instance.healthy).count(),
+        disabled: view.instances.iter().filter(|instance| !instance.enabled).count(),
+    }
+}
+
+pub(crate) fn inspect(store: &StoreView, name: &ServiceName) -> Option<Inspection> {
+    let Service { persistent, settings, .. } = read(store, &keys::service(name))?;
+    let instances = newest_registrations(store, name).into_iter().map(|(override_key, (key, published))| {
+        let Override { weight, enabled, metadata, .. } = read(store, &override_key).unwrap_or_default();
+        let publisher = match published.gateway {
+            Some(gateway) => Publisher::Connection { gateway, connection: keys::read_connection(&key) },
+            None if persistent => Publisher::Persistent,
+            None => Publisher::Heartbeat,
+        };
+        Registration {
+            instance: published.instance,
+            publisher,
+            overrides: Overrides { weight, enabled, metadata },
+        }
+    });
+    Some(Inspection { persistent, settings, instances: instances.collect() })
+}

@@ -1,0 +1,28 @@
+use super::{apply, naming, publish, query};
+use serde_json::json;
+
+#[test]
+fn operators_see_counts_publishers_and_overrides() {
+    let mut naming = naming();
+    let (web, address) = (json!({ "name": "web" }), json!({ "ip": "10.0.0.1", "port": 1 }));
+    publish(&mut naming, 7, "web", &[1]);
+    publish(&mut naming, 7, "webhooks", &[1]);
+    let unhealthy = json!({ "ip": "10.0.0.1", "port": 2, "healthy": false });
+    apply(&mut naming, &json!({ "register": { "service": web, "instance": unhealthy, "gateway": "g" } }));
+    apply(&mut naming, &json!({ "register": { "service": { "name": "db" }, "instance": address } }));
+    apply(&mut naming, &json!({ "override": { "service": web, "address": address, "enabled": false } }));
+
+    let summary = json!({ "service": web, "persistent": false, "instances": 2, "healthy": 1, "disabled": 1 });
+    let first = query(&mut naming, &json!({ "search": { "name": "*eb*", "limit": 1 } }));
+    assert_eq!(first, json!({ "services": [summary], "after": web }));
+    let last = query(&mut naming, &json!({ "search": { "limit": 1, "after": web } }));
+    assert_eq!((&last["services"][0]["service"]["name"], last.get("after")), (&json!("webhooks"), None));
+
+    let mut inspect = |name| query(&mut naming, &json!({ "inspect": { "service": { "name": name } } }));
+    let publisher = json!({ "connection": { "gateway": "g", "connection": 7 } });
+    let expected = json!({ "instance": address, "publisher": publisher, "overrides": { "enabled": false } });
+    assert_eq!(inspect("web")["instances"][0], expected);
+    assert_eq!(inspect("web")["instances"][1]["publisher"], "heartbeat");
+    assert_eq!(inspect("db")["instances"][0]["publisher"], "persistent");
+    assert!(inspect("none").is_null());
+}
