@@ -22,11 +22,24 @@ const (
 // A positive EventRetentionMs enables event retention.
 type Limits = pb.GroupLimits
 
+// Sharding describes the initial ranges of a sharded group. Its Partitioning is required.
+type Sharding = pb.ShardingOptions
+
+// ShardingPolicy holds the conditions for automatic splits and merges. A nil field selects the default.
+type ShardingPolicy = pb.ShardingPolicy
+
+// The partitionings of a sharded group.
+const (
+	Ordered = pb.Partitioning_PARTITIONING_ORDERED // each range owns an interval of keys
+	Hashed  = pb.Partitioning_PARTITIONING_HASHED  // each range owns an interval of key hashes
+)
+
 // GroupConfig configures a new group. Only Plugin is required.
 type GroupConfig struct {
 	Plugin   string // as TENANT/NAME@VERSION
 	Replicas uint32 // from 1 to 7; the default is three, or the number of nodes if that is smaller
 	Limits   *Limits
+	Sharding *Sharding // creates a sharded group; the other fields then apply to each range
 }
 
 // UploadPlugin publishes a WebAssembly component as TENANT/NAME@VERSION. Uploading the same bytes
@@ -50,8 +63,16 @@ func (c *Client) UploadPlugin(ctx context.Context, reference string, component [
 func (c *Client) CreateGroup(ctx context.Context, name string, config GroupConfig) (*Group, error) {
 	request := &pb.CreateGroupRequest{
 		Name: name, Plugin: config.Plugin, Replicas: config.Replicas, Limits: proto.CloneOf(config.Limits),
+		Sharding: proto.CloneOf(config.Sharding),
 	}
-	create := c.newCall(nil, deadlineOr(ctx, c.config.Timeout))
+	deadline := deadlineOr(ctx, c.config.Timeout)
+	if config.Sharding != nil {
+		// An older node would create an ordinary group instead.
+		if _, err := c.listRanges(ctx, name, deadline); err != nil && reasonOf(err) != "GROUP_NOT_FOUND" {
+			return nil, err
+		}
+	}
+	create := c.newCall(nil, deadline)
 	create.command, create.atMostOnce = true, true
 	if _, err := invoke[pb.CreateGroupResponse](ctx, create, pb.Groups_Create_FullMethodName, request); err != nil {
 		return nil, err

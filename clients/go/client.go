@@ -120,7 +120,8 @@ func New(config Config) (*Client, error) {
 func (c *Client) Group(name string) *Group {
 	g, ok := c.groups.Load(name)
 	if !ok {
-		g, _ = c.groups.LoadOrStore(name, &Group{client: c, name: name, opening: make(chan struct{}, 1)})
+		state := &groupState{client: c, name: name, opening: make(chan struct{}, 1), fetching: make(chan struct{}, 1)}
+		g, _ = c.groups.LoadOrStore(name, &Group{groupState: state})
 	}
 	return g.(*Group)
 }

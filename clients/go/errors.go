@@ -115,6 +115,15 @@ func unexpected(message string) *Error {
 	}
 }
 
+func unsupported(message string) *Error {
+	return &Error{
+		Reason:  "NOT_FINALIZED",
+		Message: message,
+		Cause:   "the node runs a release before 0.3.0",
+		Remedy:  "upgrade all nodes, and then run `quorate cluster finalize`",
+	}
+}
+
 // interrupted converts a context error or ErrClosed.
 func interrupted(err error) *Error {
 	if errors.Is(err, context.DeadlineExceeded) {

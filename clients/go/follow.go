@@ -3,11 +3,13 @@ package quorate
 import (
 	"context"
 	"iter"
+	"time"
 )
 
 // Follow yields the reply to a linearizable query as a [Snapshot], and then every later [Event] with
 // one of the topics, or with any topic if none is given. If events are lost, it starts over with a
-// new Snapshot, so it works with and without retention.
+// new Snapshot, so it works with and without retention. In a sharded group, the snapshot is that of
+// the routing key's range, and the events are those of all ranges.
 //
 // The iteration ends after the first error. Once there has been a snapshot, Follow waits out any
 // outage, and fails only with a permanent error or when the context ends.
@@ -38,21 +40,31 @@ func (g *Group) Follow(ctx context.Context, query []byte, topics ...string) iter
 }
 
 func (g *Group) followUntilGap(ctx context.Context, query []byte, topics []string, yield func(Item) bool) error {
-	// The watch starts first, so that no event falls between the two.
-	w, err := g.Watch(ctx, Topics(topics...))
+	var w *Watch
+	deadline := time.Now().Add(g.client.config.Timeout)
+	// The watch starts first, so that no event falls between the two. After a redirect it starts again,
+	// because the reply would also reflect events of the key's previous range.
+	state, err := g.routed(ctx, deadline, notDeduplicated, func(owner *Group) (state Reply, err error) {
+		if w, err = g.Watch(ctx, Topics(topics...)); err != nil {
+			return state, err
+		}
+		if state, err = owner.query(ctx, time.Now().Add(g.client.config.Timeout), query); err != nil {
+			w.Close()
+		}
+		return state, err
+	})
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	queryCtx, cancel := context.WithTimeout(ctx, g.client.config.Timeout)
-	state, err := g.Query(queryCtx, query)
-	cancel()
-	if err != nil || !yield(Snapshot{Index: state.Index, Payload: state.Payload}) {
-		return err
+	if !yield(Snapshot{Index: state.Index, Payload: state.Payload}) {
+		return nil
 	}
 	for {
 		item, err := w.Next()
-		if event, ok := item.(Event); !ok || event.Index > state.Index && !yield(event) {
+		event, ok := item.(Event)
+		inSnapshot := (event.Range == 0 || event.Range == state.Range) && event.Index <= state.Index
+		if !ok || !inSnapshot && !yield(event) {
 			return err
 		}
 	}

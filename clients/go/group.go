@@ -2,6 +2,7 @@ package quorate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"strings"
 	"sync/atomic"
@@ -12,19 +13,29 @@ import (
 
 // A Group is a handle to one replicated state machine. It is safe for concurrent use.
 type Group struct {
+	*groupState
+	routingKey *pb.Route // may be nil
+}
+
+// A groupState is shared by all handles of a group or range.
+type groupState struct {
 	client  *Client
 	name    string
 	leader  atomic.Pointer[node]
 	session atomic.Pointer[session]
 	opening chan struct{} // a semaphore, held while opening the session
+
+	ranges   atomic.Pointer[rangeMap] // nil until the first call with a routing key
+	fetching chan struct{}            // a semaphore, held while fetching the ranges
 }
 
-// A Position locates a command in its group's log. For a query, only Index is set:
-// the last log entry that the result reflects.
+// A Position locates a command in its group's log. For a query, Index is the last log entry
+// that the result reflects, and Ordinal and Time are not set.
 type Position struct {
 	Index   uint64    // of the log entry
 	Ordinal uint32    // of the command within the entry, from 0
 	Time    time.Time // assigned by the leader; never decreases along the log
+	Range   uint64    // the ID of the range that owns the log, for a sharded group's queries and events; otherwise 0
 }
 
 // A Reply is the plugin's response to a successful command or query.
@@ -66,10 +77,18 @@ func (g *Group) Submit(ctx context.Context, payload []byte, options ...SubmitOpt
 	if cmd.keyed && (cmd.key == "" || len(cmd.key) > maxKeyBytes || !printable(cmd.key)) {
 		return Reply{}, invalid("an idempotency key must have 1 to %d printable ASCII characters", maxKeyBytes)
 	}
-	if cmd.keyed || cmd.sessionless {
-		return g.submit(ctx, cmd, nil, 0)
+	dedup := bySession
+	if cmd.keyed {
+		dedup = byIdempotencyKey
+	} else if cmd.sessionless {
+		dedup = notDeduplicated
 	}
-	return g.submitInSession(ctx, cmd)
+	return g.routed(ctx, cmd.deadline, dedup, func(owner *Group) (Reply, error) {
+		if dedup == bySession {
+			return owner.submitInSession(ctx, cmd)
+		}
+		return owner.submit(ctx, cmd, nil, 0)
+	})
 }
 
 // submit sends a command, with a ticket unless s is nil.
@@ -84,12 +103,12 @@ func (g *Group) submit(ctx context.Context, cmd *command, s *session, sequence u
 		a.probe = cmd.keyed && !g.client.acceptsKeys.Load()
 		if a.probe || !a.node.batches(cmd.payload) {
 			a.unary(cmd.trace.outgoing(ctx), pb.Commands_Submit_FullMethodName, new(pb.SubmitResponse),
-				&pb.SubmitRequest{Group: g.name, Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key})
+				&pb.SubmitRequest{Group: g.name, Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key, Route: g.routingKey})
 			return
 		}
-		size := len(cmd.payload) + len(cmd.key) + cmd.trace.size()
+		size := len(cmd.payload) + len(cmd.key) + len(g.routingKey.GetKey()) + cmd.trace.size()
 		a.node.enqueue(operation{attempt: a, group: g.name, size: size, command: &pb.BatchedCommand{
-			Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key,
+			Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key, Route: g.routingKey,
 			Traceparent: cmd.trace.parent, Tracestate: cmd.trace.state,
 		}})
 	}
@@ -107,26 +126,36 @@ func (g *Group) submit(ctx context.Context, cmd *command, s *session, sequence u
 // Query runs a read-only query. By default, it is linearizable: it reflects every command that
 // completed before the call. It fails with a [*RejectionError], [*TrapError] or [*Error].
 func (g *Group) Query(ctx context.Context, payload []byte, options ...QueryOption) (Reply, error) {
+	deadline := deadlineOr(ctx, g.client.config.Timeout)
+	return g.routed(ctx, deadline, notDeduplicated, func(owner *Group) (Reply, error) {
+		return owner.query(ctx, deadline, payload, options...)
+	})
+}
+
+// query reads from one group or range.
+func (g *Group) query(ctx context.Context, deadline time.Time, payload []byte, options ...QueryOption) (Reply, error) {
 	t, _ := ctx.Value(traceKey{}).(trace)
 	if err := g.validate(t); err != nil {
 		return Reply{}, err
 	}
 	request := &pb.QueryRequest{
 		Group: g.name, Request: bytes.Clone(payload), Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE,
+		Route: g.routingKey,
 	}
 	for _, option := range options {
 		option(request)
 	}
-	c := g.newCall(ctx)
+	c := g.client.newCall(g, deadline)
 	c.check = checkOutcome[*pb.QueryResponse]
 	c.start = func(a *attempt) {
 		if !a.node.batches(request.Request) {
 			a.unary(t.outgoing(ctx), pb.Commands_Query_FullMethodName, new(pb.QueryResponse), request)
 			return
 		}
-		a.node.enqueue(operation{attempt: a, group: g.name, size: len(payload) + t.size(), query: &pb.BatchedQuery{
+		size := len(payload) + len(g.routingKey.GetKey()) + t.size()
+		a.node.enqueue(operation{attempt: a, group: g.name, size: size, query: &pb.BatchedQuery{
 			Request: request.Request, Consistency: request.Consistency, MaxStalenessMs: request.MaxStalenessMs,
-			Traceparent: t.parent, Tracestate: t.state,
+			Traceparent: t.parent, Tracestate: t.state, Route: g.routingKey,
 		}})
 	}
 	response, err := c.run(ctx)
@@ -134,7 +163,8 @@ func (g *Group) Query(ctx context.Context, payload []byte, options ...QueryOptio
 		return Reply{}, err
 	}
 	queried := response.(*pb.QueryResponse)
-	return result(queried.Outcome, Position{Index: queried.Applied}, false)
+	at := Position{Index: queried.Applied, Range: cmp.Or(queried.GetRange(), rangeID(g.name))}
+	return result(queried.Outcome, at, false)
 }
 
 func (g *Group) newCall(ctx context.Context) call {

@@ -25,12 +25,7 @@ func (n *node) requireKeySupport(ctx context.Context) *failure {
 		return nil
 	}
 	if status.Code(err) == codes.NotFound {
-		return &failure{&Error{
-			Reason:  "NOT_FINALIZED",
-			Message: "the node at " + n.address + " does not support idempotency keys",
-			Cause:   "the node runs a release before 0.3.0",
-			Remedy:  "upgrade all nodes, and then run `quorate cluster finalize`",
-		}, refused}
+		return &failure{unsupported("the node at " + n.address + " does not support idempotency keys"), refused}
 	}
 	if f := n.classify(err); f.kind == lost {
 		return &failure{f.err, unsent}

@@ -141,7 +141,7 @@ func (n *node) classify(err error) *failure {
 	switch s.Code() {
 	case codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied:
 		// gRPC and proxies return these before a node sees the request.
-		return &failure{unexpected(err.Error()), refused}
+		return &failure{unexpected(err.Error()).wrapping(err), refused}
 	}
 	return &failure{unreachable(n.address, s.Message()), lost}
 }

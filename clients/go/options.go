@@ -79,6 +79,9 @@ func (g *Group) validate(t trace) error {
 		err.Reason = "INVALID_NAME"
 		return err
 	}
+	if len(g.routingKey.GetKey()) > maxRoutingKeyBytes {
+		return invalid("a routing key must have at most %d bytes", maxRoutingKeyBytes)
+	}
 	if t.size() > maxTraceBytes || !printable(t.parent) || !printable(t.state) {
 		return invalid("trace headers must have at most %d printable ASCII characters", maxTraceBytes)
 	}

@@ -11,6 +11,7 @@ const (
 	minBackoff       = 20 * time.Millisecond
 	maxBackoff       = time.Second
 	maxLeaderBackoff = 100 * time.Millisecond // elections are short, so more would only delay failover
+	maxMovingBackoff = 40 * time.Millisecond  // a key moves to another range within three commits
 	maxRedirects     = 3                      // followed without a delay
 )
 
@@ -21,6 +22,7 @@ const (
 	giveUp policy = iota
 	followLeader
 	retrySameNode
+	awaitMove
 	retryNextNode
 	tryEachNode // another node may be healthy, but waiting does not help
 	refreshToken
@@ -32,6 +34,8 @@ func policyFor(reason string) policy {
 		return followLeader
 	case "OVERLOADED", "SESSION_WINDOW_FULL":
 		return retrySameNode
+	case "RANGE_MOVING":
+		return awaitMove
 	case "GROUP_NOT_READY", "NOT_FOUNDED", "NO_QUORUM", "RIGHTS_OUTDATED", "SHUTTING_DOWN", "STORAGE_STALLED":
 		return retryNextNode
 	case "FOLDER_LOST", "FOLDER_RUNS_TWICE", "NODE_REMOVED", "QUERY_FAILED", "REPLICA_FAILED",
@@ -112,6 +116,8 @@ func (r *route) failed(n *node, f *failure) (time.Duration, bool) {
 	case retrySameNode:
 		ms, _ := strconv.ParseUint(f.err.Metadata["retry_after_ms"], 10, 32) // 0 if absent
 		return max(r.backoff.next(maxBackoff), time.Duration(ms)*time.Millisecond), true
+	case awaitMove:
+		return r.backoff.next(maxMovingBackoff), true
 	case retryNextNode:
 		r.avoid(n)
 		return r.backoff.next(maxBackoff), true

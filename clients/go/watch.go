@@ -153,7 +153,9 @@ func (w *Watch) accept(message *pb.WatchResponse) Item {
 	switch m := message.Message.(type) {
 	case *pb.WatchResponse_Event:
 		w.cursor, w.backoff = Cursor(m.Event.Cursor), backoff{}
-		return Event{Position: position(m.Event.Position), Topic: m.Event.Topic, Payload: m.Event.Payload, Cursor: w.cursor}
+		at := position(m.Event.Position)
+		at.Range = m.Event.GetRange()
+		return Event{Position: at, Topic: m.Event.Topic, Payload: m.Event.Payload, Cursor: w.cursor}
 	case *pb.WatchResponse_Missed:
 		return Gap{Count: m.Missed.Count}
 	case *pb.WatchResponse_Progress:

@@ -101,8 +101,15 @@ type SubmitRequest struct {
 	// a trap. A different command with that key fails with `IDEMPOTENCY_KEY_REUSED`. Cannot be combined with a ticket.
 	// Requires a finalized cluster.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The routing key. A sharded group with several ranges refuses commands without one with `KEY_REQUIRED`. If `group`
+	// names a range that does not own the key, the request fails with `WRONG_RANGE`. A group that is not sharded owns
+	// every key. Requires a finalized cluster.
+	//
+	// With the name of a sharded group, `Submit` follows a key that is moving. `SubmitStream` and `Batch` preserve order
+	// instead, and report `RANGE_MOVING` or `WRONG_RANGE`.
+	Route         *Route `protobuf:"bytes,5,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -161,6 +168,13 @@ func (x *SubmitRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *SubmitRequest) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
 }
 
 // Identifies a command within a session. A retry with the same ticket, sent to any node, is not applied again.
@@ -678,8 +692,10 @@ type SubmitStreamRequest struct {
 	TimeoutMs uint32 `protobuf:"varint,5,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// See `SubmitRequest.idempotency_key`.
 	IdempotencyKey string `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See `SubmitRequest.route`.
+	Route         *Route `protobuf:"bytes,7,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitStreamRequest) Reset() {
@@ -752,6 +768,13 @@ func (x *SubmitStreamRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *SubmitStreamRequest) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
 }
 
 // The result of one command in a pipeline.
@@ -991,8 +1014,10 @@ type BatchedCommand struct {
 	Tracestate string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// See `SubmitRequest.idempotency_key`.
 	IdempotencyKey string `protobuf:"bytes,8,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See `SubmitRequest.route`.
+	Route         *Route `protobuf:"bytes,9,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BatchedCommand) Reset() {
@@ -1081,6 +1106,13 @@ func (x *BatchedCommand) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *BatchedCommand) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
 // One query in a batch.
 type BatchedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1100,7 +1132,9 @@ type BatchedQuery struct {
 	// The value of the W3C Trace Context `traceparent` header; empty if the request is not part of a trace.
 	Traceparent string `protobuf:"bytes,7,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The value of the W3C Trace Context `tracestate` header, which carries other systems' trace data.
-	Tracestate    string `protobuf:"bytes,8,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Tracestate string `protobuf:"bytes,8,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// See `QueryRequest.route`.
+	Route         *Route `protobuf:"bytes,9,opt,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1189,6 +1223,13 @@ func (x *BatchedQuery) GetTracestate() string {
 		return x.Tracestate
 	}
 	return ""
+}
+
+func (x *BatchedQuery) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
 }
 
 // A batch of results that were available at the same time.
@@ -1438,8 +1479,10 @@ type QueryRequest struct {
 	// The maximum age of the state for `CONSISTENCY_BOUNDED`, in milliseconds, from 1 to 3,600,000. Must be 0 for other
 	// consistency levels.
 	MaxStalenessMs uint64 `protobuf:"varint,4,opt,name=max_staleness_ms,json=maxStalenessMs,proto3" json:"max_staleness_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The routing key; see `SubmitRequest.route`. A query that names a range needs none.
+	Route         *Route `protobuf:"bytes,5,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryRequest) Reset() {
@@ -1500,13 +1543,22 @@ func (x *QueryRequest) GetMaxStalenessMs() uint64 {
 	return 0
 }
 
+func (x *QueryRequest) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
 // The result of a query.
 type QueryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The applied index of the state that the query read.
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	// The query's outcome.
-	Outcome       *Outcome `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Outcome *Outcome `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// If the request named a sharded group, the ID of the range to whose log `applied` refers.
+	Range         *uint64 `protobuf:"varint,3,opt,name=range,proto3,oneof" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1553,6 +1605,13 @@ func (x *QueryResponse) GetOutcome() *Outcome {
 		return x.Outcome
 	}
 	return nil
+}
+
+func (x *QueryResponse) GetRange() uint64 {
+	if x != nil && x.Range != nil {
+		return *x.Range
+	}
+	return 0
 }
 
 // A request to watch a group's events.
@@ -1936,7 +1995,9 @@ type Event struct {
 	// The plugin-defined payload.
 	Payload []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
 	// An opaque ASCII string, for resuming after this event or acknowledging it.
-	Cursor        string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// In a watch of a sharded group, the ID of the range to whose log `position` refers.
+	Range         *uint64 `protobuf:"varint,5,opt,name=range,proto3,oneof" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1999,6 +2060,13 @@ func (x *Event) GetCursor() string {
 	return ""
 }
 
+func (x *Event) GetRange() uint64 {
+	if x != nil && x.Range != nil {
+		return *x.Range
+	}
+	return 0
+}
+
 // A gap in the stream: the watcher was too slow, the replica was restored from a snapshot, or it cannot resume after
 // the given event. Query the state to catch up.
 type EventsMissed struct {
@@ -2051,12 +2119,13 @@ var File_quorate_v1_commands_proto protoreflect.FileDescriptor
 const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\n" +
 	"\x19quorate/v1/commands.proto\x12\n" +
-	"quorate.v1\x1a\x18quorate/v1/quorate.proto\"\x94\x01\n" +
+	"quorate.v1\x1a\x18quorate/v1/quorate.proto\"\xbd\x01\n" +
 	"\rSubmitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\fR\acommand\x12*\n" +
 	"\x06ticket\x18\x03 \x01(\v2\x12.quorate.v1.TicketR\x06ticket\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"|\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12'\n" +
+	"\x05route\x18\x05 \x01(\v2\x11.quorate.v1.RouteR\x05route\"|\n" +
 	"\x06Ticket\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.quorate.v1.SessionIdR\asession\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12%\n" +
@@ -2085,7 +2154,7 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\x0eSubmitResponse\x120\n" +
 	"\bposition\x18\x01 \x01(\v2\x14.quorate.v1.PositionR\bposition\x12-\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x13.quorate.v1.OutcomeR\aoutcome\x12\x1a\n" +
-	"\brepeated\x18\x03 \x01(\bR\brepeated\"\xd5\x01\n" +
+	"\brepeated\x18\x03 \x01(\bR\brepeated\"\xfe\x01\n" +
 	"\x13SubmitStreamRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
@@ -2093,7 +2162,8 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\x06ticket\x18\x04 \x01(\v2\x12.quorate.v1.TicketR\x06ticket\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x05 \x01(\rR\ttimeoutMs\x12'\n" +
-	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\"\xa5\x01\n" +
+	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\x12'\n" +
+	"\x05route\x18\a \x01(\v2\x11.quorate.v1.RouteR\x05route\"\xa5\x01\n" +
 	"\x14SubmitStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x126\n" +
 	"\aapplied\x18\x02 \x01(\v2\x1a.quorate.v1.SubmitResponseH\x00R\aapplied\x12/\n" +
@@ -2105,7 +2175,7 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\aqueries\x18\x03 \x03(\v2\x18.quorate.v1.BatchedQueryR\aqueries\";\n" +
 	"\rNumberedGroup\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x92\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xbb\x02\n" +
 	"\x0eBatchedCommand\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2117,7 +2187,8 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\n" +
 	"tracestate\x18\a \x01(\tR\n" +
 	"tracestate\x12'\n" +
-	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\"\xa0\x02\n" +
+	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\x12'\n" +
+	"\x05route\x18\t \x01(\v2\x11.quorate.v1.RouteR\x05route\"\xc9\x02\n" +
 	"\fBatchedQuery\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2129,7 +2200,8 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\vtraceparent\x18\a \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\b \x01(\tR\n" +
-	"tracestate\"D\n" +
+	"tracestate\x12'\n" +
+	"\x05route\x18\t \x01(\v2\x11.quorate.v1.RouteR\x05route\"D\n" +
 	"\rBatchResponse\x123\n" +
 	"\aanswers\x18\x01 \x03(\v2\x19.quorate.v1.BatchedAnswerR\aanswers\"\xd5\x01\n" +
 	"\rBatchedAnswer\x12\x1a\n" +
@@ -2145,15 +2217,18 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\bmetadata\x18\x04 \x03(\v2!.quorate.v1.Failure.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\x01\n" +
 	"\fQueryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x129\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x17.quorate.v1.ConsistencyR\vconsistency\x12(\n" +
-	"\x10max_staleness_ms\x18\x04 \x01(\x04R\x0emaxStalenessMs\"X\n" +
+	"\x10max_staleness_ms\x18\x04 \x01(\x04R\x0emaxStalenessMs\x12'\n" +
+	"\x05route\x18\x05 \x01(\v2\x11.quorate.v1.RouteR\x05route\"}\n" +
 	"\rQueryResponse\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12-\n" +
-	"\aoutcome\x18\x02 \x01(\v2\x13.quorate.v1.OutcomeR\aoutcome\"\xdd\x01\n" +
+	"\aoutcome\x18\x02 \x01(\v2\x13.quorate.v1.OutcomeR\aoutcome\x12\x19\n" +
+	"\x05range\x18\x03 \x01(\x04H\x00R\x05range\x88\x01\x01B\b\n" +
+	"\x06_range\"\xdd\x01\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2175,12 +2250,14 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12\x1a\n" +
 	"\bretained\x18\x02 \x01(\bR\bretained\"'\n" +
 	"\rWatchProgress\x12\x16\n" +
-	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"\x81\x01\n" +
+	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"\xa6\x01\n" +
 	"\x05Event\x120\n" +
 	"\bposition\x18\x01 \x01(\v2\x14.quorate.v1.PositionR\bposition\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x03 \x01(\fR\apayload\x12\x16\n" +
-	"\x06cursor\x18\x04 \x01(\tR\x06cursor\"$\n" +
+	"\x06cursor\x18\x04 \x01(\tR\x06cursor\x12\x19\n" +
+	"\x05range\x18\x05 \x01(\x04H\x00R\x05range\x88\x01\x01B\b\n" +
+	"\x06_range\"$\n" +
 	"\fEventsMissed\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count*\x8f\x01\n" +
 	"\vConsistency\x12\x1b\n" +
@@ -2244,58 +2321,64 @@ var file_quorate_v1_commands_proto_goTypes = []any{
 	(*Event)(nil),                // 26: quorate.v1.Event
 	(*EventsMissed)(nil),         // 27: quorate.v1.EventsMissed
 	nil,                          // 28: quorate.v1.Failure.MetadataEntry
-	(*Position)(nil),             // 29: quorate.v1.Position
-	(*Outcome)(nil),              // 30: quorate.v1.Outcome
+	(*Route)(nil),                // 29: quorate.v1.Route
+	(*Position)(nil),             // 30: quorate.v1.Position
+	(*Outcome)(nil),              // 31: quorate.v1.Outcome
 }
 var file_quorate_v1_commands_proto_depIdxs = []int32{
 	2,  // 0: quorate.v1.SubmitRequest.ticket:type_name -> quorate.v1.Ticket
-	3,  // 1: quorate.v1.Ticket.session:type_name -> quorate.v1.SessionId
-	3,  // 2: quorate.v1.OpenSessionResponse.session:type_name -> quorate.v1.SessionId
-	3,  // 3: quorate.v1.KeepSessionRequest.session:type_name -> quorate.v1.SessionId
-	3,  // 4: quorate.v1.CloseSessionRequest.session:type_name -> quorate.v1.SessionId
-	29, // 5: quorate.v1.SubmitResponse.position:type_name -> quorate.v1.Position
-	30, // 6: quorate.v1.SubmitResponse.outcome:type_name -> quorate.v1.Outcome
-	2,  // 7: quorate.v1.SubmitStreamRequest.ticket:type_name -> quorate.v1.Ticket
-	10, // 8: quorate.v1.SubmitStreamResponse.applied:type_name -> quorate.v1.SubmitResponse
-	19, // 9: quorate.v1.SubmitStreamResponse.failure:type_name -> quorate.v1.Failure
-	14, // 10: quorate.v1.BatchRequest.groups:type_name -> quorate.v1.NumberedGroup
-	15, // 11: quorate.v1.BatchRequest.commands:type_name -> quorate.v1.BatchedCommand
-	16, // 12: quorate.v1.BatchRequest.queries:type_name -> quorate.v1.BatchedQuery
-	2,  // 13: quorate.v1.BatchedCommand.ticket:type_name -> quorate.v1.Ticket
-	0,  // 14: quorate.v1.BatchedQuery.consistency:type_name -> quorate.v1.Consistency
-	18, // 15: quorate.v1.BatchResponse.answers:type_name -> quorate.v1.BatchedAnswer
-	10, // 16: quorate.v1.BatchedAnswer.applied:type_name -> quorate.v1.SubmitResponse
-	21, // 17: quorate.v1.BatchedAnswer.queried:type_name -> quorate.v1.QueryResponse
-	19, // 18: quorate.v1.BatchedAnswer.failure:type_name -> quorate.v1.Failure
-	28, // 19: quorate.v1.Failure.metadata:type_name -> quorate.v1.Failure.MetadataEntry
-	0,  // 20: quorate.v1.QueryRequest.consistency:type_name -> quorate.v1.Consistency
-	30, // 21: quorate.v1.QueryResponse.outcome:type_name -> quorate.v1.Outcome
-	24, // 22: quorate.v1.WatchResponse.started:type_name -> quorate.v1.WatchStarted
-	26, // 23: quorate.v1.WatchResponse.event:type_name -> quorate.v1.Event
-	27, // 24: quorate.v1.WatchResponse.missed:type_name -> quorate.v1.EventsMissed
-	25, // 25: quorate.v1.WatchResponse.progress:type_name -> quorate.v1.WatchProgress
-	29, // 26: quorate.v1.Event.position:type_name -> quorate.v1.Position
-	1,  // 27: quorate.v1.Commands.Submit:input_type -> quorate.v1.SubmitRequest
-	11, // 28: quorate.v1.Commands.SubmitStream:input_type -> quorate.v1.SubmitStreamRequest
-	13, // 29: quorate.v1.Commands.Batch:input_type -> quorate.v1.BatchRequest
-	4,  // 30: quorate.v1.Commands.OpenSession:input_type -> quorate.v1.OpenSessionRequest
-	6,  // 31: quorate.v1.Commands.KeepSession:input_type -> quorate.v1.KeepSessionRequest
-	8,  // 32: quorate.v1.Commands.CloseSession:input_type -> quorate.v1.CloseSessionRequest
-	20, // 33: quorate.v1.Commands.Query:input_type -> quorate.v1.QueryRequest
-	22, // 34: quorate.v1.Commands.Watch:input_type -> quorate.v1.WatchRequest
-	10, // 35: quorate.v1.Commands.Submit:output_type -> quorate.v1.SubmitResponse
-	12, // 36: quorate.v1.Commands.SubmitStream:output_type -> quorate.v1.SubmitStreamResponse
-	17, // 37: quorate.v1.Commands.Batch:output_type -> quorate.v1.BatchResponse
-	5,  // 38: quorate.v1.Commands.OpenSession:output_type -> quorate.v1.OpenSessionResponse
-	7,  // 39: quorate.v1.Commands.KeepSession:output_type -> quorate.v1.KeepSessionResponse
-	9,  // 40: quorate.v1.Commands.CloseSession:output_type -> quorate.v1.CloseSessionResponse
-	21, // 41: quorate.v1.Commands.Query:output_type -> quorate.v1.QueryResponse
-	23, // 42: quorate.v1.Commands.Watch:output_type -> quorate.v1.WatchResponse
-	35, // [35:43] is the sub-list for method output_type
-	27, // [27:35] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	29, // 1: quorate.v1.SubmitRequest.route:type_name -> quorate.v1.Route
+	3,  // 2: quorate.v1.Ticket.session:type_name -> quorate.v1.SessionId
+	3,  // 3: quorate.v1.OpenSessionResponse.session:type_name -> quorate.v1.SessionId
+	3,  // 4: quorate.v1.KeepSessionRequest.session:type_name -> quorate.v1.SessionId
+	3,  // 5: quorate.v1.CloseSessionRequest.session:type_name -> quorate.v1.SessionId
+	30, // 6: quorate.v1.SubmitResponse.position:type_name -> quorate.v1.Position
+	31, // 7: quorate.v1.SubmitResponse.outcome:type_name -> quorate.v1.Outcome
+	2,  // 8: quorate.v1.SubmitStreamRequest.ticket:type_name -> quorate.v1.Ticket
+	29, // 9: quorate.v1.SubmitStreamRequest.route:type_name -> quorate.v1.Route
+	10, // 10: quorate.v1.SubmitStreamResponse.applied:type_name -> quorate.v1.SubmitResponse
+	19, // 11: quorate.v1.SubmitStreamResponse.failure:type_name -> quorate.v1.Failure
+	14, // 12: quorate.v1.BatchRequest.groups:type_name -> quorate.v1.NumberedGroup
+	15, // 13: quorate.v1.BatchRequest.commands:type_name -> quorate.v1.BatchedCommand
+	16, // 14: quorate.v1.BatchRequest.queries:type_name -> quorate.v1.BatchedQuery
+	2,  // 15: quorate.v1.BatchedCommand.ticket:type_name -> quorate.v1.Ticket
+	29, // 16: quorate.v1.BatchedCommand.route:type_name -> quorate.v1.Route
+	0,  // 17: quorate.v1.BatchedQuery.consistency:type_name -> quorate.v1.Consistency
+	29, // 18: quorate.v1.BatchedQuery.route:type_name -> quorate.v1.Route
+	18, // 19: quorate.v1.BatchResponse.answers:type_name -> quorate.v1.BatchedAnswer
+	10, // 20: quorate.v1.BatchedAnswer.applied:type_name -> quorate.v1.SubmitResponse
+	21, // 21: quorate.v1.BatchedAnswer.queried:type_name -> quorate.v1.QueryResponse
+	19, // 22: quorate.v1.BatchedAnswer.failure:type_name -> quorate.v1.Failure
+	28, // 23: quorate.v1.Failure.metadata:type_name -> quorate.v1.Failure.MetadataEntry
+	0,  // 24: quorate.v1.QueryRequest.consistency:type_name -> quorate.v1.Consistency
+	29, // 25: quorate.v1.QueryRequest.route:type_name -> quorate.v1.Route
+	31, // 26: quorate.v1.QueryResponse.outcome:type_name -> quorate.v1.Outcome
+	24, // 27: quorate.v1.WatchResponse.started:type_name -> quorate.v1.WatchStarted
+	26, // 28: quorate.v1.WatchResponse.event:type_name -> quorate.v1.Event
+	27, // 29: quorate.v1.WatchResponse.missed:type_name -> quorate.v1.EventsMissed
+	25, // 30: quorate.v1.WatchResponse.progress:type_name -> quorate.v1.WatchProgress
+	30, // 31: quorate.v1.Event.position:type_name -> quorate.v1.Position
+	1,  // 32: quorate.v1.Commands.Submit:input_type -> quorate.v1.SubmitRequest
+	11, // 33: quorate.v1.Commands.SubmitStream:input_type -> quorate.v1.SubmitStreamRequest
+	13, // 34: quorate.v1.Commands.Batch:input_type -> quorate.v1.BatchRequest
+	4,  // 35: quorate.v1.Commands.OpenSession:input_type -> quorate.v1.OpenSessionRequest
+	6,  // 36: quorate.v1.Commands.KeepSession:input_type -> quorate.v1.KeepSessionRequest
+	8,  // 37: quorate.v1.Commands.CloseSession:input_type -> quorate.v1.CloseSessionRequest
+	20, // 38: quorate.v1.Commands.Query:input_type -> quorate.v1.QueryRequest
+	22, // 39: quorate.v1.Commands.Watch:input_type -> quorate.v1.WatchRequest
+	10, // 40: quorate.v1.Commands.Submit:output_type -> quorate.v1.SubmitResponse
+	12, // 41: quorate.v1.Commands.SubmitStream:output_type -> quorate.v1.SubmitStreamResponse
+	17, // 42: quorate.v1.Commands.Batch:output_type -> quorate.v1.BatchResponse
+	5,  // 43: quorate.v1.Commands.OpenSession:output_type -> quorate.v1.OpenSessionResponse
+	7,  // 44: quorate.v1.Commands.KeepSession:output_type -> quorate.v1.KeepSessionResponse
+	9,  // 45: quorate.v1.Commands.CloseSession:output_type -> quorate.v1.CloseSessionResponse
+	21, // 46: quorate.v1.Commands.Query:output_type -> quorate.v1.QueryResponse
+	23, // 47: quorate.v1.Commands.Watch:output_type -> quorate.v1.WatchResponse
+	40, // [40:48] is the sub-list for method output_type
+	32, // [32:40] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_commands_proto_init() }
@@ -2313,6 +2396,7 @@ func file_quorate_v1_commands_proto_init() {
 		(*BatchedAnswer_Queried)(nil),
 		(*BatchedAnswer_Failure)(nil),
 	}
+	file_quorate_v1_commands_proto_msgTypes[20].OneofWrappers = []any{}
 	file_quorate_v1_commands_proto_msgTypes[21].OneofWrappers = []any{
 		(*WatchRequest_After)(nil),
 		(*WatchRequest_AfterIndex)(nil),
@@ -2325,6 +2409,7 @@ func file_quorate_v1_commands_proto_init() {
 		(*WatchResponse_Missed)(nil),
 		(*WatchResponse_Progress)(nil),
 	}
+	file_quorate_v1_commands_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

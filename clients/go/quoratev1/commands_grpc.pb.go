@@ -78,6 +78,10 @@ type CommandsClient interface {
 	// A session expires when its timeout has elapsed since its last command or `KeepSession` call. The timeout is
 	// measured in log time, which the leader's clock sets as it writes entries, so sessions do not expire while a group
 	// is idle.
+	//
+	// In a sharded group, a session belongs to one range. Session methods and commands with a ticket must name that
+	// range. With the group's name, they go to its original range, so that sessions survive `Groups.Shard`; once there are
+	// other ranges, this method fails with `KEY_REQUIRED`.
 	OpenSession(ctx context.Context, in *OpenSessionRequest, opts ...grpc.CallOption) (*OpenSessionResponse, error)
 	// Keeps a session alive without submitting a command. Fails with `SESSION_EXPIRED` if the session has ended.
 	KeepSession(ctx context.Context, in *KeepSessionRequest, opts ...grpc.CallOption) (*KeepSessionResponse, error)
@@ -91,6 +95,8 @@ type CommandsClient interface {
 	// If the group retains events, the watch fails with `EVENTS_GONE` if it needs events that were removed, and with
 	// `CURSOR_UNKNOWN` if the starting point is not in the group's history. Otherwise, a `missed` message reports every
 	// gap, and a starting point that requires retention fails with `EVENTS_NOT_RETAINED`.
+	//
+	// Any node serves a watch of a sharded group. It merges the events of all ranges, in order for each routing key.
 	//
 	// Clients of earlier releases resume with the metadata `last-event-id` (`INDEX.ORDINAL.COUNT`) and `last-event-time`
 	// (the `time_ms` of the event's position).
@@ -249,6 +255,10 @@ type CommandsServer interface {
 	// A session expires when its timeout has elapsed since its last command or `KeepSession` call. The timeout is
 	// measured in log time, which the leader's clock sets as it writes entries, so sessions do not expire while a group
 	// is idle.
+	//
+	// In a sharded group, a session belongs to one range. Session methods and commands with a ticket must name that
+	// range. With the group's name, they go to its original range, so that sessions survive `Groups.Shard`; once there are
+	// other ranges, this method fails with `KEY_REQUIRED`.
 	OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error)
 	// Keeps a session alive without submitting a command. Fails with `SESSION_EXPIRED` if the session has ended.
 	KeepSession(context.Context, *KeepSessionRequest) (*KeepSessionResponse, error)
@@ -262,6 +272,8 @@ type CommandsServer interface {
 	// If the group retains events, the watch fails with `EVENTS_GONE` if it needs events that were removed, and with
 	// `CURSOR_UNKNOWN` if the starting point is not in the group's history. Otherwise, a `missed` message reports every
 	// gap, and a starting point that requires retention fails with `EVENTS_NOT_RETAINED`.
+	//
+	// Any node serves a watch of a sharded group. It merges the events of all ranges, in order for each routing key.
 	//
 	// Clients of earlier releases resume with the metadata `last-event-id` (`INDEX.ORDINAL.COUNT`) and `last-event-time`
 	// (the `time_ms` of the event's position).

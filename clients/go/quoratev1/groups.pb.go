@@ -333,7 +333,9 @@ type CreateGroupRequest struct {
 	// The labels over which voters are spread; absent for `zone`, then `rack`. Requires a finalized cluster.
 	Spread *Spread `protobuf:"bytes,10,opt,name=spread,proto3" json:"spread,omitempty"`
 	// The label that the leader's node should have, as `key=value`; empty for any node. Requires a finalized cluster.
-	Lead          string `protobuf:"bytes,11,opt,name=lead,proto3" json:"lead,omitempty"`
+	Lead string `protobuf:"bytes,11,opt,name=lead,proto3" json:"lead,omitempty"`
+	// Creates a sharded group. The other fields then apply to each range. Requires a finalized cluster.
+	Sharding      *ShardingOptions `protobuf:"bytes,12,opt,name=sharding,proto3" json:"sharding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +447,13 @@ func (x *CreateGroupRequest) GetLead() string {
 	return ""
 }
 
+func (x *CreateGroupRequest) GetSharding() *ShardingOptions {
+	if x != nil {
+		return x.Sharding
+	}
+	return nil
+}
+
 // The result of creating a group.
 type CreateGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -511,8 +520,10 @@ type ListGroupsRequest struct {
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Whether to include deleted groups and unfinished imports, which are named `tenant/name~ID`.
 	IncludeDetached bool `protobuf:"varint,4,opt,name=include_detached,json=includeDetached,proto3" json:"include_detached,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Whether to list each range, as `tenant/name:ID`, instead of one record for a sharded group.
+	ExpandRanges  bool `protobuf:"varint,5,opt,name=expand_ranges,json=expandRanges,proto3" json:"expand_ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListGroupsRequest) Reset() {
@@ -569,6 +580,13 @@ func (x *ListGroupsRequest) GetPageToken() string {
 func (x *ListGroupsRequest) GetIncludeDetached() bool {
 	if x != nil {
 		return x.IncludeDetached
+	}
+	return false
+}
+
+func (x *ListGroupsRequest) GetExpandRanges() bool {
+	if x != nil {
+		return x.ExpandRanges
 	}
 	return false
 }
@@ -3201,7 +3219,11 @@ type Group struct {
 	// The time at which the group was created or its import finished, in milliseconds since the Unix epoch.
 	CreatedMs uint64 `protobuf:"varint,23,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	// The placement preferences; absent if all have their defaults.
-	Placement     *GroupPlacement `protobuf:"bytes,24,opt,name=placement,proto3" json:"placement,omitempty"`
+	Placement *GroupPlacement `protobuf:"bytes,24,opt,name=placement,proto3" json:"placement,omitempty"`
+	// Set for a sharded group, but not for its ranges. A sharded group has no members or leader of its own.
+	Sharding *Sharding `protobuf:"bytes,25,opt,name=sharding,proto3" json:"sharding,omitempty"`
+	// The sharded group that this range belongs to. Set only by the `Backups` service.
+	Range         *RangeMembership `protobuf:"bytes,30,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3404,6 +3426,93 @@ func (x *Group) GetPlacement() *GroupPlacement {
 	return nil
 }
 
+func (x *Group) GetSharding() *Sharding {
+	if x != nil {
+		return x.Sharding
+	}
+	return nil
+}
+
+func (x *Group) GetRange() *RangeMembership {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+// A range's place in its sharded group.
+type RangeMembership struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the sharded group.
+	Sharded uint64 `protobuf:"varint,1,opt,name=sharded,proto3" json:"sharded,omitempty"`
+	// The group's partitioning.
+	Partitioning Partitioning `protobuf:"varint,2,opt,name=partitioning,proto3,enum=quorate.v1.Partitioning" json:"partitioning,omitempty"`
+	// The group's policy. Thresholds that have their defaults are 0.
+	Policy *ShardingPolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Whether an operator chose the range's start.
+	Manual        bool `protobuf:"varint,4,opt,name=manual,proto3" json:"manual,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RangeMembership) Reset() {
+	*x = RangeMembership{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RangeMembership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RangeMembership) ProtoMessage() {}
+
+func (x *RangeMembership) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RangeMembership.ProtoReflect.Descriptor instead.
+func (*RangeMembership) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RangeMembership) GetSharded() uint64 {
+	if x != nil {
+		return x.Sharded
+	}
+	return 0
+}
+
+func (x *RangeMembership) GetPartitioning() Partitioning {
+	if x != nil {
+		return x.Partitioning
+	}
+	return Partitioning_PARTITIONING_UNSPECIFIED
+}
+
+func (x *RangeMembership) GetPolicy() *ShardingPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *RangeMembership) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
 // The point in another group's history from which a group was restored or forked, as stated by the importing client.
 type GroupSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3427,7 +3536,7 @@ type GroupSource struct {
 
 func (x *GroupSource) Reset() {
 	*x = GroupSource{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3548,7 @@ func (x *GroupSource) String() string {
 func (*GroupSource) ProtoMessage() {}
 
 func (x *GroupSource) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3561,7 @@ func (x *GroupSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSource.ProtoReflect.Descriptor instead.
 func (*GroupSource) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GroupSource) GetCluster() string {
@@ -3517,7 +3626,7 @@ type NodeAlarm struct {
 
 func (x *NodeAlarm) Reset() {
 	*x = NodeAlarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3638,7 @@ func (x *NodeAlarm) String() string {
 func (*NodeAlarm) ProtoMessage() {}
 
 func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3651,7 @@ func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAlarm.ProtoReflect.Descriptor instead.
 func (*NodeAlarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeAlarm) GetNode() uint64 {
@@ -3581,7 +3690,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3702,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3715,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Alarm) GetNode() uint64 {
@@ -3664,7 +3773,7 @@ type MembersChange struct {
 
 func (x *MembersChange) Reset() {
 	*x = MembersChange{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3785,7 @@ func (x *MembersChange) String() string {
 func (*MembersChange) ProtoMessage() {}
 
 func (x *MembersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3798,7 @@ func (x *MembersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersChange.ProtoReflect.Descriptor instead.
 func (*MembersChange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MembersChange) GetWanted() []*Member {
@@ -3721,7 +3830,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3842,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3855,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Member) GetReplica() uint64 {
@@ -3852,7 +3961,7 @@ type GroupLimits struct {
 
 func (x *GroupLimits) Reset() {
 	*x = GroupLimits{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +3973,7 @@ func (x *GroupLimits) String() string {
 func (*GroupLimits) ProtoMessage() {}
 
 func (x *GroupLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +3986,7 @@ func (x *GroupLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLimits.ProtoReflect.Descriptor instead.
 func (*GroupLimits) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GroupLimits) GetFuelPerCommand() uint64 {
@@ -4209,7 +4318,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4221,7 +4330,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4234,7 +4343,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReplicaStatus) GetGroup() uint64 {
@@ -4522,7 +4631,7 @@ type RetainedEvents struct {
 
 func (x *RetainedEvents) Reset() {
 	*x = RetainedEvents{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4643,7 @@ func (x *RetainedEvents) String() string {
 func (*RetainedEvents) ProtoMessage() {}
 
 func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4656,7 @@ func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedEvents.ProtoReflect.Descriptor instead.
 func (*RetainedEvents) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RetainedEvents) GetEvents() uint64 {
@@ -4603,7 +4712,7 @@ type TrappedTimer struct {
 
 func (x *TrappedTimer) Reset() {
 	*x = TrappedTimer{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4724,7 @@ func (x *TrappedTimer) String() string {
 func (*TrappedTimer) ProtoMessage() {}
 
 func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4737,7 @@ func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrappedTimer.ProtoReflect.Descriptor instead.
 func (*TrappedTimer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TrappedTimer) GetId() uint64 {
@@ -4680,7 +4789,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4692,7 +4801,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4705,7 +4814,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -4763,7 +4872,7 @@ type LeaderSeen struct {
 
 func (x *LeaderSeen) Reset() {
 	*x = LeaderSeen{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4884,7 @@ func (x *LeaderSeen) String() string {
 func (*LeaderSeen) ProtoMessage() {}
 
 func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4897,7 @@ func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderSeen.ProtoReflect.Descriptor instead.
 func (*LeaderSeen) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LeaderSeen) GetTerm() uint64 {
@@ -4810,7 +4919,7 @@ var File_quorate_v1_groups_proto protoreflect.FileDescriptor
 const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x17quorate/v1/groups.proto\x12\n" +
-	"quorate.v1\x1a\x18quorate/v1/quorate.proto\"\x92\x03\n" +
+	"quorate.v1\x1a\x18quorate/v1/quorate.proto\x1a\x17quorate/v1/ranges.proto\"\xcb\x03\n" +
 	"\x12CreateGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06plugin\x18\x02 \x01(\tR\x06plugin\x12\x1a\n" +
@@ -4823,16 +4932,18 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x12freeze_after_traps\x18\t \x01(\rR\x10freezeAfterTraps\x12*\n" +
 	"\x06spread\x18\n" +
 	" \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x12\n" +
-	"\x04lead\x18\v \x01(\tR\x04lead\"u\n" +
+	"\x04lead\x18\v \x01(\tR\x04lead\x127\n" +
+	"\bsharding\x18\f \x01(\v2\x1b.quorate.v1.ShardingOptionsR\bsharding\"u\n" +
 	"\x13CreateGroupResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\x125\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\x92\x01\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\xb7\x01\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12)\n" +
-	"\x10include_detached\x18\x04 \x01(\bR\x0fincludeDetached\"g\n" +
+	"\x10include_detached\x18\x04 \x01(\bR\x0fincludeDetached\x12#\n" +
+	"\rexpand_ranges\x18\x05 \x01(\bR\fexpandRanges\"g\n" +
 	"\x12ListGroupsResponse\x12)\n" +
 	"\x06groups\x18\x01 \x03(\v2\x11.quorate.v1.GroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"*\n" +
@@ -4992,7 +5103,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\a_pinned\"\x8c\x01\n" +
 	"\x19SetGroupPlacementResponse\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\x125\n" +
-	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\x86\a\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\xeb\a\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x16\n" +
@@ -5023,7 +5134,14 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x05epoch\x18\x16 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x17 \x01(\x04R\tcreatedMs\x128\n" +
-	"\tplacement\x18\x18 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\"\xac\x01\n" +
+	"\tplacement\x18\x18 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\x120\n" +
+	"\bsharding\x18\x19 \x01(\v2\x14.quorate.v1.ShardingR\bsharding\x121\n" +
+	"\x05range\x18\x1e \x01(\v2\x1b.quorate.v1.RangeMembershipR\x05range\"\xb5\x01\n" +
+	"\x0fRangeMembership\x12\x18\n" +
+	"\asharded\x18\x01 \x01(\x04R\asharded\x12<\n" +
+	"\fpartitioning\x18\x02 \x01(\x0e2\x18.quorate.v1.PartitioningR\fpartitioning\x122\n" +
+	"\x06policy\x18\x03 \x01(\v2\x1a.quorate.v1.ShardingPolicyR\x06policy\x12\x16\n" +
+	"\x06manual\x18\x04 \x01(\bR\x06manual\"\xac\x01\n" +
 	"\vGroupSource\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -5217,7 +5335,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x15REPLICA_ROLE_FOLLOWER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_CANDIDATE\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_LEARNER\x10\x04\x12\x18\n" +
-	"\x14REPLICA_ROLE_WITNESS\x10\x052\x81\r\n" +
+	"\x14REPLICA_ROLE_WITNESS\x10\x052\xd0\x10\n" +
 	"\x06Groups\x12I\n" +
 	"\x06Create\x12\x1e.quorate.v1.CreateGroupRequest\x1a\x1f.quorate.v1.CreateGroupResponse\x12E\n" +
 	"\x04List\x12\x1d.quorate.v1.ListGroupsRequest\x1a\x1e.quorate.v1.ListGroupsResponse\x12O\n" +
@@ -5238,7 +5356,13 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x0fSetPoisonPolicy\x12\".quorate.v1.SetPoisonPolicyRequest\x1a#.quorate.v1.SetPoisonPolicyResponse\x12W\n" +
 	"\x0eSetCheckpoints\x12!.quorate.v1.SetCheckpointsRequest\x1a\".quorate.v1.SetCheckpointsResponse\x12X\n" +
 	"\vReconfigure\x12#.quorate.v1.ReconfigureGroupRequest\x1a$.quorate.v1.ReconfigureGroupResponse\x12[\n" +
-	"\fSetPlacement\x12$.quorate.v1.SetGroupPlacementRequest\x1a%.quorate.v1.SetGroupPlacementResponseB8\n" +
+	"\fSetPlacement\x12$.quorate.v1.SetGroupPlacementRequest\x1a%.quorate.v1.SetGroupPlacementResponse\x12G\n" +
+	"\x06Ranges\x12\x1d.quorate.v1.ListRangesRequest\x1a\x1e.quorate.v1.ListRangesResponse\x12F\n" +
+	"\x05Shard\x12\x1d.quorate.v1.ShardGroupRequest\x1a\x1e.quorate.v1.ShardGroupResponse\x12F\n" +
+	"\x05Split\x12\x1d.quorate.v1.SplitRangeRequest\x1a\x1e.quorate.v1.SplitRangeResponse\x12H\n" +
+	"\x05Merge\x12\x1e.quorate.v1.MergeRangesRequest\x1a\x1f.quorate.v1.MergeRangesResponse\x12W\n" +
+	"\x0eStopResharding\x12!.quorate.v1.StopReshardingRequest\x1a\".quorate.v1.StopReshardingResponse\x12Q\n" +
+	"\fReplaceRange\x12\x1f.quorate.v1.ReplaceRangeRequest\x1a .quorate.v1.ReplaceRangeResponseB8\n" +
 	"\rio.quorate.v1B\vGroupsProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3"
 
 var (
@@ -5254,7 +5378,7 @@ func file_quorate_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_quorate_v1_groups_proto_goTypes = []any{
 	(GroupPhase)(0),                   // 0: quorate.v1.GroupPhase
 	(AlarmKind)(0),                    // 1: quorate.v1.AlarmKind
@@ -5310,117 +5434,151 @@ var file_quorate_v1_groups_proto_goTypes = []any{
 	(*SetGroupPlacementRequest)(nil),  // 51: quorate.v1.SetGroupPlacementRequest
 	(*SetGroupPlacementResponse)(nil), // 52: quorate.v1.SetGroupPlacementResponse
 	(*Group)(nil),                     // 53: quorate.v1.Group
-	(*GroupSource)(nil),               // 54: quorate.v1.GroupSource
-	(*NodeAlarm)(nil),                 // 55: quorate.v1.NodeAlarm
-	(*Alarm)(nil),                     // 56: quorate.v1.Alarm
-	(*MembersChange)(nil),             // 57: quorate.v1.MembersChange
-	(*Member)(nil),                    // 58: quorate.v1.Member
-	(*GroupLimits)(nil),               // 59: quorate.v1.GroupLimits
-	(*ReplicaStatus)(nil),             // 60: quorate.v1.ReplicaStatus
-	(*RetainedEvents)(nil),            // 61: quorate.v1.RetainedEvents
-	(*TrappedTimer)(nil),              // 62: quorate.v1.TrappedTimer
-	(*MemberStatus)(nil),              // 63: quorate.v1.MemberStatus
-	(*LeaderSeen)(nil),                // 64: quorate.v1.LeaderSeen
-	(CheckpointMode)(0),               // 65: quorate.v1.CheckpointMode
-	(*Outcome)(nil),                   // 66: quorate.v1.Outcome
-	(MachineKind)(0),                  // 67: quorate.v1.MachineKind
+	(*RangeMembership)(nil),           // 54: quorate.v1.RangeMembership
+	(*GroupSource)(nil),               // 55: quorate.v1.GroupSource
+	(*NodeAlarm)(nil),                 // 56: quorate.v1.NodeAlarm
+	(*Alarm)(nil),                     // 57: quorate.v1.Alarm
+	(*MembersChange)(nil),             // 58: quorate.v1.MembersChange
+	(*Member)(nil),                    // 59: quorate.v1.Member
+	(*GroupLimits)(nil),               // 60: quorate.v1.GroupLimits
+	(*ReplicaStatus)(nil),             // 61: quorate.v1.ReplicaStatus
+	(*RetainedEvents)(nil),            // 62: quorate.v1.RetainedEvents
+	(*TrappedTimer)(nil),              // 63: quorate.v1.TrappedTimer
+	(*MemberStatus)(nil),              // 64: quorate.v1.MemberStatus
+	(*LeaderSeen)(nil),                // 65: quorate.v1.LeaderSeen
+	(CheckpointMode)(0),               // 66: quorate.v1.CheckpointMode
+	(*ShardingOptions)(nil),           // 67: quorate.v1.ShardingOptions
+	(*Outcome)(nil),                   // 68: quorate.v1.Outcome
+	(MachineKind)(0),                  // 69: quorate.v1.MachineKind
+	(*Sharding)(nil),                  // 70: quorate.v1.Sharding
+	(Partitioning)(0),                 // 71: quorate.v1.Partitioning
+	(*ShardingPolicy)(nil),            // 72: quorate.v1.ShardingPolicy
+	(*ListRangesRequest)(nil),         // 73: quorate.v1.ListRangesRequest
+	(*ShardGroupRequest)(nil),         // 74: quorate.v1.ShardGroupRequest
+	(*SplitRangeRequest)(nil),         // 75: quorate.v1.SplitRangeRequest
+	(*MergeRangesRequest)(nil),        // 76: quorate.v1.MergeRangesRequest
+	(*StopReshardingRequest)(nil),     // 77: quorate.v1.StopReshardingRequest
+	(*ReplaceRangeRequest)(nil),       // 78: quorate.v1.ReplaceRangeRequest
+	(*ListRangesResponse)(nil),        // 79: quorate.v1.ListRangesResponse
+	(*ShardGroupResponse)(nil),        // 80: quorate.v1.ShardGroupResponse
+	(*SplitRangeResponse)(nil),        // 81: quorate.v1.SplitRangeResponse
+	(*MergeRangesResponse)(nil),       // 82: quorate.v1.MergeRangesResponse
+	(*StopReshardingResponse)(nil),    // 83: quorate.v1.StopReshardingResponse
+	(*ReplaceRangeResponse)(nil),      // 84: quorate.v1.ReplaceRangeResponse
 }
 var file_quorate_v1_groups_proto_depIdxs = []int32{
-	59, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	65, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	60, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	66, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
 	48, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
-	53, // 3: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
-	50, // 4: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
-	53, // 5: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
-	53, // 6: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
-	60, // 7: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
-	11, // 8: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
-	15, // 9: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
-	12, // 10: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
-	59, // 11: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
-	59, // 12: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	53, // 13: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
-	53, // 14: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
-	25, // 15: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
-	53, // 16: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
-	58, // 17: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
-	53, // 18: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
-	37, // 19: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
-	66, // 20: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
-	66, // 21: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
-	53, // 22: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
-	53, // 23: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
-	65, // 24: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	53, // 25: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
-	48, // 26: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
-	48, // 27: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
-	49, // 28: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
-	50, // 29: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
-	67, // 30: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
-	58, // 31: quorate.v1.Group.members:type_name -> quorate.v1.Member
-	59, // 32: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
-	57, // 33: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
-	65, // 34: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
-	56, // 35: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
-	55, // 36: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
-	54, // 37: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
-	0,  // 38: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
-	49, // 39: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
-	1,  // 40: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
-	58, // 41: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
-	2,  // 42: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
-	3,  // 43: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
-	4,  // 44: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
-	64, // 45: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
-	63, // 46: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
-	62, // 47: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
-	61, // 48: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
-	58, // 49: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
-	5,  // 50: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
-	7,  // 51: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
-	9,  // 52: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
-	16, // 53: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
-	18, // 54: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
-	20, // 55: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
-	22, // 56: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
-	24, // 57: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
-	27, // 58: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
-	29, // 59: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
-	31, // 60: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
-	33, // 61: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
-	35, // 62: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
-	38, // 63: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
-	40, // 64: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
-	42, // 65: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
-	44, // 66: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
-	46, // 67: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
-	13, // 68: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
-	51, // 69: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
-	6,  // 70: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
-	8,  // 71: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
-	10, // 72: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
-	17, // 73: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
-	19, // 74: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
-	21, // 75: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
-	23, // 76: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
-	26, // 77: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
-	28, // 78: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
-	30, // 79: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
-	32, // 80: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
-	34, // 81: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
-	36, // 82: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
-	39, // 83: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
-	41, // 84: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
-	43, // 85: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
-	45, // 86: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
-	47, // 87: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
-	14, // 88: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
-	52, // 89: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
-	70, // [70:90] is the sub-list for method output_type
-	50, // [50:70] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	67, // 3: quorate.v1.CreateGroupRequest.sharding:type_name -> quorate.v1.ShardingOptions
+	53, // 4: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
+	50, // 5: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
+	53, // 6: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
+	53, // 7: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
+	61, // 8: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
+	11, // 9: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
+	15, // 10: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
+	12, // 11: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
+	60, // 12: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
+	60, // 13: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	53, // 14: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
+	53, // 15: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
+	25, // 16: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
+	53, // 17: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
+	59, // 18: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
+	53, // 19: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
+	37, // 20: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
+	68, // 21: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
+	68, // 22: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
+	53, // 23: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
+	53, // 24: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
+	66, // 25: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	53, // 26: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
+	48, // 27: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
+	48, // 28: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
+	49, // 29: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
+	50, // 30: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
+	69, // 31: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
+	59, // 32: quorate.v1.Group.members:type_name -> quorate.v1.Member
+	60, // 33: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
+	58, // 34: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
+	66, // 35: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
+	57, // 36: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
+	56, // 37: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
+	55, // 38: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
+	0,  // 39: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
+	49, // 40: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
+	70, // 41: quorate.v1.Group.sharding:type_name -> quorate.v1.Sharding
+	54, // 42: quorate.v1.Group.range:type_name -> quorate.v1.RangeMembership
+	71, // 43: quorate.v1.RangeMembership.partitioning:type_name -> quorate.v1.Partitioning
+	72, // 44: quorate.v1.RangeMembership.policy:type_name -> quorate.v1.ShardingPolicy
+	1,  // 45: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
+	59, // 46: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
+	2,  // 47: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
+	3,  // 48: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
+	4,  // 49: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
+	65, // 50: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
+	64, // 51: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
+	63, // 52: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
+	62, // 53: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
+	59, // 54: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
+	5,  // 55: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
+	7,  // 56: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
+	9,  // 57: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
+	16, // 58: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
+	18, // 59: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
+	20, // 60: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
+	22, // 61: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
+	24, // 62: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
+	27, // 63: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
+	29, // 64: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
+	31, // 65: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
+	33, // 66: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
+	35, // 67: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
+	38, // 68: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
+	40, // 69: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
+	42, // 70: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
+	44, // 71: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
+	46, // 72: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
+	13, // 73: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
+	51, // 74: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
+	73, // 75: quorate.v1.Groups.Ranges:input_type -> quorate.v1.ListRangesRequest
+	74, // 76: quorate.v1.Groups.Shard:input_type -> quorate.v1.ShardGroupRequest
+	75, // 77: quorate.v1.Groups.Split:input_type -> quorate.v1.SplitRangeRequest
+	76, // 78: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
+	77, // 79: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
+	78, // 80: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
+	6,  // 81: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
+	8,  // 82: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
+	10, // 83: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
+	17, // 84: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
+	19, // 85: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
+	21, // 86: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
+	23, // 87: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
+	26, // 88: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
+	28, // 89: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
+	30, // 90: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
+	32, // 91: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
+	34, // 92: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
+	36, // 93: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
+	39, // 94: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
+	41, // 95: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
+	43, // 96: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
+	45, // 97: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
+	47, // 98: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
+	14, // 99: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
+	52, // 100: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
+	79, // 101: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
+	80, // 102: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
+	81, // 103: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
+	82, // 104: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
+	83, // 105: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
+	84, // 106: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
+	81, // [81:107] is the sub-list for method output_type
+	55, // [55:81] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_groups_proto_init() }
@@ -5429,21 +5587,22 @@ func file_quorate_v1_groups_proto_init() {
 		return
 	}
 	file_quorate_v1_quorate_proto_init()
+	file_quorate_v1_ranges_proto_init()
 	file_quorate_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[31].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[32].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[46].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[54].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[55].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[56].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[57].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[58].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_groups_proto_rawDesc), len(file_quorate_v1_groups_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

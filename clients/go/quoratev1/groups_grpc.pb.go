@@ -39,6 +39,12 @@ const (
 	Groups_SetCheckpoints_FullMethodName  = "/quorate.v1.Groups/SetCheckpoints"
 	Groups_Reconfigure_FullMethodName     = "/quorate.v1.Groups/Reconfigure"
 	Groups_SetPlacement_FullMethodName    = "/quorate.v1.Groups/SetPlacement"
+	Groups_Ranges_FullMethodName          = "/quorate.v1.Groups/Ranges"
+	Groups_Shard_FullMethodName           = "/quorate.v1.Groups/Shard"
+	Groups_Split_FullMethodName           = "/quorate.v1.Groups/Split"
+	Groups_Merge_FullMethodName           = "/quorate.v1.Groups/Merge"
+	Groups_StopResharding_FullMethodName  = "/quorate.v1.Groups/StopResharding"
+	Groups_ReplaceRange_FullMethodName    = "/quorate.v1.Groups/ReplaceRange"
 )
 
 // GroupsClient is the client API for Groups service.
@@ -116,6 +122,20 @@ type GroupsClient interface {
 	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
 	// a finalized cluster.
 	SetPlacement(ctx context.Context, in *SetGroupPlacementRequest, opts ...grpc.CallOption) (*SetGroupPlacementResponse, error)
+	// Lists the ranges of a sharded group, and its splits and merges. Requires a finalized cluster.
+	Ranges(ctx context.Context, in *ListRangesRequest, opts ...grpc.CallOption) (*ListRangesResponse, error)
+	// Turns a group into an ordered sharded group with one range, which keeps its ID, state, sessions and consumers. For a
+	// group that is already sharded, changes the policy. Requires a finalized cluster. Repeating a request is safe.
+	Shard(ctx context.Context, in *ShardGroupRequest, opts ...grpc.CallOption) (*ShardGroupResponse, error)
+	// Starts moving the highest keys of a range to a new range. Returns once the request is recorded; `Ranges` reports
+	// progress. Fails with `RESHARDING_REFUSED` if the plugin cannot reshard, or the range is busy with another change.
+	Split(ctx context.Context, in *SplitRangeRequest, opts ...grpc.CallOption) (*SplitRangeResponse, error)
+	// Starts moving all keys of a range to the next higher range, and otherwise behaves like `Split`.
+	Merge(ctx context.Context, in *MergeRangesRequest, opts ...grpc.CallOption) (*MergeRangesResponse, error)
+	// Stops splits and merges at the border that they have reached. Repeating a request is safe.
+	StopResharding(ctx context.Context, in *StopReshardingRequest, opts ...grpc.CallOption) (*StopReshardingResponse, error)
+	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
+	ReplaceRange(ctx context.Context, in *ReplaceRangeRequest, opts ...grpc.CallOption) (*ReplaceRangeResponse, error)
 }
 
 type groupsClient struct {
@@ -326,6 +346,66 @@ func (c *groupsClient) SetPlacement(ctx context.Context, in *SetGroupPlacementRe
 	return out, nil
 }
 
+func (c *groupsClient) Ranges(ctx context.Context, in *ListRangesRequest, opts ...grpc.CallOption) (*ListRangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRangesResponse)
+	err := c.cc.Invoke(ctx, Groups_Ranges_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) Shard(ctx context.Context, in *ShardGroupRequest, opts ...grpc.CallOption) (*ShardGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardGroupResponse)
+	err := c.cc.Invoke(ctx, Groups_Shard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) Split(ctx context.Context, in *SplitRangeRequest, opts ...grpc.CallOption) (*SplitRangeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SplitRangeResponse)
+	err := c.cc.Invoke(ctx, Groups_Split_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) Merge(ctx context.Context, in *MergeRangesRequest, opts ...grpc.CallOption) (*MergeRangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MergeRangesResponse)
+	err := c.cc.Invoke(ctx, Groups_Merge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) StopResharding(ctx context.Context, in *StopReshardingRequest, opts ...grpc.CallOption) (*StopReshardingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopReshardingResponse)
+	err := c.cc.Invoke(ctx, Groups_StopResharding_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) ReplaceRange(ctx context.Context, in *ReplaceRangeRequest, opts ...grpc.CallOption) (*ReplaceRangeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReplaceRangeResponse)
+	err := c.cc.Invoke(ctx, Groups_ReplaceRange_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GroupsServer is the server API for Groups service.
 // All implementations must embed UnimplementedGroupsServer
 // for forward compatibility.
@@ -401,6 +481,20 @@ type GroupsServer interface {
 	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
 	// a finalized cluster.
 	SetPlacement(context.Context, *SetGroupPlacementRequest) (*SetGroupPlacementResponse, error)
+	// Lists the ranges of a sharded group, and its splits and merges. Requires a finalized cluster.
+	Ranges(context.Context, *ListRangesRequest) (*ListRangesResponse, error)
+	// Turns a group into an ordered sharded group with one range, which keeps its ID, state, sessions and consumers. For a
+	// group that is already sharded, changes the policy. Requires a finalized cluster. Repeating a request is safe.
+	Shard(context.Context, *ShardGroupRequest) (*ShardGroupResponse, error)
+	// Starts moving the highest keys of a range to a new range. Returns once the request is recorded; `Ranges` reports
+	// progress. Fails with `RESHARDING_REFUSED` if the plugin cannot reshard, or the range is busy with another change.
+	Split(context.Context, *SplitRangeRequest) (*SplitRangeResponse, error)
+	// Starts moving all keys of a range to the next higher range, and otherwise behaves like `Split`.
+	Merge(context.Context, *MergeRangesRequest) (*MergeRangesResponse, error)
+	// Stops splits and merges at the border that they have reached. Repeating a request is safe.
+	StopResharding(context.Context, *StopReshardingRequest) (*StopReshardingResponse, error)
+	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
+	ReplaceRange(context.Context, *ReplaceRangeRequest) (*ReplaceRangeResponse, error)
 	mustEmbedUnimplementedGroupsServer()
 }
 
@@ -470,6 +564,24 @@ func (UnimplementedGroupsServer) Reconfigure(context.Context, *ReconfigureGroupR
 }
 func (UnimplementedGroupsServer) SetPlacement(context.Context, *SetGroupPlacementRequest) (*SetGroupPlacementResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetPlacement not implemented")
+}
+func (UnimplementedGroupsServer) Ranges(context.Context, *ListRangesRequest) (*ListRangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Ranges not implemented")
+}
+func (UnimplementedGroupsServer) Shard(context.Context, *ShardGroupRequest) (*ShardGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Shard not implemented")
+}
+func (UnimplementedGroupsServer) Split(context.Context, *SplitRangeRequest) (*SplitRangeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Split not implemented")
+}
+func (UnimplementedGroupsServer) Merge(context.Context, *MergeRangesRequest) (*MergeRangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Merge not implemented")
+}
+func (UnimplementedGroupsServer) StopResharding(context.Context, *StopReshardingRequest) (*StopReshardingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopResharding not implemented")
+}
+func (UnimplementedGroupsServer) ReplaceRange(context.Context, *ReplaceRangeRequest) (*ReplaceRangeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReplaceRange not implemented")
 }
 func (UnimplementedGroupsServer) mustEmbedUnimplementedGroupsServer() {}
 func (UnimplementedGroupsServer) testEmbeddedByValue()                {}
@@ -852,6 +964,114 @@ func _Groups_SetPlacement_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Groups_Ranges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Ranges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Ranges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Ranges(ctx, req.(*ListRangesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_Shard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Shard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Shard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Shard(ctx, req.(*ShardGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_Split_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SplitRangeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Split(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Split_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Split(ctx, req.(*SplitRangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_Merge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MergeRangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Merge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Merge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Merge(ctx, req.(*MergeRangesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_StopResharding_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopReshardingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).StopResharding(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_StopResharding_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).StopResharding(ctx, req.(*StopReshardingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_ReplaceRange_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReplaceRangeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).ReplaceRange(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_ReplaceRange_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).ReplaceRange(ctx, req.(*ReplaceRangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Groups_ServiceDesc is the grpc.ServiceDesc for Groups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -938,6 +1158,30 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetPlacement",
 			Handler:    _Groups_SetPlacement_Handler,
+		},
+		{
+			MethodName: "Ranges",
+			Handler:    _Groups_Ranges_Handler,
+		},
+		{
+			MethodName: "Shard",
+			Handler:    _Groups_Shard_Handler,
+		},
+		{
+			MethodName: "Split",
+			Handler:    _Groups_Split_Handler,
+		},
+		{
+			MethodName: "Merge",
+			Handler:    _Groups_Merge_Handler,
+		},
+		{
+			MethodName: "StopResharding",
+			Handler:    _Groups_StopResharding_Handler,
+		},
+		{
+			MethodName: "ReplaceRange",
+			Handler:    _Groups_ReplaceRange_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -221,6 +221,62 @@ func (TrapKind) EnumDescriptor() ([]byte, []int) {
 	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{2}
 }
 
+// Selects the range of a sharded group that serves a command or query.
+type Route struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The routing key, up to 4,096 bytes. The empty key is a valid key.
+	Key []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Selects the range that owns the positions directly below the key, as a reverse scan requires. With the empty key,
+	// it selects the last range.
+	Before        bool `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Route) Reset() {
+	*x = Route{}
+	mi := &file_quorate_v1_quorate_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Route) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Route) ProtoMessage() {}
+
+func (x *Route) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_quorate_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Route.ProtoReflect.Descriptor instead.
+func (*Route) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Route) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Route) GetBefore() bool {
+	if x != nil {
+		return x.Before
+	}
+	return false
+}
+
 // A command's position in its group's log, which is the same on every replica.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -236,7 +292,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_quorate_v1_quorate_proto_msgTypes[0]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +304,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_quorate_proto_msgTypes[0]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +317,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{0}
+	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -304,7 +360,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_quorate_v1_quorate_proto_msgTypes[1]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +372,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_quorate_proto_msgTypes[1]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +385,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{1}
+	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Outcome) GetResult() isOutcome_Result {
@@ -412,7 +468,7 @@ type Trapped struct {
 
 func (x *Trapped) Reset() {
 	*x = Trapped{}
-	mi := &file_quorate_v1_quorate_proto_msgTypes[2]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -424,7 +480,7 @@ func (x *Trapped) String() string {
 func (*Trapped) ProtoMessage() {}
 
 func (x *Trapped) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_quorate_proto_msgTypes[2]
+	mi := &file_quorate_v1_quorate_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -437,7 +493,7 @@ func (x *Trapped) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trapped.ProtoReflect.Descriptor instead.
 func (*Trapped) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{2}
+	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Trapped) GetKind() TrapKind {
@@ -459,7 +515,10 @@ var File_quorate_v1_quorate_proto protoreflect.FileDescriptor
 const file_quorate_v1_quorate_proto_rawDesc = "" +
 	"\n" +
 	"\x18quorate/v1/quorate.proto\x12\n" +
-	"quorate.v1\"S\n" +
+	"quorate.v1\"1\n" +
+	"\x05Route\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x16\n" +
+	"\x06before\x18\x02 \x01(\bR\x06before\"S\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\x12\x17\n" +
@@ -506,17 +565,18 @@ func file_quorate_v1_quorate_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_quorate_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_quorate_v1_quorate_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_quorate_v1_quorate_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_quorate_v1_quorate_proto_goTypes = []any{
 	(MachineKind)(0),    // 0: quorate.v1.MachineKind
 	(CheckpointMode)(0), // 1: quorate.v1.CheckpointMode
 	(TrapKind)(0),       // 2: quorate.v1.TrapKind
-	(*Position)(nil),    // 3: quorate.v1.Position
-	(*Outcome)(nil),     // 4: quorate.v1.Outcome
-	(*Trapped)(nil),     // 5: quorate.v1.Trapped
+	(*Route)(nil),       // 3: quorate.v1.Route
+	(*Position)(nil),    // 4: quorate.v1.Position
+	(*Outcome)(nil),     // 5: quorate.v1.Outcome
+	(*Trapped)(nil),     // 6: quorate.v1.Trapped
 }
 var file_quorate_v1_quorate_proto_depIdxs = []int32{
-	5, // 0: quorate.v1.Outcome.trapped:type_name -> quorate.v1.Trapped
+	6, // 0: quorate.v1.Outcome.trapped:type_name -> quorate.v1.Trapped
 	2, // 1: quorate.v1.Trapped.kind:type_name -> quorate.v1.TrapKind
 	2, // [2:2] is the sub-list for method output_type
 	2, // [2:2] is the sub-list for method input_type
@@ -530,7 +590,7 @@ func file_quorate_v1_quorate_proto_init() {
 	if File_quorate_v1_quorate_proto != nil {
 		return
 	}
-	file_quorate_v1_quorate_proto_msgTypes[1].OneofWrappers = []any{
+	file_quorate_v1_quorate_proto_msgTypes[2].OneofWrappers = []any{
 		(*Outcome_Reply)(nil),
 		(*Outcome_Rejection)(nil),
 		(*Outcome_Trapped)(nil),
@@ -541,7 +601,7 @@ func file_quorate_v1_quorate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_quorate_proto_rawDesc), len(file_quorate_v1_quorate_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -14,14 +14,20 @@ import (
 // A Group is a group handle that knows its plugin's events and rejection codes. Once they are defined, it is
 // safe for concurrent use.
 type Group struct {
-	untyped    *quorate.Group
-	events     map[string]func(quorate.Event) (quorate.Item, error)
-	rejections map[string]func(*Rejection) error
+	untyped     *quorate.Group
+	events      map[string]func(quorate.Event) (quorate.Item, error)
+	rejections  map[string]func(*Rejection) error
+	routingKeys map[string]string
 }
 
 // NewGroup returns a Group that knows only the rejection codes that every typed plugin has.
 func NewGroup(untyped *quorate.Group) *Group {
-	g := &Group{untyped, map[string]func(quorate.Event) (quorate.Item, error){}, map[string]func(*Rejection) error{}}
+	g := &Group{
+		untyped:     untyped,
+		events:      map[string]func(quorate.Event) (quorate.Item, error){},
+		rejections:  map[string]func(*Rejection) error{},
+		routingKeys: map[string]string{},
+	}
 	DefineRejection[InvalidArgumentsError](g, "INVALID_ARGUMENTS")
 	DefineRejection[UnknownMethodError](g, "UNKNOWN_METHOD")
 	return g
@@ -30,17 +36,34 @@ func NewGroup(untyped *quorate.Group) *Group {
 // Untyped returns the underlying handle.
 func (g *Group) Untyped() *quorate.Group { return g.untyped }
 
+// DefineRoutingKey names the argument that holds a method's routing key. Once any method has one, all others use the
+// empty key.
+func DefineRoutingKey(g *Group, method, argument string) { g.routingKeys[method] = argument }
+
+// routed returns the handle for a request. It reads the key from the JSON, as the plugin does.
+func (g *Group) routed(method string, request []byte) *quorate.Group {
+	if len(g.routingKeys) == 0 {
+		return g.untyped
+	}
+	var envelope struct{ Args map[string]any }
+	var key string
+	if argument, ok := g.routingKeys[method]; ok && json.Unmarshal(request, &envelope) == nil {
+		key, _ = envelope.Args[argument].(string)
+	}
+	return g.untyped.ForKey([]byte(key))
+}
+
 // Submit calls a command. It fails like [quorate.Group.Submit], or with a [*DecodeError].
 func Submit[R any](ctx context.Context, g *Group, method string, args any, options ...quorate.SubmitOption) (R, error) {
 	return call[R](g, method, args, "the result of the applied command ", func(request []byte) (quorate.Reply, error) {
-		return g.untyped.Submit(ctx, request, options...)
+		return g.routed(method, request).Submit(ctx, request, options...)
 	})
 }
 
 // Query calls a query. It fails like [quorate.Group.Query], or with a [*DecodeError].
 func Query[R any](ctx context.Context, g *Group, method string, args any, options ...quorate.QueryOption) (R, error) {
 	return call[R](g, method, args, "the result of ", func(request []byte) (quorate.Reply, error) {
-		return g.untyped.Query(ctx, request, options...)
+		return g.routed(method, request).Query(ctx, request, options...)
 	})
 }
 

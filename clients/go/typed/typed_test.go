@@ -101,7 +101,8 @@ func (v vector) values() (values probe.Values) {
 
 func TestProbe(t *testing.T) {
 	file := filepath.Join(os.Getenv("QUORATE_PLUGINS"), "probe-rust.wasm")
-	client, ctx := probe.NewProbe(quoratetest.Start(t).Deploy(t, "test/probe", file, nil)), t.Context()
+	server := quoratetest.Start(t)
+	client, ctx := probe.NewProbe(server.Deploy(t, "test/probe", file, nil)), t.Context()
 
 	t.Run("vectors", func(t *testing.T) {
 		watch := must(client.Watch(ctx))
@@ -111,6 +112,14 @@ func TestProbe(t *testing.T) {
 			equal(t, must(client.Echo(ctx, v.values())), v.values())
 			equal(t, must(watch.Next()).(probe.EchoedEvent).Value, v.values())
 		}
+	})
+
+	t.Run("routing keys", func(t *testing.T) {
+		config := quorate.GroupConfig{Plugin: "test/probe@1", Sharding: &quorate.Sharding{Partitioning: quorate.Hashed, Ranges: 2}}
+		sharded := probe.NewProbe(must(server.Client.CreateGroup(ctx, "test/sharded", config)))
+		equal(t, sharded.Fill(ctx, probe.FillArgs{Route: "zoë", Count: 2}), nil)
+		equal(t, len(must(sharded.List(ctx, probe.ListArgs{Route: "zoë"})).Rows), 2)
+		equal(t, must(sharded.Add(ctx, probe.AddArgs{Amount: 3})), 3)
 	})
 
 	t.Run("errors", func(t *testing.T) {

@@ -75,7 +75,7 @@ func Follow[R any](ctx context.Context, g *Group, method string, args any, topic
 			yield(nil, err)
 			return
 		}
-		for item, err := range g.untyped.Follow(ctx, request, topics...) {
+		for item, err := range g.routed(method, request).Follow(ctx, request, topics...) {
 			if snapshot, ok := item.(quorate.Snapshot); ok {
 				var value R
 				value, err = unmarshal[R](snapshot.Payload, "the result of "+method)

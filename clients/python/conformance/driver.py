@@ -124,6 +124,10 @@ class Driver:
                 await self.call(self.clients[name].upload_plugin, request["plugin"], request["file"])
             case "create-group":
                 settings = options(request, "plugin", "replicas", "limits")
+                if "split_at" in request:
+                    settings["sharding"] = qc.Sharding("ordered", split_at=request["split_at"])
+                if "hashed" in request:
+                    settings["sharding"] = qc.Sharding("hashed", ranges=request["hashed"])
                 await self.call(self.clients[name].create_group, request["group"], **settings)
             case _:
                 return await self.run_on_group(self.clients[name].group(request["group"]), request)
@@ -131,6 +135,8 @@ class Driver:
 
     async def run_on_group(self, group: Any, request: Json) -> object:
         data = b64decode(request.get("payload", ""))
+        if "key" in request:
+            group = (group.before_key if request.get("before") else group.for_key)(b64decode(request["key"]))
         match request["op"]:
             case "submit":
                 settings = options(request, "idempotency_key", "session", "traceparent")

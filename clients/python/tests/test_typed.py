@@ -15,7 +15,7 @@ import pytest
 from generated import awkward
 from generated.probe import AddedEvent, AsyncProbe, EchoedEvent, Item, NegativeRejection, Probe, Values
 
-from quorate_client import AsyncClient, Group, QuorateError, Rejected, typed
+from quorate_client import AsyncClient, Client, Group, QuorateError, Rejected, Sharding, typed
 from quorate_client.pytest_plugin import GroupFactory
 from quorate_client.testing import DevServer
 
@@ -55,6 +55,16 @@ def test_the_vectors(probe: Probe) -> None:
             event = watch.next(WAIT_S)
             assert isinstance(event, EchoedEvent)
             assert (event.value, event.cursor) == (Values(**args), watch.cursor)
+
+
+def test_calls_are_routed_by_their_arguments(quorate_client: Client) -> None:
+    component = Path(os.environ["QUORATE_PLUGINS"], "probe-rust.wasm").read_bytes()
+    quorate_client.upload_plugin("test/sharded@1", component)
+    sharding = Sharding("hashed", ranges=2)
+    probe = Probe(quorate_client.create_group("test/sharded", "test/sharded@1", sharding=sharding))
+    probe.fill(route="zoë", name="n", start=0, count=2, value="v")
+    assert len(probe.list(route="zoë").rows) == 2
+    assert probe.add(name="n", amount=3) == 3
 
 
 def test_rejections_have_a_code_and_data(probe: Probe) -> None:

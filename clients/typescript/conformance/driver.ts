@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { Client, OutcomeUnknownError, QuorateError, RejectionError, TrapError } from "quorate-client";
-import type { Answer, FollowItem, Group, QueryOptions, WatchItem } from "quorate-client";
+import type { Answer, FollowItem, Group, QueryOptions, Sharding, WatchItem } from "quorate-client";
 
 const PAYLOAD_BYTES_MAX = 2 ** 20;
 
@@ -15,10 +15,11 @@ type Request = Record<
   Record<"id" | "target" | "callers" | "duration_ms", number> &
   Record<"addresses" | "payloads", string[]> &
   Partial<
-    Record<"token" | "ca_file" | "idempotency_key" | "traceparent" | "after" | "consumer", string> &
-      Record<"timeout_ms" | "watch_idle_ms" | "max_staleness_ms" | "after_index" | "replicas", number> &
-      Record<"session" | "progress" | "from_oldest", boolean> & {
+    Record<"token" | "ca_file" | "idempotency_key" | "traceparent" | "after" | "consumer" | "key", string> &
+      Record<"timeout_ms" | "watch_idle_ms" | "max_staleness_ms" | "after_index" | "replicas" | "hashed", number> &
+      Record<"session" | "progress" | "from_oldest" | "before", boolean> & {
         topics: string[];
+        split_at: string[];
         consistency: QueryOptions["consistency"];
         limits: Record<string, number>;
       }
@@ -62,7 +63,10 @@ async function load(group: Group, request: Request): Promise<object> {
 
 async function execute(request: Request, signal: AbortSignal): Promise<object | undefined> {
   const client = () => get(clients, request.client);
-  const group = () => client().group(request.group);
+  const group = () => {
+    const handle = client().group(request.group);
+    return request.key === undefined ? handle : handle[request.before ? "beforeKey" : "forKey"](decode(request.key));
+  };
   const options = { signal, timeoutMs: request.timeout_ms, traceparent: request.traceparent };
   const { name, topics, from_oldest: fromOldest } = request;
   switch (request.op) {
@@ -138,8 +142,11 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
       await client().uploadPlugin(request.plugin, await readFile(request.file), options);
       return;
     case "create-group": {
-      const { replicas, limits } = request;
-      await client().createGroup(request.group, request.plugin, { ...options, replicas, limits });
+      const { replicas, limits, split_at: splitAt, hashed: ranges } = request;
+      const sharding: Sharding | undefined = ranges
+        ? { partitioning: "hashed", ranges }
+        : splitAt && { partitioning: "ordered", splitAt };
+      await client().createGroup(request.group, request.plugin, { ...options, replicas, limits, sharding });
       return;
     }
     case "load":

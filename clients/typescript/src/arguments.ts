@@ -1,11 +1,12 @@
 // Checks the arguments that would otherwise change the meaning of a URL or header. Nodes check the rest.
 
 import { invalid } from "./errors.js";
-import type { Payload } from "./options.js";
+import type { Payload, Sharding } from "./options.js";
 
 /** `setTimeout` fires immediately for longer delays. */
 const DURATION_MS_MAX = 2 ** 31 - 1;
 const KEY_CHARACTERS_MAX = 255;
+const ROUTING_KEY_BYTES_MAX = 4_096;
 const PRINTABLE_ASCII = /^[ -~]+$/;
 
 export function origin(address: string, tls: boolean): string {
@@ -26,7 +27,7 @@ export function duration(name: string, ms: number): number {
 
 /** Returns a group or plugin name as two path segments. Excludes `..`, which `fetch` resolves even if it is escaped. */
 export function namePath(name: string): string {
-  if (/^\w[\w-]*\/\w[\w.@+~-]*$/.test(name)) return name;
+  if (/^\w[\w-]*\/\w[\w.@+~:-]*$/.test(name)) return name;
   const remedy = "use TENANT/NAME with lowercase letters, digits and hyphens, followed by @VERSION for a plugin";
   throw invalid(`${JSON.stringify(name)} is not a valid name`, remedy, "INVALID_NAME");
 }
@@ -52,4 +53,19 @@ export function bytes(payload: Payload): Uint8Array<ArrayBuffer> {
     throw invalid("the payload is not a string or Uint8Array", "serialize it, for example with JSON.stringify");
   }
   return new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice();
+}
+
+export function routingKey(key: Payload): Uint8Array {
+  const encoded = typeof key === "string" || ArrayBuffer.isView(key) ? bytes(key) : undefined;
+  if (encoded && encoded.length <= ROUTING_KEY_BYTES_MAX) return encoded;
+  throw invalid("the routing key is invalid", `use a string or Uint8Array of at most ${ROUTING_KEY_BYTES_MAX} bytes`);
+}
+
+/** Returns `ShardingOptions` in the protobuf JSON mapping. */
+export function shardingJson({ partitioning, splitAt = [], ranges, ...policy }: Sharding): object {
+  if (!["ordered", "hashed"].includes(partitioning))
+    throw invalid("the partitioning is invalid", 'use "ordered" or "hashed"');
+  if (typeof splitAt === "string") throw invalid("`splitAt` is a string", "pass an array of keys");
+  const keys = splitAt.map((key) => btoa(String.fromCharCode(...routingKey(key))));
+  return { partitioning: `PARTITIONING_${partitioning.toUpperCase()}`, splitAt: keys, ranges, policy };
 }

@@ -1,9 +1,10 @@
-import { bytes, namePath } from "./arguments.js";
+import { bytes, namePath, shardingJson } from "./arguments.js";
 import { Call } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { invalid } from "./errors.js";
 import { Group } from "./group.js";
 import type { CallOptions, ClientOptions, CreateGroupOptions } from "./options.js";
+import { Router } from "./router.js";
 import { Sessions } from "./session.js";
 import { readJson, rpc } from "./wire.js";
 
@@ -16,6 +17,7 @@ export class Client {
   readonly #stop = new AbortController();
   readonly #cluster: Cluster;
   readonly #sessions: Sessions;
+  readonly #router: Router;
   #closing: Promise<void> | undefined;
 
   /**
@@ -27,11 +29,12 @@ export class Client {
     const list = typeof addresses === "string" ? addresses.split(",") : addresses;
     this.#cluster = new Cluster(list, options, this.#stop.signal);
     this.#sessions = new Sessions(this.#cluster);
+    this.#router = new Router(this.#cluster);
   }
 
   /** Returns a handle to the group `tenant/name`, without checking that it exists. */
   group(name: string): Group {
-    return new Group(name, this.#cluster, this.#sessions);
+    return new Group(name, this.#cluster, this.#sessions, this.#router);
   }
 
   /** Publishes a WebAssembly component as `tenant/name@version`. Idempotent. The default timeout is 2 minutes. */
@@ -50,8 +53,12 @@ export class Client {
   async createGroup(name: string, plugin: string, options: CreateGroupOptions = {}): Promise<Group> {
     const group = this.group(name);
     const { replicas, limits } = options;
-    const operation = rpc("Groups/Create", { name, plugin, replicas, limits });
-    await this.#cluster.request({ ...operation, command: "at-most-once" }, options);
+    const sharding = options.sharding && shardingJson(options.sharding);
+    const operation = rpc("Groups/Create", { name, plugin, replicas, limits, sharding });
+    await this.#cluster.call(options).run(async (call) => {
+      if (sharding) await this.#router.requireSupport(name, call);
+      await this.#cluster.send({ ...operation, command: "at-most-once" }, call);
+    });
     return group;
   }
 

@@ -157,7 +157,8 @@ export class Cluster {
     if (isLost(error)) return true;
     // The refusal may answer a browser's second transmission. It holds for the first one only if its cause is lasting,
     // and the two were close in time.
-    return this.http.resends && (isTransient(error) || performance.now() - attempt.startedMs > SILENCE_MS);
+    const mayBeNew = isTransient(error) || reasonOf(error) === "WRONG_RANGE";
+    return this.http.resends && (mayBeNew || performance.now() - attempt.startedMs > SILENCE_MS);
   }
 
   async #attempt<T>(operation: Operation<T>, call: Call, attempt: Attempt): Promise<Settled<T>> {
@@ -181,7 +182,7 @@ export class Cluster {
         await probe.read(await transmit(probe, () => undefined), attempt.origin);
       }
       const response = await transmit(operation, () => (attempt.sent = true));
-      if (response.headers.has("quorate-reason")) throw await readError(response);
+      if (response.headers.has("quorate-reason")) throw await readError(response, operation.feature);
       return { attempt, value: await operation.read(response, attempt.origin) };
     } catch (error) {
       if (reasonOf(error) === "TOKEN_INVALID") credentials?.evict?.();

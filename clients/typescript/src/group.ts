@@ -1,4 +1,5 @@
-import { bytes, keyHeader, namePath } from "./arguments.js";
+import { bytes, keyHeader, namePath, routingKey } from "./arguments.js";
+import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { invalid, reasonOf } from "./errors.js";
 import type {
@@ -10,12 +11,17 @@ import type {
   SubmitOptions,
   WatchOptions,
 } from "./options.js";
+import { rangeId, type Route, routeParameters } from "./range-map.js";
 import type { Answer, Consumer, FollowItem, Reply } from "./results.js";
 import { isTransient } from "./retry.js";
+import type { Deduplication, Router } from "./router.js";
 import type { Sessions } from "./session.js";
 import { backoffMs, race } from "./waiting.js";
 import { Watch } from "./watch.js";
 import { type Operation, readOutcome, rpc, withContent } from "./wire.js";
+
+/** A query's answer, with the ID of the range that gave it. */
+type RangeAnswer = Omit<Answer, "text"> & { range: bigint | undefined };
 
 /** A handle to one group, from `Client.group`. Calls may run concurrently, and each can throw a `QuorateError`. */
 export class Group {
@@ -24,13 +30,32 @@ export class Group {
   readonly #path: string;
   readonly #cluster: Cluster;
   readonly #sessions: Sessions;
+  readonly #router: Router;
+  readonly #route: Route | undefined;
 
   /** @internal */
-  constructor(name: string, cluster: Cluster, sessions: Sessions) {
+  constructor(name: string, cluster: Cluster, sessions: Sessions, router: Router, route?: Route) {
     this.name = name;
     this.#path = `/v1/groups/${namePath(name)}`;
     this.#cluster = cluster;
     this.#sessions = sessions;
+    this.#router = router;
+    this.#route = route;
+  }
+
+  /**
+   * Returns a handle whose commands and queries go to the range that owns a routing key of up to 4,096 bytes.
+   *
+   * The guarantees of each method also hold while ranges split and merge. An unsharded group owns every key. Watches
+   * and consumers still cover the whole group.
+   */
+  forKey(key: Payload): Group {
+    return new Group(this.name, this.#cluster, this.#sessions, this.#router, { key: routingKey(key), before: false });
+  }
+
+  /** Like `forKey`, for the range that owns the keys directly below `key`. The empty key selects the last range. */
+  beforeKey(key: Payload): Group {
+    return new Group(this.name, this.#cluster, this.#sessions, this.#router, { key: routingKey(key), before: true });
   }
 
   /**
@@ -41,23 +66,26 @@ export class Group {
    * @throws `OutcomeUnknownError` if the command may have been applied.
    */
   async submit(command: Payload, options: SubmitOptions = {}): Promise<Reply> {
-    const operation: Operation<Reply> = {
+    const body = bytes(command);
+    const operation = (owner: string): Operation<Reply> => ({
       method: "POST",
-      path: `${this.#path}/commands`,
-      body: bytes(command),
+      path: this.#url(owner, "commands"),
+      body,
       command: options.atMostOnce ? "at-most-once" : "deduplicated",
       read: readOutcome,
-    };
+    });
     if (options.atMostOnce && this.#cluster.http.resends) {
       throw invalid("`atMostOnce` requires Node.js, because browsers resend requests", "use `idempotencyKey` instead");
     }
     if (options.idempotencyKey !== undefined) {
       if (options.atMostOnce) throw invalid("`idempotencyKey` conflicts with `atMostOnce`", "set only one of them");
       const headers = { "idempotency-key": keyHeader(options.idempotencyKey) };
-      return this.#cluster.request({ ...operation, headers: () => headers, keyedGroup: this.name }, options);
+      const send = (owner: string, call: Call) =>
+        this.#cluster.send({ ...operation(owner), headers: () => headers, keyedGroup: owner }, call);
+      return this.#routed(options, send, "idempotency-key");
     }
-    if (options.atMostOnce) return this.#cluster.request(operation, options);
-    return this.#cluster.call(options).run((call) => this.#sessions.send(this.name, operation, call));
+    if (options.atMostOnce) return this.#routed(options, (owner, call) => this.#cluster.send(operation(owner), call));
+    return this.#routed(options, (owner, call) => this.#sessions.send(owner, operation(owner), call), "session");
   }
 
   /**
@@ -66,10 +94,10 @@ export class Group {
    * @throws `RejectionError` or `TrapError` if the plugin rejected the query or crashed.
    */
   async query(query: Payload, options: QueryOptions = {}): Promise<Answer> {
-    const parameters = new URLSearchParams({ consistency: options.consistency ?? "linearizable" });
-    if (options.maxStalenessMs !== undefined) parameters.set("max_staleness_ms", String(options.maxStalenessMs));
-    const path = `${this.#path}/queries?${parameters.toString()}`;
-    const reply = await this.#cluster.request({ method: "POST", path, body: bytes(query), read: readOutcome }, options);
+    const body = bytes(query);
+    const reply = await this.#routed(options, (owner, call) =>
+      this.#cluster.send(this.#query(owner, body, options), call),
+    );
     return withContent(reply.payload, { index: reply.index });
   }
 
@@ -83,24 +111,31 @@ export class Group {
    *
    * Nothing is sent until the first iteration, which fails like `query`. After that, outages are retried indefinitely.
    * To stop, leave the loop, abort `options.signal` or close the client.
+   *
+   * In a sharded group, the snapshot is that of the routing key's range, and the events are those of all ranges.
    */
   async *follow(query: Payload, options: FollowOptions = {}): AsyncGenerator<FollowItem, undefined> {
     const { topics, signal, timeoutMs, traceparent } = options;
     const request = bytes(query);
+    const settings = { signal, timeoutMs, traceparent };
     let started = false;
     for (let restarts = 0; ; restarts++) {
-      let watch;
+      let watch: Watch | undefined;
       try {
         if (started) await race([], signal ?? this.#cluster.closed, backoffMs(restarts));
-        // The watch opens first, so that no event falls between the snapshot and the stream.
-        watch = await this.watch({ topics, signal, timeoutMs, traceparent });
-        const { payload, index } = await this.query(request, { signal, timeoutMs, traceparent });
+        // The watch opens first, so that no event falls between the snapshot and the stream. After a redirect it opens
+        // again, because the snapshot would also reflect events of the key's previous range.
+        const { events, payload, index, range } = await this.#routed(settings, async (owner) => {
+          watch?.close();
+          watch = await this.watch({ ...settings, topics });
+          return { events: watch, ...(await this.#cluster.request(this.#query(owner, request, {}), settings)) };
+        });
         started = true;
         yield withContent(payload, { type: "snapshot", index });
-        for await (const item of watch) {
+        for await (const item of events) {
           if (item.type !== "event") break;
           restarts = 0;
-          if (item.index > index) yield item;
+          if (item.index > index || (item.range ?? range) !== range) yield item;
         }
       } catch (error) {
         signal?.throwIfAborted();
@@ -140,6 +175,32 @@ export class Group {
   /** Deletes a consumer. Returns `false` if it did not exist, possibly because a retried attempt deleted it. */
   async deleteConsumer(name: string, options: CallOptions = {}): Promise<boolean> {
     return (await this.#consumers<{ deleted?: boolean }>("Delete", { name }, options)).deleted ?? false;
+  }
+
+  #routed<T>(
+    options: CallOptions,
+    send: (owner: string, call: Call) => Promise<T>,
+    deduplication?: Deduplication,
+  ): Promise<T> {
+    const route = (call: Call) =>
+      this.#router.send(this.name, this.#route, call, (owner) => send(owner, call), deduplication);
+    return this.#cluster.call(options).run(route);
+  }
+
+  #url(owner: string, resource: string, parameters: Record<string, string> = {}): string {
+    const query = new URLSearchParams({ ...parameters, ...routeParameters(this.#route) }).toString();
+    return `/v1/groups/${namePath(owner)}/${resource}${query && "?"}${query}`;
+  }
+
+  #query(owner: string, body: Uint8Array<ArrayBuffer>, options: QueryOptions): Operation<RangeAnswer> {
+    const parameters: Record<string, string> = { consistency: options.consistency ?? "linearizable" };
+    if (options.maxStalenessMs !== undefined) parameters.max_staleness_ms = String(options.maxStalenessMs);
+    const read = async (response: Response) => {
+      const { payload, index } = await readOutcome(response);
+      const range = response.headers.get("quorate-range");
+      return { payload, index, range: range ? BigInt(range) : rangeId(owner) };
+    };
+    return { method: "POST", path: this.#url(owner, "queries", parameters), body, read };
   }
 
   #consumers<T>(method: string, request: object, options: CallOptions): Promise<T> {

@@ -1,6 +1,6 @@
 // A node before release 0.3.0 ignores idempotency keys, and would apply every retry.
 
-import { QuorateError, reasonOf } from "./errors.js";
+import { reasonOf } from "./errors.js";
 import { isTransient } from "./retry.js";
 import { type Operation, readError, rpc, unexpected } from "./wire.js";
 
@@ -9,21 +9,14 @@ export function keyProbe(group: string): Operation<void> {
   return { ...rpc("Consumers/List", { group }), read };
 }
 
-async function read(response: Response, origin: string): Promise<void> {
+async function read(response: Response): Promise<void> {
   if (!response.headers.has("quorate-reason")) {
     // These statuses come from a proxy that does not route the probe, and say nothing about the node.
     if (!response.ok && ![401, 403, 404, 405].includes(response.status)) throw unexpected(response);
     await response.body?.cancel();
     return;
   }
-  const error = await readError(response);
-  if (response.status === 404 && reasonOf(error) === "INVALID_ARGUMENT") {
-    throw new QuorateError(
-      "NOT_FINALIZED",
-      `the node at ${origin} does not support idempotency keys`,
-      "the node runs a release before 0.3.0",
-      "upgrade all nodes, and then run `quorate cluster finalize`",
-    );
-  }
+  const error = await readError(response, "idempotency keys");
+  if (response.status === 404 && reasonOf(error) === "NOT_FINALIZED") throw error;
   if (isTransient(error) || !reasonOf(error)) throw error;
 }

@@ -1,7 +1,7 @@
 /** A bearer token, or a function that supplies one: first on demand, and again whenever a node refuses the last one. */
 export type TokenSource = string | (() => string | Promise<string>);
 
-/** A command or query. Strings are sent as UTF-8. */
+/** A command, query or routing key. Strings are sent as UTF-8. */
 export type Payload = string | Uint8Array;
 
 /** Settings of a client. */
@@ -74,4 +74,26 @@ export interface CreateGroupOptions extends CallOptions {
   replicas?: number | undefined;
   /** Limits by their names in the manual, such as `{ event_retention_ms: 60_000 }`. An unknown name is an error. */
   limits?: Readonly<Record<string, number | bigint>> | undefined;
+  /** Creates a sharded group. `replicas` and `limits` then apply to each range. */
+  sharding?: Sharding | undefined;
+}
+
+/** The initial ranges of a sharded group, and the conditions for automatic splits and merges. */
+export interface Sharding {
+  /** Whether ranges own intervals of keys, or of their hashes. It cannot be changed later. */
+  partitioning: "ordered" | "hashed";
+  /** For an ordered group, the keys at which the second and later ranges start. */
+  splitAt?: readonly Payload[] | undefined;
+  /** For a hashed group, the number of ranges. The default is 1. */
+  ranges?: number | undefined;
+  /** Splits and merges ranges only on request. */
+  fixed?: boolean | undefined;
+  /** The size above which a range is split. */
+  splitBytes?: number | undefined;
+  /** The load above which a range is split, in thousandths of a CPU core. */
+  splitMillicores?: number | undefined;
+  /** The time for which the load must stay above `splitMillicores`. */
+  splitAfterMs?: number | undefined;
+  /** The time for which adjacent ranges must stay small and idle before they are merged. */
+  mergeAfterMs?: number | undefined;
 }

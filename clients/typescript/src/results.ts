@@ -31,6 +31,8 @@ export interface Answer extends Content {
 export interface GroupEvent extends Content, Position {
   readonly type: "event";
   readonly topic: string;
+  /** In a sharded group, the ID of the range to whose log the position refers. */
+  readonly range?: bigint;
   /** An opaque string, for resuming after this event or acknowledging it. */
   readonly cursor: string;
 }

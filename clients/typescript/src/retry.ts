@@ -1,10 +1,10 @@
 // Decides what follows a failed attempt. Does no I/O.
 
 import { QuorateError, reasonOf, RejectionError, TrapError } from "./errors.js";
-import { backoffMs } from "./waiting.js";
+import { backoffMs, movingBackoffMs } from "./waiting.js";
 
 /** The node is healthy, but asks the client to wait. */
-const BUSY = new Set(["OVERLOADED", "SESSION_WINDOW_FULL"]);
+const BUSY = new Set(["OVERLOADED", "RANGE_MOVING", "SESSION_WINDOW_FULL"]);
 /** The request may have been executed, if it was sent. */
 const LOST = new Set(["OUTCOME_UNKNOWN", "UNREACHABLE"]);
 /** Waiting or another node may help. */
@@ -76,7 +76,7 @@ export class Retries {
       return undefined;
     const requestedMs = error instanceof QuorateError ? Number(error.metadata.retry_after_ms) || 0 : 0;
     return {
-      delayMs: Math.max(backoffMs(this.#failures++), requestedMs),
+      delayMs: Math.max(reason === "RANGE_MOVING" ? movingBackoffMs() : backoffMs(this.#failures++), requestedMs),
       sameNode: BUSY.has(reason) || error instanceof TrapError,
     };
   }

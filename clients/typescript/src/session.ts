@@ -1,7 +1,7 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { reasonOf, timedOut } from "./errors.js";
-import { isTransient } from "./retry.js";
+import { SharedRequests } from "./shared.js";
 import { backoffMs, race } from "./waiting.js";
 import { type Operation, readJson, rpc, unexpected } from "./wire.js";
 
@@ -62,11 +62,11 @@ async function readSession(response: Response): Promise<Session> {
   return new Session(session, Number(commandsMax) || 1);
 }
 
-/** A client's sessions: one per group, opened by the first command. */
+/** A client's sessions: one per group or range, opened by the first command. */
 export class Sessions {
   readonly #cluster: Cluster;
   readonly #open = new Map<string, Session>();
-  readonly #opening = new Map<string, { owner: Call; done: Promise<unknown> }>();
+  readonly #opening = new SharedRequests();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -106,25 +106,15 @@ export class Sessions {
     for (;;) {
       const session = this.#open.get(group);
       if (session) return session;
-      const opening = this.#opening.get(group);
-      if (opening) {
-        const done = opening.done.catch((error: unknown) => {
-          // Another caller's deadline or cancellation does not apply to this one.
-          if (!opening.owner.signal.aborted && !isTransient(error)) throw error;
-        });
-        await race([done], call.signal);
-      } else {
-        const done = this.#cluster
+      await this.#opening.run(group, call, () =>
+        this.#cluster
           .send({ ...rpc("Commands/OpenSession", { group }), read: readSession }, call)
           .then((opened) => this.#open.set(group, opened))
           .catch((error: unknown) => {
             // The unknown outcome is that of opening the session. The command was not sent.
             throw reasonOf(error) === "OUTCOME_UNKNOWN" ? timedOut(call.timeoutMs) : error;
-          })
-          .finally(() => this.#opening.delete(group));
-        this.#opening.set(group, { owner: call, done });
-        await done;
-      }
+          }),
+      );
     }
   }
 }

@@ -1,6 +1,6 @@
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { WatchItem } from "./results.js";
-import { parseError, unexpected, withContent } from "./wire.js";
+import { fromBase64, parseError, unexpected, withContent } from "./wire.js";
 
 /** Exceeds the largest event in base64. */
 const MESSAGE_CHARACTERS_MAX = 32 * 2 ** 20;
@@ -11,6 +11,7 @@ interface Data {
   retained?: boolean;
   count?: string;
   topic?: string;
+  range?: string;
   payload?: string;
   position?: { index?: string; ordinal?: number; timeMs?: string };
 }
@@ -20,7 +21,15 @@ type Message = WatchItem | { type: "started"; cursor: string; retained: boolean 
 /** Returns `undefined` for kinds of message that later releases may add. */
 function decode({ event = "message", data }: EventSourceMessage): Message | undefined {
   if (event === "ended") throw parseError(data);
-  const { cursor = "", retained = false, count = 0, topic = "", payload = "", position } = JSON.parse(data) as Data;
+  const {
+    cursor = "",
+    retained = false,
+    count = 0,
+    topic = "",
+    payload = "",
+    position,
+    range,
+  } = JSON.parse(data) as Data;
   switch (event) {
     case "started":
       return { type: "started", cursor, retained };
@@ -30,14 +39,14 @@ function decode({ event = "message", data }: EventSourceMessage): Message | unde
       return { type: "gap", count: BigInt(count) };
     case "message": {
       const { index = 0, ordinal = 0, timeMs = 0 } = position ?? {};
-      const bytes = Uint8Array.from(atob(payload), (character) => character.charCodeAt(0));
-      return withContent(bytes, {
+      return withContent(fromBase64(payload), {
         type: "event",
         topic,
         cursor,
         index: BigInt(index),
         ordinal,
         timeMs: Number(timeMs),
+        ...(range && { range: BigInt(range) }),
       });
     }
     default:

@@ -42,3 +42,8 @@ export async function race<T>(promises: Promise<T>[], signal: AbortSignal, ms = 
 export function backoffMs(failures: number): number {
   return Math.min(BACKOFF_MS_MIN * 2 ** failures, BACKOFF_MS_MAX) * (0.5 + Math.random() / 2);
 }
+
+/** The delay for a key that is moving to another range. It does not grow, because a move takes only three commits. */
+export function movingBackoffMs(): number {
+  return backoffMs(1);
+}

@@ -1,6 +1,6 @@
 // Requests and responses of the HTTP API.
 
-import { QuorateError, RejectionError, TrapError } from "./errors.js";
+import { QuorateError, reasonOf, RejectionError, TrapError } from "./errors.js";
 import type { HttpRequest } from "./platform/http.js";
 import type { Content, Reply } from "./results.js";
 
@@ -20,6 +20,8 @@ export interface Operation<T> {
   command?: "deduplicated" | "at-most-once";
   /** The group of a command that has an idempotency key. */
   keyedGroup?: string;
+  /** The feature to report as unsupported if the node does not know `path`. */
+  feature?: string;
   /** Reads a response that has no error reason. An exception of a foreign type counts as a lost response. */
   read: (response: Response, origin: string) => Promise<T>;
 }
@@ -47,6 +49,10 @@ export function withContent<const T>(payload: Uint8Array, fields: T): T & Conten
       return decoder.decode(payload);
     },
   };
+}
+
+export function fromBase64(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }
 
 export function unexpected(response: Response): Error {
@@ -78,8 +84,16 @@ export function parseError(json: string): Error {
   return reason ? new QuorateError(reason, message, cause, cure, metadata) : new Error(message);
 }
 
-export async function readError(response: Response): Promise<Error> {
-  return parseError(decoder.decode(await readBytes(response)));
+/** With `feature`, reports an unknown path as a feature that the node's release lacks. */
+export async function readError(response: Response, feature?: string): Promise<Error> {
+  const error = parseError(decoder.decode(await readBytes(response)));
+  if (!feature || response.status !== 404 || reasonOf(error) !== "INVALID_ARGUMENT") return error;
+  return new QuorateError(
+    "NOT_FINALIZED",
+    `the node at ${new URL(response.url).origin} does not support ${feature}`,
+    "the node runs a release before 0.3.0",
+    "upgrade all nodes, and then run `quorate cluster finalize`",
+  );
 }
 
 /** Reads a plugin's outcome from the headers. The status proves nothing, because a proxy may have generated it. */

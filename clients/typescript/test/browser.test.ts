@@ -48,6 +48,23 @@ await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
     );
   });
 
+  await t.test("a routed command whose connection is reset is applied once", async () => {
+    const { proxy } = await deploy("web/routed");
+    const group = await page.evaluateHandle(
+      (address) =>
+        new quorate.Client(address).createGroup("web/ranges", "web/routed@1", {
+          sharding: { partitioning: "hashed", ranges: 2 },
+        }),
+      proxy.address,
+    );
+    // These keys belong to different ranges, each of which has its own counter.
+    for (const key of ["a", "b"]) {
+      proxy.loseNext = "quorate-outcome: reply";
+      const reply = await group.evaluate((group, key) => group.forKey(key).submit("add 1"), key);
+      assert.deepEqual([reply.text, reply.repeated], ["1", true]);
+    }
+  });
+
   await t.test("a refusal of the browser's own retry is an unknown outcome", async () => {
     const { direct, proxy, group } = await deploy("web/resend");
     const headers = [

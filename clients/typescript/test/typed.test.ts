@@ -46,6 +46,14 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
   const node = await startDevNode(t);
   const probe = new Probe(await node.deploy("test/probe", PROBE));
 
+  await t.test("routes calls by their arguments", async () => {
+    const group = await node.deploy("test/sharded", PROBE, { sharding: { partitioning: "hashed", ranges: 2 } });
+    const sharded = new Probe(group);
+    await sharded.fill({ route: "zoë", name: "n", start: 0, count: 2, value: "v" });
+    assert.equal((await sharded.list({ route: "zoë" })).rows.length, 2);
+    assert.equal(await sharded.add({ name: "n", amount: 3 }), 3);
+  });
+
   await t.test("passes the vectors", async () => {
     const watch = await probe.watch({ topics: ["echoed"] });
     for (const { field, native } of vectors.valid) {

@@ -24,23 +24,25 @@ type request struct {
 	Addresses, Topics         []string
 	Token, Consumer           *string
 	Batch, Session            *bool
-	Progress                  bool
+	Progress, Before          bool
+	Key                       *[]byte
 	Payload                   []byte
 	Payloads                  [][]byte
 	Cursor                    quorate.Cursor
 	After                     *quorate.Cursor
-	Replicas                  uint32
+	Replicas, Hashed          uint32
 	Limits                    json.RawMessage
 	Callers                   int
 
-	AfterIndex     *uint64 `json:"after_index"`
-	CAFile         string  `json:"ca_file"`
-	DurationMs     int64   `json:"duration_ms"`
-	FromOldest     bool    `json:"from_oldest"`
-	IdempotencyKey *string `json:"idempotency_key"`
-	MaxStalenessMs int64   `json:"max_staleness_ms"`
-	TimeoutMs      int64   `json:"timeout_ms"`
-	WatchIdleMs    int64   `json:"watch_idle_ms"`
+	AfterIndex     *uint64  `json:"after_index"`
+	CAFile         string   `json:"ca_file"`
+	DurationMs     int64    `json:"duration_ms"`
+	FromOldest     bool     `json:"from_oldest"`
+	IdempotencyKey *string  `json:"idempotency_key"`
+	MaxStalenessMs int64    `json:"max_staleness_ms"`
+	SplitAt        []string `json:"split_at"`
+	TimeoutMs      int64    `json:"timeout_ms"`
+	WatchIdleMs    int64    `json:"watch_idle_ms"`
 }
 
 type object = map[string]any

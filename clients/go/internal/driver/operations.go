@@ -81,7 +81,7 @@ func (d *driver) call(client *quorate.Client, r *request) (object, error) {
 		ctx, cancel = context.WithTimeout(ctx, ms(r.TimeoutMs))
 		defer cancel()
 	}
-	switch group := client.Group(r.Group); r.Op {
+	switch group := r.group(client); r.Op {
 	case "close":
 		return nil, client.Close()
 	case "submit":
@@ -125,7 +125,7 @@ func (d *driver) call(client *quorate.Client, r *request) (object, error) {
 		}
 		return nil, client.UploadPlugin(ctx, r.Plugin, component)
 	case "create-group":
-		config := quorate.GroupConfig{Plugin: r.Plugin, Replicas: r.Replicas, Limits: &quorate.Limits{}}
+		config := quorate.GroupConfig{Plugin: r.Plugin, Replicas: r.Replicas, Limits: &quorate.Limits{}, Sharding: r.sharding()}
 		if r.Limits != nil {
 			if err := protojson.Unmarshal(r.Limits, config.Limits); err != nil {
 				return nil, err
@@ -137,6 +137,31 @@ func (d *driver) call(client *quorate.Client, r *request) (object, error) {
 		return load(group, r), nil
 	}
 	return nil, fmt.Errorf("unknown operation %q", r.Op)
+}
+
+func (r *request) group(client *quorate.Client) *quorate.Group {
+	switch group := client.Group(r.Group); {
+	case r.Key == nil:
+		return group
+	case r.Before:
+		return group.BeforeKey(*r.Key)
+	default:
+		return group.ForKey(*r.Key)
+	}
+}
+
+func (r *request) sharding() *quorate.Sharding {
+	if r.Hashed != 0 {
+		return &quorate.Sharding{Partitioning: quorate.Hashed, Ranges: r.Hashed}
+	}
+	if r.SplitAt == nil {
+		return nil
+	}
+	sharding := &quorate.Sharding{Partitioning: quorate.Ordered}
+	for _, key := range r.SplitAt {
+		sharding.SplitAt = append(sharding.SplitAt, []byte(key))
+	}
+	return sharding
 }
 
 func (r *request) submitOptions() (options []quorate.SubmitOption) {

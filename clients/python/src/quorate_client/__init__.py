@@ -4,6 +4,7 @@ from ._blocking import Client, Follower, Group, Watch
 from ._client import AsyncClient
 from ._errors import OutcomeUnknown, QuorateError, Rejected, Trapped
 from ._group import AsyncGroup
+from ._sharding import Sharding
 from ._types import Answer, Consistency, Consumer, Event, Gap, Position, Progress, Reply, Snapshot
 from ._watch import AsyncFollower, AsyncWatch
 
@@ -26,6 +27,7 @@ __all__ = [
     "QuorateError",
     "Rejected",
     "Reply",
+    "Sharding",
     "Snapshot",
     "Trapped",
     "Watch",

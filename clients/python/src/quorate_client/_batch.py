@@ -18,7 +18,7 @@ from ._status import preserve_status
 # A larger request gets its own call, so that it does not delay others.
 PAYLOAD_MAX_BYTES = 64 * 1024
 _MESSAGE_MAX_BYTES = 256 * 1024
-# An upper bound on everything in a request but its payload.
+# An upper bound on everything in a request but its payload and routing key.
 _OVERHEAD_BYTES = 900
 _ALIASES_MAX = 16_384 - _MESSAGE_MAX_BYTES // _OVERHEAD_BYTES
 
@@ -96,7 +96,7 @@ class BatchStream:
         batch, size, now = pb.BatchRequest(), 0, self._time()
         while self._unsent:
             sequence, request = next(iter(self._unsent.items()))
-            size += len(request.payload) + _OVERHEAD_BYTES
+            size += request.size + _OVERHEAD_BYTES
             if size > _MESSAGE_MAX_BYTES:
                 break
             del self._unsent[sequence]

@@ -124,6 +124,14 @@ class Group:
         """The group's name, as `tenant/name`."""
         return self._inner.name
 
+    def for_key(self, key: bytes | str) -> "Group":
+        """Returns a handle whose calls go to the range that owns a routing key. See `AsyncGroup.for_key`."""
+        return Group(self._inner.for_key(key))
+
+    def before_key(self, key: bytes | str) -> "Group":
+        """Returns a handle for the range directly below a key. See `AsyncGroup.before_key`."""
+        return Group(self._inner.before_key(key))
+
     submit = _blocking(AsyncGroup.submit)
     query = _blocking(AsyncGroup.query)
     watch = _wrapping(AsyncGroup.watch, Watch)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Self
 
-from . import _fork, _validate
+from . import _fork, _sharding, _validate
 from ._cluster import Call, Cluster
 from ._credentials import Credentials, FilePath, TokenSource
 from ._errors import invalid
@@ -13,6 +13,7 @@ from ._group import AsyncGroup
 from ._proto import groups_pb2
 from ._requests import Unary, Upload
 from ._route import Nodes
+from ._router import Router
 from ._submitter import Submitter
 
 TIMEOUT_S = 10.0
@@ -64,10 +65,11 @@ class AsyncClient:
             batch,
         )
         self._submitter = Submitter(self._cluster)
+        self._router = Router(self._cluster)
 
     def group(self, name: str) -> AsyncGroup:
         """Returns a handle for the group `tenant/name`, without checking that it exists."""
-        return AsyncGroup(self._cluster, self._submitter, name)
+        return AsyncGroup(self._cluster, self._submitter, self._router, name)
 
     async def upload_plugin(
         self, reference: str, component: bytes | FilePath, *, timeout: float = _UPLOAD_TIMEOUT_S
@@ -94,6 +96,7 @@ class AsyncClient:
         *,
         replicas: int | None = None,
         limits: Mapping[str, int] | None = None,
+        sharding: _sharding.Sharding | None = None,
         timeout: float | None = None,
     ) -> AsyncGroup:
         """Creates a group, and waits until it accepts commands.
@@ -103,6 +106,7 @@ class AsyncClient:
             plugin: The plugin to run, as `tenant/name@version`.
             replicas: The number of replicas; by default three, or all nodes of a smaller cluster.
             limits: Group limits by name, such as `{"event_retention_ms": 86_400_000}`.
+            sharding: Creates a sharded group. `replicas` and `limits` then apply to each range.
             timeout: The time limit in seconds; by default, the client's.
 
         Raises:
@@ -118,6 +122,9 @@ class AsyncClient:
             if limit not in known:
                 raise invalid(f"unknown limit {limit!r}: expected one of {', '.join(sorted(known))}")
             setattr(message.limits, limit, _validate.integer(limit, value))
+        if sharding is not None:
+            message.sharding.CopyFrom(_sharding.encode(sharding))
+            await self._router.require_support(name, deadline)
         request = Unary("", "Groups/Create", message, groups_pb2.CreateGroupResponse)
         request.repeatable = request.hedged = False
         await Call(self._cluster, request, deadline).run()

@@ -19,7 +19,7 @@ from ._route import Nodes, Route
 T = TypeVar("T")
 
 # A shorter retry is unlikely to succeed, and would turn a definite error into an unknown outcome.
-_RETRY_MIN_S = 0.05
+RETRY_MIN_S = 0.05
 # A short timeout still leaves time to try this many silent nodes.
 _ATTEMPTS_MIN = 4
 # A node that waits for a quorum reports the failure within this last fraction of the timeout.
@@ -120,7 +120,7 @@ class Call(Generic[T]):
                 for connection in [key for key, attempt in self._in_flight.items() if attempt.done]:
                     due = now + self._retry_delay(connection, now)
                 if now >= due or self._cluster.closed:
-                    due = self._advance(now, patience) if self._deadline - now > _RETRY_MIN_S else math.inf
+                    due = self._advance(now, patience) if self._deadline - now > RETRY_MIN_S else math.inf
             raise self._give_up(self.route.timeout_error())
         finally:
             for connection in list(self._in_flight):

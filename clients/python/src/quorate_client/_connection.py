@@ -43,7 +43,7 @@ class Connection:
         if (
             self._batch
             and isinstance(request, (Command, Query))
-            and len(request.payload) <= PAYLOAD_MAX_BYTES
+            and request.size <= PAYLOAD_MAX_BYTES
             and (self._accepts_keys or not request.key)
         ):
             if self._stream is None or not self._stream.accepting:

@@ -1,6 +1,6 @@
 """The operations on one group."""
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Iterable
 
 from google.protobuf.message import Message
 
@@ -9,7 +9,9 @@ from ._cluster import Call, Cluster
 from ._errors import invalid
 from ._proto import commands_pb2 as pb
 from ._proto import consumers_pb2
+from ._proto.quorate_pb2 import Route as KeyRoute
 from ._requests import Command, M, Query, Unary
+from ._router import Deduplication, Router
 from ._submitter import Submitter
 from ._subscription import Subscription
 from ._types import Answer, Consistency, Consumer, Reply
@@ -30,15 +32,34 @@ class AsyncGroup:
     retries, and defaults to the client's.
     """
 
-    def __init__(self, cluster: Cluster, submitter: Submitter, name: str) -> None:
+    def __init__(
+        self, cluster: Cluster, submitter: Submitter, router: Router, name: str, route: KeyRoute | None = None
+    ) -> None:
         self._cluster = cluster
         self._submitter = submitter
+        self._router = router
+        self._route = route
         self._name = _validate.printable("a group name", name)
 
     @property
     def name(self) -> str:
         """The group's name, as `tenant/name`."""
         return self._name
+
+    def for_key(self, key: bytes | str) -> "AsyncGroup":
+        """Returns a handle whose commands and queries go to the range that owns a routing key.
+
+        The key has up to 4,096 bytes. Each method's guarantees also hold while ranges split and merge. An
+        unsharded group owns every key. Watches and consumers still cover the whole group.
+        """
+        return self._with_route(key, before=False)
+
+    def before_key(self, key: bytes | str) -> "AsyncGroup":
+        """Like `for_key`, for the range that owns the keys directly below `key`, as a reverse scan requires.
+
+        The empty key selects the last range.
+        """
+        return self._with_route(key, before=True)
 
     async def submit(
         self,
@@ -68,11 +89,15 @@ class AsyncGroup:
         deadline = self._cluster.deadline(timeout)
         key = "" if idempotency_key is None else _validate.printable("`idempotency_key`", idempotency_key)
         payload, trace = _validate.payload(command), _validate.traceparent(traceparent)
-        request = Command(self._name, payload, key, trace, repeatable=session or bool(key))
-        if session and not key:
-            response = await self._submitter.submit(request, deadline)
-        else:
-            response = await Call(self._cluster, request, deadline).run()
+        deduplication: Deduplication = "idempotency_key" if key else "session" if session else None
+
+        def send(owner: str) -> Awaitable[pb.SubmitResponse]:
+            request = Command(owner, self._route, payload, key, trace, repeatable=deduplication is not None)
+            if deduplication == "session":
+                return self._submitter.submit(request, deadline)
+            return Call(self._cluster, request, deadline).run()
+
+        response = await self._router.send(self._name, self._route, deadline, send, deduplication)
         position, repeated = _outcome.position(response.position), response.repeated
         return Reply(_outcome.unwrap(response.outcome, position, repeated), position, repeated)
 
@@ -93,7 +118,12 @@ class AsyncGroup:
         """
         deadline = self._cluster.deadline(timeout)
         request = self._query(query, consistency, max_staleness, traceparent)
-        response = await Call(self._cluster, request, deadline).run()
+        response = await self._router.send(
+            self._name,
+            self._route,
+            deadline,
+            lambda owner: Call(self._cluster, request.to(owner), deadline).run(),
+        )
         return Answer(_outcome.unwrap(response.outcome), response.applied)
 
     async def watch(
@@ -142,11 +172,12 @@ class AsyncGroup:
 
         If events were missed, the follower starts over with a new snapshot, so it needs no retention.
         `timeout` applies to the first snapshot. The query can raise `Rejected` or `Trapped` at any snapshot.
+        In a sharded group, the snapshot is that of the routing key's range, and events come from all ranges.
         """
         deadline = self._cluster.deadline(timeout)
         request, subscription = self._query(query), self._subscription(topics, pb.WatchRequest())
-        first = await take_snapshot(self._cluster, subscription, request, deadline)
-        return AsyncFollower(self._cluster, subscription, request, first)
+        first, source = await take_snapshot(self._cluster, self._router, subscription, request, deadline)
+        return AsyncFollower(self._cluster, self._router, subscription, request, first, source)
 
     async def create_consumer(
         self, name: str, *, from_oldest: bool = False, timeout: float | None = None
@@ -191,6 +222,10 @@ class AsyncGroup:
         request = Unary(self._name, f"Consumers/{method}", message, response, leader_only=method != "List")
         return await Call(self._cluster, request, self._cluster.deadline(timeout)).run()
 
+    def _with_route(self, key: bytes | str, before: bool) -> "AsyncGroup":
+        route = KeyRoute(key=_validate.routing_key(key), before=before)
+        return AsyncGroup(self._cluster, self._submitter, self._router, self._name, route)
+
     def _query(
         self,
         query: bytes | str,
@@ -203,7 +238,10 @@ class AsyncGroup:
         if (consistency == "bounded") != (max_staleness is not None):
             raise invalid("`max_staleness` and the consistency 'bounded' must be used together")
         message = pb.QueryRequest(
-            group=self._name, request=_validate.payload(query), consistency=_CONSISTENCIES[consistency]
+            group=self._name,
+            route=self._route,
+            request=_validate.payload(query),
+            consistency=_CONSISTENCIES[consistency],
         )
         if max_staleness is not None:
             message.max_staleness_ms = round(_validate.seconds("max_staleness", max_staleness) * 1000)

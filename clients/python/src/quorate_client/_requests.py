@@ -1,5 +1,6 @@
 """Requests: how each kind is sent, and whether it may be repeated."""
 
+import copy
 import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -69,9 +70,19 @@ class Command(Request[pb.SubmitResponse]):
     session: Session | None = None
     sequence = 0
 
-    def __init__(self, group: str, payload: bytes, key: str, traceparent: str, repeatable: bool) -> None:
+    def __init__(
+        self,
+        group: str,
+        route: quorate_pb2.Route | None,
+        payload: bytes,
+        key: str,
+        traceparent: str,
+        repeatable: bool,
+    ) -> None:
         self.group = group
+        self.route = route
         self.payload = payload
+        self.size = len(payload) + (0 if route is None else len(route.key))
         self.key = key
         self.traceparent = traceparent
         self.repeatable = self.hedged = repeatable
@@ -98,6 +109,8 @@ class Command(Request[pb.SubmitResponse]):
         return response
 
     def _identify(self, message: pb.SubmitRequest | pb.BatchedCommand) -> None:
+        if self.route is not None:
+            message.route.CopyFrom(self.route)
         if self.session is None:
             message.idempotency_key = self.key
         else:
@@ -112,11 +125,22 @@ class Query(Unary[pb.QueryResponse]):
 
     def __init__(self, message: pb.QueryRequest, traceparent: str = "") -> None:
         super().__init__(message.group, "Commands/Query", message, pb.QueryResponse, traceparent=traceparent)
+        self.route = message.route if message.HasField("route") else None
         self.payload = message.request
+        self.size = len(self.payload) + (0 if self.route is None else len(self.route.key))
+
+    def to(self, group: str) -> "Query":
+        """Returns the same query, addressed to a group or range."""
+        if group == self.group:
+            return self
+        message = copy.copy(self.message)
+        message.group = group
+        return Query(message, self.traceparent)
 
     def add_to(self, batch: pb.BatchRequest) -> pb.BatchedQuery:
         return batch.queries.add(
             request=self.payload,
+            route=self.route,
             consistency=self.message.consistency,
             max_staleness_ms=self.message.max_staleness_ms,
             traceparent=self.traceparent,

@@ -11,6 +11,8 @@ _BACKOFF_MIN_S = 0.02
 _BACKOFF_MAX_S = 1.0
 # Elections are short, so a longer delay would only add failover latency.
 _ELECTION_BACKOFF_MAX_S = 0.1
+# A key moves to another range within three commits.
+MOVING_BACKOFF_MAX_S = 0.04
 _REDIRECTS_MAX = 3
 
 # The node is the right one, but it is busy.
@@ -93,6 +95,8 @@ class Route:
         if reason == "TOKEN_INVALID" and not self._token_refused:
             self._token_refused = True
             return 0
+        if reason == "RANGE_MOVING":
+            return self.pause(MOVING_BACKOFF_MAX_S)
         if reason in _BUSY:
             hint = error.metadata.get("retry_after_ms", "")
             return max(self.pause(), float(hint) / 1000 if hint.isdecimal() else 0)
@@ -110,8 +114,9 @@ class Route:
                 return self.pause()
         return None
 
-    def pause(self) -> float:
-        limit = _ELECTION_BACKOFF_MAX_S if self._electing else _BACKOFF_MAX_S
+    def pause(self, limit: float = _BACKOFF_MAX_S) -> float:
+        if self._electing:
+            limit = min(limit, _ELECTION_BACKOFF_MAX_S)
         self._electing = False
         self._retries += 1
         return backoff(self._retries - 1, limit)

@@ -103,7 +103,8 @@ class Subscription:
             case "event":
                 event = response.event
                 self.cursor = event.cursor
-                return Event(event.topic, event.payload, _outcome.position(event.position), event.cursor)
+                position, source = _outcome.position(event.position), event.range or None
+                return Event(event.topic, event.payload, position, event.cursor, source)
             case "progress":
                 self.cursor = response.progress.cursor
                 return Progress(self.cursor)

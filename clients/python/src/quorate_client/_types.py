@@ -55,12 +55,16 @@ class Snapshot(Answer):
 
 @dataclass(frozen=True, slots=True)
 class Event(_Payload):
-    """An event that the plugin emitted. Use the opaque `cursor` to resume after it or to acknowledge it."""
+    """An event that the plugin emitted. Use the opaque `cursor` to resume after it or to acknowledge it.
+
+    In a sharded group, `range` is the ID of the range to whose log `position` refers.
+    """
 
     topic: str
     payload: bytes
     position: Position
     cursor: str
+    range: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

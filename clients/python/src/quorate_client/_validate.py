@@ -5,6 +5,7 @@ import re
 from ._errors import invalid
 
 DURATION_MAX_S = 30 * 24 * 3600
+_ROUTING_KEY_MAX_BYTES = 4096
 _ADDRESS = re.compile(r"(?:http://)?((?:[\w.-]+|\[[0-9a-fA-F:.]+\]):(\d{1,5}))/?", re.ASCII)
 _PRINTABLE = re.compile(r"[ -~]{1,255}")
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-[!-~]{1,200})?")
@@ -26,6 +27,13 @@ def payload(value: bytes | str) -> bytes:
     if isinstance(value, str):
         return value.encode()
     return value if isinstance(value, bytes) else bytes(memoryview(value))
+
+
+def routing_key(value: bytes | str) -> bytes:
+    key = payload(value)
+    if len(key) > _ROUTING_KEY_MAX_BYTES:
+        raise invalid(f"a routing key must have at most {_ROUTING_KEY_MAX_BYTES} bytes")
+    return key
 
 
 def printable(name: str, value: str) -> str:

@@ -8,8 +8,10 @@ from typing import Generic, Self, TypeVar
 from . import _fork, _outcome
 from ._cluster import Call, Cluster
 from ._errors import QuorateError, closed
+from ._range_map import range_id
 from ._requests import Query
 from ._route import backoff
+from ._router import Router
 from ._subscription import Subscription
 from ._types import Event, Gap, Progress, Snapshot
 
@@ -127,26 +129,45 @@ class AsyncWatch(AsyncItems[Event | Gap | Progress]):
 
 
 async def take_snapshot(
-    cluster: Cluster, subscription: Subscription, query: Query, deadline: float
-) -> Snapshot:
-    """Opens the watch before it runs the query, so that no event falls between them."""
-    await subscription.open(deadline)
-    try:
-        response = await Call(cluster, query, deadline).run()
-        if cluster.closing:
-            raise closed()
-        return Snapshot(_outcome.unwrap(response.outcome), response.applied)
-    except BaseException:
-        subscription.close()
-        raise
+    cluster: Cluster, router: Router, subscription: Subscription, query: Query, deadline: float
+) -> tuple[Snapshot, int | None]:
+    """Returns the query's answer, and the ID of the range that gave it.
+
+    The watch opens first, so that no event falls between the two. After a redirect it opens again, because
+    the answer would also reflect events of the key's previous range.
+    """
+
+    async def take(owner: str) -> tuple[Snapshot, int | None]:
+        await subscription.open(deadline)
+        try:
+            response = await Call(cluster, query.to(owner), deadline).run()
+            if cluster.closing:
+                raise closed()
+            snapshot = Snapshot(_outcome.unwrap(response.outcome), response.applied)
+            return snapshot, response.range or range_id(owner)
+        except BaseException:
+            subscription.close()
+            raise
+
+    return await router.send(query.group, query.route, deadline, take)
 
 
 class AsyncFollower(AsyncItems[Snapshot | Event]):
     """A query's answer, and then every later event. Returned by `AsyncGroup.follow`."""
 
-    def __init__(self, cluster: Cluster, subscription: Subscription, query: Query, first: Snapshot) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        router: Router,
+        subscription: Subscription,
+        query: Query,
+        first: Snapshot,
+        source: int | None,
+    ) -> None:
         super().__init__(cluster, subscription)
+        self._router = router
         self._query = query
+        self._source = source
         self._first: Snapshot | None = first
         self._index = first.index
         self._restarts = 0
@@ -158,7 +179,7 @@ class AsyncFollower(AsyncItems[Snapshot | Event]):
         try:
             while not isinstance(item := await self._subscription.read(), Gap):
                 self._restarts = 0
-                if isinstance(item, Event) and item.position.index > self._index:
+                if isinstance(item, Event) and not self._in_snapshot(item):
                     return item
         except QuorateError as error:
             if error.reason not in ("EVENTS_GONE", "CURSOR_UNKNOWN"):
@@ -166,6 +187,11 @@ class AsyncFollower(AsyncItems[Snapshot | Event]):
         self._subscription.close()
         await asyncio.sleep(backoff(self._restarts))
         self._restarts += 1
-        snapshot = await take_snapshot(self._cluster, self._subscription, self._query, math.inf)
+        snapshot, self._source = await take_snapshot(
+            self._cluster, self._router, self._subscription, self._query, math.inf
+        )
         self._index = snapshot.index
         return snapshot
+
+    def _in_snapshot(self, event: Event) -> bool:
+        return event.range in (None, self._source) and event.position.index <= self._index

@@ -209,6 +209,14 @@ class Probe(typed.Client[ProbeEvent]):
 
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
+    _routing_keys = {
+        "cancel": "route",
+        "fill": "route",
+        "plan": "route",
+        "remove": "route",
+        "get": "route",
+        "list": "route",
+    }
 
     def add(self, *, name: str, amount: int, **options: Unpack[typed.CommandOptions]) -> int:
         """Adds to a counter, and returns its total."""
@@ -432,6 +440,14 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
 
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
+    _routing_keys = {
+        "cancel": "route",
+        "fill": "route",
+        "plan": "route",
+        "remove": "route",
+        "get": "route",
+        "list": "route",
+    }
 
     async def add(self, *, name: str, amount: int, **options: Unpack[typed.CommandOptions]) -> int:
         """Adds to a counter, and returns its total."""

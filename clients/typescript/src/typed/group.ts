@@ -75,7 +75,8 @@ export abstract class TypedGroup<A extends Api> {
     options?: WithTopics<FollowOptions, T>,
   ): AsyncGenerator<TypedSnapshot<A["queries"][Q]["result"]> | TypedEvent<A, T>, undefined> {
     try {
-      for await (const item of this.group.follow(encodeRequest(query, args), options)) {
+      const request = encodeRequest(query, args);
+      for await (const item of this.#routed(query, request).follow(request, options)) {
         const step = item.type === "event" ? this.#event<T>(item) : { ...item, value: this.#result(query, item) };
         if (step) yield step;
       }
@@ -86,13 +87,24 @@ export abstract class TypedGroup<A extends Api> {
 
   // A plugin's method names cannot start with `$`.
   protected async $submit<R>(method: string, args: unknown, options?: SubmitOptions): Promise<R> {
-    const reply = this.group.submit(encodeRequest(method, args), options);
+    const request = encodeRequest(method, args);
+    const reply = this.#routed(method, request).submit(request, options);
     return this.#result(method, await reply.catch((error: unknown) => this.#rethrow(error))) as R;
   }
 
   protected async $query<R>(method: string, args: unknown, options?: QueryOptions): Promise<R> {
-    const answer = this.group.query(encodeRequest(method, args), options);
+    const request = encodeRequest(method, args);
+    const answer = this.#routed(method, request).query(request, options);
     return this.#result(method, await answer.catch((error: unknown) => this.#rethrow(error))) as R;
+  }
+
+  /** Reads the routing key from the JSON, as the plugin does. */
+  #routed(method: string, request: string): Group {
+    if (!this.#schema.keys) return this.group;
+    const argument = own(this.#schema.keys, method);
+    if (argument === undefined) return this.group.forKey("");
+    const key = (JSON.parse(request) as { args?: Record<string, unknown> }).args?.[argument];
+    return this.group.forKey(typeof key === "string" ? key : "");
   }
 
   #result(method: string, content: Content): unknown {

@@ -13,7 +13,10 @@ export type Shape =
   | { fields: [name: string, shape: Shape, presence?: "optional"][] };
 
 /** The shapes of everything that a plugin sends. */
-export type Schema = Record<"results" | "events" | "rejections" | "types", Record<string, Shape>>;
+export type Schema = Record<"results" | "events" | "rejections" | "types", Record<string, Shape>> & {
+  /** The argument that holds each method's routing key. If this is set, other methods use the empty key. */
+  keys?: Record<string, string>;
+};
 
 /** A plugin's static types, by the name of the query, event or rejection code. */
 export interface Api {

@@ -204,6 +204,14 @@ export class Probe extends quorate.TypedGroup<ProbeApi> {
 }
 
 const schema: quorate.Schema = {
+  keys: {
+    cancel: "route",
+    fill: "route",
+    plan: "route",
+    remove: "route",
+    get: "route",
+    list: "route",
+  },
   results: {
     add: "integer",
     cancel: "null",

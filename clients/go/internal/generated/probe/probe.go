@@ -24,6 +24,12 @@ func NewProbe(group *quorate.Group) *Probe {
 	typed.DefineEvent[RanEvent](g, "ran")
 	typed.DefineRejection[NegativeError](g, "NEGATIVE")
 	typed.DefineRejection[RefusedError](g, "REFUSED")
+	typed.DefineRoutingKey(g, "cancel", "route")
+	typed.DefineRoutingKey(g, "fill", "route")
+	typed.DefineRoutingKey(g, "plan", "route")
+	typed.DefineRoutingKey(g, "remove", "route")
+	typed.DefineRoutingKey(g, "get", "route")
+	typed.DefineRoutingKey(g, "list", "route")
 	return &Probe{g}
 }
 

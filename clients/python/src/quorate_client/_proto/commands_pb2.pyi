@@ -22,16 +22,18 @@ CONSISTENCY_LEASE: Consistency
 CONSISTENCY_BOUNDED: Consistency
 
 class SubmitRequest(_message.Message):
-    __slots__ = ("group", "command", "ticket", "idempotency_key")
+    __slots__ = ("group", "command", "ticket", "idempotency_key", "route")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     TICKET_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
     group: str
     command: bytes
     ticket: Ticket
     idempotency_key: str
-    def __init__(self, group: _Optional[str] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., idempotency_key: _Optional[str] = ...) -> None: ...
+    route: _quorate_pb2.Route
+    def __init__(self, group: _Optional[str] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class Ticket(_message.Message):
     __slots__ = ("session", "sequence", "answered_below")
@@ -106,20 +108,22 @@ class SubmitResponse(_message.Message):
     def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., repeated: bool = ...) -> None: ...
 
 class SubmitStreamRequest(_message.Message):
-    __slots__ = ("group", "sequence", "command", "ticket", "timeout_ms", "idempotency_key")
+    __slots__ = ("group", "sequence", "command", "ticket", "timeout_ms", "idempotency_key", "route")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     TICKET_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
     group: str
     sequence: int
     command: bytes
     ticket: Ticket
     timeout_ms: int
     idempotency_key: str
-    def __init__(self, group: _Optional[str] = ..., sequence: _Optional[int] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., idempotency_key: _Optional[str] = ...) -> None: ...
+    route: _quorate_pb2.Route
+    def __init__(self, group: _Optional[str] = ..., sequence: _Optional[int] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., idempotency_key: _Optional[str] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class SubmitStreamResponse(_message.Message):
     __slots__ = ("sequence", "applied", "failure")
@@ -150,7 +154,7 @@ class NumberedGroup(_message.Message):
     def __init__(self, number: _Optional[int] = ..., name: _Optional[str] = ...) -> None: ...
 
 class BatchedCommand(_message.Message):
-    __slots__ = ("sequence", "group", "command", "ticket", "timeout_ms", "traceparent", "tracestate", "idempotency_key")
+    __slots__ = ("sequence", "group", "command", "ticket", "timeout_ms", "traceparent", "tracestate", "idempotency_key", "route")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
@@ -159,6 +163,7 @@ class BatchedCommand(_message.Message):
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     TRACESTATE_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     group: int
     command: bytes
@@ -167,10 +172,11 @@ class BatchedCommand(_message.Message):
     traceparent: str
     tracestate: str
     idempotency_key: str
-    def __init__(self, sequence: _Optional[int] = ..., group: _Optional[int] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., idempotency_key: _Optional[str] = ...) -> None: ...
+    route: _quorate_pb2.Route
+    def __init__(self, sequence: _Optional[int] = ..., group: _Optional[int] = ..., command: _Optional[bytes] = ..., ticket: _Optional[_Union[Ticket, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., idempotency_key: _Optional[str] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class BatchedQuery(_message.Message):
-    __slots__ = ("sequence", "group", "request", "consistency", "max_staleness_ms", "timeout_ms", "traceparent", "tracestate")
+    __slots__ = ("sequence", "group", "request", "consistency", "max_staleness_ms", "timeout_ms", "traceparent", "tracestate", "route")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
@@ -179,6 +185,7 @@ class BatchedQuery(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     TRACESTATE_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     group: int
     request: bytes
@@ -187,7 +194,8 @@ class BatchedQuery(_message.Message):
     timeout_ms: int
     traceparent: str
     tracestate: str
-    def __init__(self, sequence: _Optional[int] = ..., group: _Optional[int] = ..., request: _Optional[bytes] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., max_staleness_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ...) -> None: ...
+    route: _quorate_pb2.Route
+    def __init__(self, sequence: _Optional[int] = ..., group: _Optional[int] = ..., request: _Optional[bytes] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., max_staleness_ms: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class BatchResponse(_message.Message):
     __slots__ = ("answers",)
@@ -227,24 +235,28 @@ class Failure(_message.Message):
     def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., reason: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class QueryRequest(_message.Message):
-    __slots__ = ("group", "request", "consistency", "max_staleness_ms")
+    __slots__ = ("group", "request", "consistency", "max_staleness_ms", "route")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     MAX_STALENESS_MS_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
     group: str
     request: bytes
     consistency: Consistency
     max_staleness_ms: int
-    def __init__(self, group: _Optional[str] = ..., request: _Optional[bytes] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., max_staleness_ms: _Optional[int] = ...) -> None: ...
+    route: _quorate_pb2.Route
+    def __init__(self, group: _Optional[str] = ..., request: _Optional[bytes] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., max_staleness_ms: _Optional[int] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class QueryResponse(_message.Message):
-    __slots__ = ("applied", "outcome")
+    __slots__ = ("applied", "outcome", "range")
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    RANGE_FIELD_NUMBER: _ClassVar[int]
     applied: int
     outcome: _quorate_pb2.Outcome
-    def __init__(self, applied: _Optional[int] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ...) -> None: ...
+    range: int
+    def __init__(self, applied: _Optional[int] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., range: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
     __slots__ = ("group", "topics", "after", "after_index", "from_oldest", "consumer", "progress")
@@ -291,16 +303,18 @@ class WatchProgress(_message.Message):
     def __init__(self, cursor: _Optional[str] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("position", "topic", "payload", "cursor")
+    __slots__ = ("position", "topic", "payload", "cursor", "range")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
+    RANGE_FIELD_NUMBER: _ClassVar[int]
     position: _quorate_pb2.Position
     topic: str
     payload: bytes
     cursor: str
-    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., cursor: _Optional[str] = ...) -> None: ...
+    range: int
+    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., cursor: _Optional[str] = ..., range: _Optional[int] = ...) -> None: ...
 
 class EventsMissed(_message.Message):
     __slots__ = ("count",)

@@ -1,4 +1,5 @@
 from . import quorate_pb2 as _quorate_pb2
+from . import ranges_pb2 as _ranges_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -64,7 +65,7 @@ REPLICA_ROLE_LEARNER: ReplicaRole
 REPLICA_ROLE_WITNESS: ReplicaRole
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ("name", "plugin", "replicas", "limits", "nodes", "witnesses", "witness_nodes", "checkpoints", "freeze_after_traps", "spread", "lead")
+    __slots__ = ("name", "plugin", "replicas", "limits", "nodes", "witnesses", "witness_nodes", "checkpoints", "freeze_after_traps", "spread", "lead", "sharding")
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLUGIN_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -76,6 +77,7 @@ class CreateGroupRequest(_message.Message):
     FREEZE_AFTER_TRAPS_FIELD_NUMBER: _ClassVar[int]
     SPREAD_FIELD_NUMBER: _ClassVar[int]
     LEAD_FIELD_NUMBER: _ClassVar[int]
+    SHARDING_FIELD_NUMBER: _ClassVar[int]
     name: str
     plugin: str
     replicas: int
@@ -87,7 +89,8 @@ class CreateGroupRequest(_message.Message):
     freeze_after_traps: int
     spread: Spread
     lead: str
-    def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ..., replicas: _Optional[int] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., nodes: _Optional[_Iterable[int]] = ..., witnesses: _Optional[int] = ..., witness_nodes: _Optional[_Iterable[int]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., freeze_after_traps: _Optional[int] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ...) -> None: ...
+    sharding: _ranges_pb2.ShardingOptions
+    def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ..., replicas: _Optional[int] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., nodes: _Optional[_Iterable[int]] = ..., witnesses: _Optional[int] = ..., witness_nodes: _Optional[_Iterable[int]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., freeze_after_traps: _Optional[int] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., sharding: _Optional[_Union[_ranges_pb2.ShardingOptions, _Mapping]] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
     __slots__ = ("group", "warnings")
@@ -98,16 +101,18 @@ class CreateGroupResponse(_message.Message):
     def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., warnings: _Optional[_Iterable[_Union[PlacementNote, _Mapping]]] = ...) -> None: ...
 
 class ListGroupsRequest(_message.Message):
-    __slots__ = ("tenant", "page_size", "page_token", "include_detached")
+    __slots__ = ("tenant", "page_size", "page_token", "include_detached", "expand_ranges")
     TENANT_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_DETACHED_FIELD_NUMBER: _ClassVar[int]
+    EXPAND_RANGES_FIELD_NUMBER: _ClassVar[int]
     tenant: str
     page_size: int
     page_token: str
     include_detached: bool
-    def __init__(self, tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_detached: bool = ...) -> None: ...
+    expand_ranges: bool
+    def __init__(self, tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_detached: bool = ..., expand_ranges: bool = ...) -> None: ...
 
 class ListGroupsResponse(_message.Message):
     __slots__ = ("groups", "next_page_token")
@@ -491,7 +496,7 @@ class SetGroupPlacementResponse(_message.Message):
     def __init__(self, placement: _Optional[_Union[GroupPlacement, _Mapping]] = ..., warnings: _Optional[_Iterable[_Union[PlacementNote, _Mapping]]] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("name", "id", "plugin", "plugin_digest", "kind", "members", "limits", "leader_node", "changes", "change", "checkpoints", "upgrades_asked", "alarms", "node_alarms", "paused", "execution", "engine", "source", "start_index", "phase", "expires_ms", "epoch", "created_ms", "placement")
+    __slots__ = ("name", "id", "plugin", "plugin_digest", "kind", "members", "limits", "leader_node", "changes", "change", "checkpoints", "upgrades_asked", "alarms", "node_alarms", "paused", "execution", "engine", "source", "start_index", "phase", "expires_ms", "epoch", "created_ms", "placement", "sharding", "range")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     PLUGIN_FIELD_NUMBER: _ClassVar[int]
@@ -516,6 +521,8 @@ class Group(_message.Message):
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     CREATED_MS_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
+    SHARDING_FIELD_NUMBER: _ClassVar[int]
+    RANGE_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     plugin: str
@@ -540,7 +547,21 @@ class Group(_message.Message):
     epoch: int
     created_ms: int
     placement: GroupPlacement
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: bool = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ..., placement: _Optional[_Union[GroupPlacement, _Mapping]] = ...) -> None: ...
+    sharding: _ranges_pb2.Sharding
+    range: RangeMembership
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: bool = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ..., placement: _Optional[_Union[GroupPlacement, _Mapping]] = ..., sharding: _Optional[_Union[_ranges_pb2.Sharding, _Mapping]] = ..., range: _Optional[_Union[RangeMembership, _Mapping]] = ...) -> None: ...
+
+class RangeMembership(_message.Message):
+    __slots__ = ("sharded", "partitioning", "policy", "manual")
+    SHARDED_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONING_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    MANUAL_FIELD_NUMBER: _ClassVar[int]
+    sharded: int
+    partitioning: _ranges_pb2.Partitioning
+    policy: _ranges_pb2.ShardingPolicy
+    manual: bool
+    def __init__(self, sharded: _Optional[int] = ..., partitioning: _Optional[_Union[_ranges_pb2.Partitioning, str]] = ..., policy: _Optional[_Union[_ranges_pb2.ShardingPolicy, _Mapping]] = ..., manual: bool = ...) -> None: ...
 
 class GroupSource(_message.Message):
     __slots__ = ("cluster", "group", "name", "index", "term", "time_ms", "digest")

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = POOL.AddSerializedFile(b'\n\x18quorate/v1/quorate.proto\x12\nquorate.v1\";\n\x08Position\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0f\n\x07ordinal\x18\x02 \x01(\r\x12\x0f\n\x07time_ms\x18\x03 \x01(\x04\"o\n\x07Outcome\x12\x0f\n\x05reply\x18\x01 \x01(\x0cH\x00\x12\x13\n\trejection\x18\x02 \x01(\x0cH\x00\x12&\n\x07trapped\x18\x03 \x01(\x0b\x32\x13.quorate.v1.TrappedH\x00\x12\x0c\n\x04\x66uel\x18\x04 \x01(\x04\x42\x08\n\x06result\">\n\x07Trapped\x12\"\n\x04kind\x18\x01 \x01(\x0e\x32\x14.quorate.v1.TrapKind\x12\x0f\n\x07message\x18\x02 \x01(\t*\\\n\x0bMachineKind\x12\x1c\n\x18MACHINE_KIND_UNSPECIFIED\x10\x00\x12\x17\n\x13MACHINE_KIND_MEMORY\x10\x01\x12\x16\n\x12MACHINE_KIND_STORE\x10\x02*m\n\x0e\x43heckpointMode\x12\x1f\n\x1b\x43HECKPOINT_MODE_UNSPECIFIED\x10\x00\x12\x1a\n\x16\x43HECKPOINT_MODE_INLINE\x10\x01\x12\x1e\n\x1a\x43HECKPOINT_MODE_BACKGROUND\x10\x02*\x81\x02\n\x08TrapKind\x12\x19\n\x15TRAP_KIND_UNSPECIFIED\x10\x00\x12\x19\n\x15TRAP_KIND_OUT_OF_FUEL\x10\x01\x12\x1b\n\x17TRAP_KIND_OUT_OF_MEMORY\x10\x02\x12\x1c\n\x18TRAP_KIND_STACK_OVERFLOW\x10\x03\x12\x1c\n\x18TRAP_KIND_LIMIT_EXCEEDED\x10\x04\x12\x19\n\x15TRAP_KIND_NOT_ALLOWED\x10\x05\x12\x19\n\x15TRAP_KIND_INSTRUCTION\x10\x06\x12\x16\n\x12TRAP_KIND_WATCHDOG\x10\x07\x12\x18\n\x14TRAP_KIND_ENTRY_FULL\x10\x08\x42\x39\n\rio.quorate.v1B\x0cQuorateProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3')
+DESCRIPTOR = POOL.AddSerializedFile(b'\n\x18quorate/v1/quorate.proto\x12\nquorate.v1\"$\n\x05Route\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x0e\n\x06\x62\x65\x66ore\x18\x02 \x01(\x08\";\n\x08Position\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0f\n\x07ordinal\x18\x02 \x01(\r\x12\x0f\n\x07time_ms\x18\x03 \x01(\x04\"o\n\x07Outcome\x12\x0f\n\x05reply\x18\x01 \x01(\x0cH\x00\x12\x13\n\trejection\x18\x02 \x01(\x0cH\x00\x12&\n\x07trapped\x18\x03 \x01(\x0b\x32\x13.quorate.v1.TrappedH\x00\x12\x0c\n\x04\x66uel\x18\x04 \x01(\x04\x42\x08\n\x06result\">\n\x07Trapped\x12\"\n\x04kind\x18\x01 \x01(\x0e\x32\x14.quorate.v1.TrapKind\x12\x0f\n\x07message\x18\x02 \x01(\t*\\\n\x0bMachineKind\x12\x1c\n\x18MACHINE_KIND_UNSPECIFIED\x10\x00\x12\x17\n\x13MACHINE_KIND_MEMORY\x10\x01\x12\x16\n\x12MACHINE_KIND_STORE\x10\x02*m\n\x0e\x43heckpointMode\x12\x1f\n\x1b\x43HECKPOINT_MODE_UNSPECIFIED\x10\x00\x12\x1a\n\x16\x43HECKPOINT_MODE_INLINE\x10\x01\x12\x1e\n\x1a\x43HECKPOINT_MODE_BACKGROUND\x10\x02*\x81\x02\n\x08TrapKind\x12\x19\n\x15TRAP_KIND_UNSPECIFIED\x10\x00\x12\x19\n\x15TRAP_KIND_OUT_OF_FUEL\x10\x01\x12\x1b\n\x17TRAP_KIND_OUT_OF_MEMORY\x10\x02\x12\x1c\n\x18TRAP_KIND_STACK_OVERFLOW\x10\x03\x12\x1c\n\x18TRAP_KIND_LIMIT_EXCEEDED\x10\x04\x12\x19\n\x15TRAP_KIND_NOT_ALLOWED\x10\x05\x12\x19\n\x15TRAP_KIND_INSTRUCTION\x10\x06\x12\x16\n\x12TRAP_KIND_WATCHDOG\x10\x07\x12\x18\n\x14TRAP_KIND_ENTRY_FULL\x10\x08\x42\x39\n\rio.quorate.v1B\x0cQuorateProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,16 +32,18 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, __name__, _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'\n\rio.quorate.v1B\014QuorateProtoP\001Z\030quorate/client/quoratev1'
-  _globals['_MACHINEKIND']._serialized_start=278
-  _globals['_MACHINEKIND']._serialized_end=370
-  _globals['_CHECKPOINTMODE']._serialized_start=372
-  _globals['_CHECKPOINTMODE']._serialized_end=481
-  _globals['_TRAPKIND']._serialized_start=484
-  _globals['_TRAPKIND']._serialized_end=741
-  _globals['_POSITION']._serialized_start=40
-  _globals['_POSITION']._serialized_end=99
-  _globals['_OUTCOME']._serialized_start=101
-  _globals['_OUTCOME']._serialized_end=212
-  _globals['_TRAPPED']._serialized_start=214
-  _globals['_TRAPPED']._serialized_end=276
+  _globals['_MACHINEKIND']._serialized_start=316
+  _globals['_MACHINEKIND']._serialized_end=408
+  _globals['_CHECKPOINTMODE']._serialized_start=410
+  _globals['_CHECKPOINTMODE']._serialized_end=519
+  _globals['_TRAPKIND']._serialized_start=522
+  _globals['_TRAPKIND']._serialized_end=779
+  _globals['_ROUTE']._serialized_start=40
+  _globals['_ROUTE']._serialized_end=76
+  _globals['_POSITION']._serialized_start=78
+  _globals['_POSITION']._serialized_end=137
+  _globals['_OUTCOME']._serialized_start=139
+  _globals['_OUTCOME']._serialized_end=250
+  _globals['_TRAPPED']._serialized_start=252
+  _globals['_TRAPPED']._serialized_end=314
 # @@protoc_insertion_point(module_scope)

@@ -45,6 +45,14 @@ TRAP_KIND_INSTRUCTION: TrapKind
 TRAP_KIND_WATCHDOG: TrapKind
 TRAP_KIND_ENTRY_FULL: TrapKind
 
+class Route(_message.Message):
+    __slots__ = ("key", "before")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    before: bool
+    def __init__(self, key: _Optional[bytes] = ..., before: bool = ...) -> None: ...
+
 class Position(_message.Message):
     __slots__ = ("index", "ordinal", "time_ms")
     INDEX_FIELD_NUMBER: _ClassVar[int]

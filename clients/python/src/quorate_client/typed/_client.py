@@ -1,6 +1,7 @@
 """The base classes of generated clients."""
 
-from collections.abc import Iterable
+import json
+from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Unpack
 
 from .._blocking import Group
@@ -11,7 +12,7 @@ from ._messages import Decoder, Event, Method, Rejection, Snapshot
 from ._streams import AsyncStream, AsyncWatch, Stream, Watch
 
 E = TypeVar("E")
-G = TypeVar("G")
+G = TypeVar("G", Group, AsyncGroup)
 T = TypeVar("T")
 
 
@@ -55,13 +56,22 @@ class _Base(Generic[G]):
     _group_type: ClassVar[type]
     _events: ClassVar[Iterable[type[Event[Any]]]] = ()
     _rejections: ClassVar[Iterable[type[Rejection[Any]]]] = ()
+    # The argument that holds each method's routing key. If there is any, other methods use the empty key.
+    _routing_keys: ClassVar[Mapping[str, str]] = {}
 
     def __init__(self, group: G) -> None:
-        self.group = group
+        self.group: G = group
         self._decoder = Decoder(self._events, self._rejections)
         if not isinstance(group, self._group_type):
             expected, found = self._group_type.__name__, type(group).__name__
             raise invalid(f"{type(self).__name__} takes a group of type {expected}, not {found}")
+
+    def _routed(self, method: Method[T], request: bytes) -> G:
+        if not self._routing_keys:
+            return self.group
+        argument = self._routing_keys.get(method.name)
+        key = None if argument is None else json.loads(request)["args"].get(argument)
+        return self.group.for_key(key if isinstance(key, str) else "")
 
 
 class Client(_Base[Group], Generic[E]):
@@ -77,16 +87,19 @@ class Client(_Base[Group], Generic[E]):
         return Watch(AsyncWatch[E](self.group.watch(topics, **options)._inner, self._decoder))
 
     def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+        request = method.encode(args)
         with self._decoder.rejections():
-            return method.decode(self.group.submit(method.encode(args), **options).payload)
+            return method.decode(self._routed(method, request).submit(request, **options).payload)
 
     def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+        request = method.encode(args)
         with self._decoder.rejections():
-            return method.decode(self.group.query(method.encode(args), **options).payload)
+            return method.decode(self._routed(method, request).query(request, **options).payload)
 
     def _follow(self, method: Method[T], args: object, options: FollowOptions) -> Stream[Snapshot[T] | E]:
+        request = method.encode(args)
         with self._decoder.rejections():
-            follower = self.group.follow(method.encode(args), **options)
+            follower = self._routed(method, request).follow(request, **options)
         return Stream(AsyncStream(follower._inner, self._decoder, method))
 
 
@@ -100,16 +113,19 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
         return AsyncWatch(await self.group.watch(topics, **options), self._decoder)
 
     async def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+        request = method.encode(args)
         with self._decoder.rejections():
-            return method.decode((await self.group.submit(method.encode(args), **options)).payload)
+            return method.decode((await self._routed(method, request).submit(request, **options)).payload)
 
     async def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+        request = method.encode(args)
         with self._decoder.rejections():
-            return method.decode((await self.group.query(method.encode(args), **options)).payload)
+            return method.decode((await self._routed(method, request).query(request, **options)).payload)
 
     async def _follow(
         self, method: Method[T], args: object, options: FollowOptions
     ) -> AsyncStream[Snapshot[T] | E]:
+        request = method.encode(args)
         with self._decoder.rejections():
-            follower = await self.group.follow(method.encode(args), **options)
+            follower = await self._routed(method, request).follow(request, **options)
         return AsyncStream(follower, self._decoder, method)

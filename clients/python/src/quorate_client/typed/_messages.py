@@ -47,6 +47,7 @@ class Event(Generic[T]):
     value: T
     position: _types.Position
     cursor: str
+    range: int | None = None
 
 
 @dataclass(frozen=True)
@@ -98,7 +99,7 @@ class Decoder:
             return item
         if event := self._events.get(item.topic):
             value = _decode(_type_argument(event), item.payload, f"the event `{item.topic}`")
-            return event(value, item.position, item.cursor)
+            return event(value, item.position, item.cursor, item.range)
         return None
 
     @contextmanager

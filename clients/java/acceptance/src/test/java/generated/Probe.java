@@ -27,6 +27,12 @@ public final class Probe {
     /** Wraps a group handle. Sends no request. */
     public Probe(Group group) {
         this.group = new TypedGroup(group);
+        this.group.defineRoutingKey("cancel", "route");
+        this.group.defineRoutingKey("fill", "route");
+        this.group.defineRoutingKey("plan", "route");
+        this.group.defineRoutingKey("remove", "route");
+        this.group.defineRoutingKey("get", "route");
+        this.group.defineRoutingKey("list", "route");
         this.group.defineEvent("added", AddedPayload.CODEC, AddedEvent::new);
         this.group.defineEvent("echoed", Values.CODEC, EchoedEvent::new);
         this.group.defineEvent("ran", RanPayload.CODEC, RanEvent::new);

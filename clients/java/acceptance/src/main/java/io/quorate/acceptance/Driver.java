@@ -52,7 +52,7 @@ final class Driver {
 
     private CompletableFuture<Response> run(Request request) {
         QuorateClient client = request.client() == null ? null : clients.get(request.client());
-        Group group = request.group() == null ? null : client.group(request.group());
+        Group group = request.group() == null ? null : request.route(client.group(request.group()));
         return switch (request.op()) {
             case "hello" ->
                 CompletableFuture.completedFuture(
@@ -84,8 +84,7 @@ final class Driver {
                 group.deleteConsumer(request.name())
                         .thenApply(deleted -> Response.ok().with("deleted", deleted));
             case "upload" -> ok(client.uploadPlugin(request.plugin(), read(request.file())));
-            case "create-group" ->
-                ok(client.createGroup(request.group(), request.plugin(), request.replicas(), request.groupLimits()));
+            case "create-group" -> ok(request.createGroup(client));
             case "load" -> new Load(group, request).run();
             default -> throw new IllegalArgumentException("unknown operation " + request.op());
         };

@@ -1,15 +1,20 @@
 package io.quorate.acceptance;
 
 import com.google.protobuf.ByteString;
+import io.quorate.client.Group;
 import io.quorate.client.QueryOptions;
+import io.quorate.client.QuorateClient;
 import io.quorate.client.SubmitOptions;
 import io.quorate.client.WatchOptions;
 import io.quorate.v1.GroupLimits;
+import io.quorate.v1.Partitioning;
+import io.quorate.v1.ShardingOptions;
 import java.time.Duration;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
 
 /** One line of the driver protocol. Absent fields are null. */
 record Request(
@@ -25,6 +30,8 @@ record Request(
         Boolean batch,
         Long watchIdleMs,
         String payload,
+        String key,
+        boolean before,
         String idempotencyKey,
         Boolean session,
         String traceparent,
@@ -42,6 +49,8 @@ record Request(
         String plugin,
         String file,
         int replicas,
+        List<String> splitAt,
+        int hashed,
         Map<String, Long> limits,
         List<String> payloads,
         int callers,
@@ -84,7 +93,24 @@ record Request(
         return (progress ? options.withProgress() : options).withTopics(topicArray());
     }
 
-    GroupLimits groupLimits() {
+    Group route(Group handle) {
+        return key == null ? handle : before ? handle.beforeKey(decode(key)) : handle.forKey(decode(key));
+    }
+
+    CompletableFuture<Group> createGroup(QuorateClient owner) {
+        var sharding = ShardingOptions.newBuilder();
+        if (hashed != 0) {
+            sharding.setPartitioning(Partitioning.PARTITIONING_HASHED).setRanges(hashed);
+        } else if (splitAt != null) {
+            sharding.setPartitioning(Partitioning.PARTITIONING_ORDERED);
+            splitAt.forEach(border -> sharding.addSplitAt(ByteString.copyFromUtf8(border)));
+        } else {
+            return owner.createGroup(group, plugin, replicas, groupLimits());
+        }
+        return owner.createGroup(group, plugin, replicas, groupLimits(), sharding.build());
+    }
+
+    private GroupLimits groupLimits() {
         var builder = GroupLimits.newBuilder();
         if (limits != null) {
             limits.forEach(

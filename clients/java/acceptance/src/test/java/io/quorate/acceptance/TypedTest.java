@@ -24,6 +24,9 @@ import io.quorate.client.typed.TypedItem;
 import io.quorate.client.typed.TypedRejectionException;
 import io.quorate.client.typed.TypedWatch;
 import io.quorate.junit.QuorateExtension;
+import io.quorate.v1.GroupLimits;
+import io.quorate.v1.Partitioning;
+import io.quorate.v1.ShardingOptions;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
@@ -76,6 +79,20 @@ class TypedTest {
                 assertEquals(values, next(Probe.EchoedEvent.class, watch).value());
             }
         }
+    }
+
+    @Test
+    void routesCallsByTheirArguments() {
+        var hashed = ShardingOptions.newBuilder().setRanges(2);
+        hashed.setPartitioning(Partitioning.PARTITIONING_HASHED);
+        var limits = GroupLimits.getDefaultInstance();
+        String plugin = probe.group().name() + "@1";
+        var created = QUORATE.client().createGroup("test/sharded", plugin, 1, limits, hashed.build());
+        var sharded = new Probe(created.join());
+        sharded.fill(new Probe.FillArgs("zoë", "n", 0, 2, "v")).join();
+        var page = sharded.list(Probe.ListArgs.builder("zoë").build()).join();
+        assertEquals(2, page.rows().size());
+        assertEquals(3, sharded.add(new Probe.AddArgs("n", 3)).join());
     }
 
     @Test

@@ -23,6 +23,11 @@ final class Backoff {
         return nextNanos();
     }
 
+    /** The delay for a key that is moving to another range. It does not grow, because a move takes three commits. */
+    static long movingNanos() {
+        return ThreadLocalRandom.current().nextLong(MIN_NANOS / 2, 2 * MIN_NANOS);
+    }
+
     void reset() {
         ceiling = MIN_NANOS;
     }

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 
 /** The shared state of one client: settings, connections, known leaders and work in progress. */
@@ -29,6 +30,10 @@ final class Cluster {
     final Settings settings;
     final Map<String, String> leaders = new HashMap<>();
     final Map<String, Session> sessions = new HashMap<>();
+    /** Application threads also read this map. */
+    final Map<String, RangeMap> rangeMaps = new ConcurrentHashMap<>();
+
+    final Map<String, RoutedOperation.Fetch> rangeFetches = new HashMap<>();
     final Set<Operation<?>> operations = new HashSet<>();
     final Set<Subscription> subscriptions = new HashSet<>();
     /** The index of the address at which a call starts if it knows no leader. */

@@ -13,7 +13,7 @@ import java.util.List;
 import java.util.Objects;
 
 /** A command. After an ambiguous attempt, it ends with the plugin's outcome or as unknown. */
-final class Command extends Operation<Reply> implements BatchStream.Request {
+final class Command extends RoutedOperation<Reply> implements BatchStream.Request {
     /** Limits the sessions that one command opens if each expires immediately. */
     private static final int RENEWALS_MAX = 3;
 
@@ -28,8 +28,8 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
     private int renewals;
     private int refusals;
 
-    Command(Cluster cluster, String group, ByteString payload, SubmitOptions options) {
-        super(cluster, group, options.timeout);
+    Command(Cluster cluster, String group, RoutingKey routingKey, ByteString payload, SubmitOptions options) {
+        super(cluster, group, routingKey, options.timeout);
         this.payload = Objects.requireNonNull(payload, "command");
         this.options = options;
         repeatable = options.session || !options.key.isEmpty();
@@ -42,7 +42,19 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
     }
 
     @Override
-    void begin() {
+    boolean settles(RuntimeException refusal) {
+        // The session stores this refusal as the ticket's answer.
+        return options.session && hasReason(refusal, "WRONG_RANGE");
+    }
+
+    @Override
+    boolean repeatableElsewhere() {
+        // Unlike a session, the outcome of an idempotency key moves with the routing key.
+        return !options.key.isEmpty();
+    }
+
+    @Override
+    void beginInRange() {
         if (options.session) {
             sequence = 0;
             session = cluster.sessions.computeIfAbsent(group, name -> new Session(cluster, name));
@@ -71,6 +83,9 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
         if (session != null) {
             request.setTicket(session.ticket(sequence));
         }
+        if (routingKey != null) {
+            request.setRoute(routingKey.toMessage());
+        }
         attempt.call(
                 CommandsGrpc.getSubmitMethod(),
                 List.of(request.build()),
@@ -80,7 +95,7 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
 
     @Override
     public int bytes() {
-        return payload.size() + group.length() + options.key.length() + options.traceparent.length();
+        return payload.size() + keyBytes() + group.length() + options.key.length() + options.traceparent.length();
     }
 
     @Override
@@ -94,6 +109,9 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
                 .setTraceparent(options.traceparent);
         if (session != null) {
             command.setTicket(session.ticket(sequence));
+        }
+        if (routingKey != null) {
+            command.setRoute(routingKey.toMessage());
         }
         message.addCommands(command);
     }
@@ -136,14 +154,16 @@ final class Command extends Operation<Reply> implements BatchStream.Request {
         }
         cancelAttempts();
         release();
-        begin();
+        beginInRange();
         return true;
     }
 
     @Override
     void release() {
+        super.release();
         if (session != null) {
             session.leave(this);
+            session = null;
         }
     }
 }

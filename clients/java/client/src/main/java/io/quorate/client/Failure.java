@@ -23,6 +23,8 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
         REDIRECT,
         /** Back off, and call the same node. */
         WAIT,
+        /** Call the same node after a short delay, until the routing key has moved. */
+        AWAIT_MOVE,
         /** Call the next node, until the deadline. */
         NEXT_NODE,
         /** Call each node once, because waiting does not help. */
@@ -36,6 +38,7 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
         Action action = switch (error.reason()) {
             case "NOT_LEADER" -> Action.REDIRECT;
             case "OVERLOADED", "SESSION_WINDOW_FULL" -> Action.WAIT;
+            case "RANGE_MOVING" -> Action.AWAIT_MOVE;
             case "GROUP_NOT_READY",
                     "NOT_FOUNDED",
                     "NO_QUORUM",
@@ -67,8 +70,11 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
             return of(new QuorateException(info.getReason(), description, info.getMetadataMap()));
         }
         return switch (status.getCode()) {
-            case UNIMPLEMENTED, UNAUTHENTICATED, PERMISSION_DENIED ->
-                of(unexpected(address + " responded with " + status.getCode()));
+            case UNIMPLEMENTED, UNAUTHENTICATED, PERMISSION_DENIED -> {
+                QuorateException refusal = unexpected(address + " responded with " + status.getCode());
+                refusal.initCause(status.asException());
+                yield of(refusal);
+            }
             case DEADLINE_EXCEEDED -> new Failure(timedOut(), Action.NEXT_NODE, true);
             default -> new Failure(unreachable(address, description, status.getCause()), Action.NEXT_NODE, true);
         };
@@ -140,9 +146,13 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
     }
 
     static QuorateException keysUnsupported(String address) {
+        return unsupported("the node at " + address + " does not support idempotency keys");
+    }
+
+    static QuorateException unsupported(String message) {
         return new QuorateException(
                 "NOT_FINALIZED",
-                "the node at " + address + " does not support idempotency keys",
+                message,
                 "the node runs a release before 0.3.0",
                 "upgrade all nodes, and then run `quorate cluster finalize`");
     }

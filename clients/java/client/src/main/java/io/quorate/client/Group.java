@@ -21,15 +21,58 @@ import java.util.function.Function;
 public final class Group {
     private final Cluster cluster;
     private final String name;
+    /** Null for none. */
+    private final RoutingKey routingKey;
 
-    Group(Cluster cluster, String name) {
+    Group(Cluster cluster, String name, RoutingKey routingKey) {
         this.cluster = cluster;
         this.name = Objects.requireNonNull(name, "name");
+        this.routingKey = routingKey;
     }
 
     /** Returns the name, as {@code tenant/name}. */
     public String name() {
         return name;
+    }
+
+    /** Returns a handle with a text routing key. See {@link #forKey(ByteString)}. */
+    public Group forKey(String key) {
+        return forKey(ByteString.copyFromUtf8(key));
+    }
+
+    /**
+     * Returns a handle whose commands and queries go to the range that owns a routing key. The guarantees of each
+     * method also hold while ranges split and merge. An unsharded group owns every key. Watches and consumers still
+     * cover the whole group.
+     *
+     * @throws QuorateException if the key exceeds 4,096 bytes
+     */
+    public Group forKey(ByteString key) {
+        return new Group(cluster, name, new RoutingKey(key, false));
+    }
+
+    /** Returns a handle for the range directly below a text key. See {@link #beforeKey(ByteString)}. */
+    public Group beforeKey(String key) {
+        return beforeKey(ByteString.copyFromUtf8(key));
+    }
+
+    /**
+     * Like {@link #forKey(ByteString)}, but selects the range that owns the keys directly below {@code key}, as a
+     * reverse scan requires. The empty key selects the last range.
+     */
+    public Group beforeKey(ByteString key) {
+        return new Group(cluster, name, new RoutingKey(key, true));
+    }
+
+    /** Returns the cached map of the group's ranges, and fetches it on first use. */
+    public CompletableFuture<RangeMap> rangeMap() {
+        RangeMap cached = cluster.rangeMaps.get(name);
+        return cached == null ? refreshRangeMap() : CompletableFuture.completedFuture(cached);
+    }
+
+    /** Like {@link #rangeMap()}, but always fetches the map. Calls with a routing key update it without this. */
+    public CompletableFuture<RangeMap> refreshRangeMap() {
+        return new RangeListing(cluster, name, null).launch();
     }
 
     /** Submits a text command exactly once. See {@link #submit(ByteString, SubmitOptions)}. */
@@ -56,7 +99,7 @@ public final class Group {
      * retries, but the command may still be applied.
      */
     public CompletableFuture<Reply> submit(ByteString command, SubmitOptions options) {
-        return new Command(cluster, name, command, options).launch();
+        return new Command(cluster, name, routingKey, command, options).launch();
     }
 
     /** Runs a linearizable text query. See {@link #query(ByteString, QueryOptions)}. */
@@ -76,7 +119,7 @@ public final class Group {
 
     /** Runs a read-only query. The future can also fail with {@link RejectionException} or {@link TrapException}. */
     public CompletableFuture<QueryReply> query(ByteString query, QueryOptions options) {
-        return new Query(cluster, name, query, options).launch();
+        return new Query(cluster, name, routingKey, query, options).launch();
     }
 
     /** Watches all future events. See {@link #watch(WatchOptions)}. */
@@ -89,7 +132,7 @@ public final class Group {
      * one once or fails. Otherwise, it reports lost events as a {@link WatchItem.Gap}.
      */
     public CompletableFuture<Watch> watch(WatchOptions options) {
-        return new Subscription(cluster, name, options, null).launch();
+        return new Subscription(cluster, name, options, null, null).launch();
     }
 
     /** Follows a text query. See {@link #follow(ByteString, String...)}. */
@@ -100,11 +143,12 @@ public final class Group {
     /**
      * Delivers the reply to a linearizable query as a {@link WatchItem.Snapshot}, and then every later event with one
      * of the topics, or with any topic if there is none. If events are lost, a new snapshot takes their place. A
-     * failure of the query is reported by {@link Watch#next()}.
+     * failure of the query is reported by {@link Watch#next()}. In a sharded group, the snapshot is that of the
+     * routing key's range, and the events are those of all ranges.
      */
     public CompletableFuture<Watch> follow(ByteString query, String... topics) {
         WatchOptions options = WatchOptions.fromNow().withTopics(topics);
-        return new Subscription(cluster, name, options, Objects.requireNonNull(query, "query")).launch();
+        return new Subscription(cluster, name, options, Objects.requireNonNull(query, "query"), routingKey).launch();
     }
 
     /**

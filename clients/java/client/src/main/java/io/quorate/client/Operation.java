@@ -23,8 +23,9 @@ abstract class Operation<T> {
     private static final int ATTEMPTS_MIN = 4;
 
     final Cluster cluster;
-    final String group;
     final Duration timeout;
+    /** The group or range that attempts address. */
+    String group;
     /** How long an attempt may go without a response before another node is tried. */
     long silenceNanos;
     /** Whether the request may be sent again although it may have taken effect. */
@@ -217,7 +218,7 @@ abstract class Operation<T> {
     }
 
     /** Sets the operation's only timer. The deadline takes precedence. */
-    private void after(long delayNanos, Runnable step) {
+    final void after(long delayNanos, Runnable step) {
         if (timer != null) {
             timer.cancel(false);
         }
@@ -235,6 +236,15 @@ abstract class Operation<T> {
         attempts.clear();
     }
 
+    /** Leaves the current range after {@code refusal}, so that the operation can begin again in another. */
+    final void reset(RuntimeException refusal, boolean mayBeApplied) {
+        cancelAttempts();
+        release();
+        route = null;
+        lastError = refusal;
+        responseLost = mayBeApplied;
+    }
+
     /** Ends the operation without calling its listener. */
     final void abandon() {
         listener = (value, error) -> {};
@@ -242,7 +252,7 @@ abstract class Operation<T> {
     }
 
     /** Ends the operation without an outcome from the plugin. */
-    final void fail(RuntimeException error) {
+    void fail(RuntimeException error) {
         finish(null, reportsUnknown && ambiguous() ? new UnknownOutcomeException(error) : error);
     }
 

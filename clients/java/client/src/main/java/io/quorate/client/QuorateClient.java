@@ -8,6 +8,7 @@ import io.quorate.v1.CreateGroupRequest;
 import io.quorate.v1.GroupLimits;
 import io.quorate.v1.GroupsGrpc;
 import io.quorate.v1.PluginsGrpc;
+import io.quorate.v1.ShardingOptions;
 import io.quorate.v1.UploadPluginHeader;
 import io.quorate.v1.UploadPluginRequest;
 import java.nio.file.Path;
@@ -60,7 +61,7 @@ public final class QuorateClient implements AutoCloseable {
 
     /** Returns a handle to the group {@code tenant/name}, without checking that it exists. */
     public Group group(String name) {
-        return new Group(cluster, name);
+        return new Group(cluster, name, null);
     }
 
     /**
@@ -97,18 +98,49 @@ public final class QuorateClient implements AutoCloseable {
      * @param limits the limits that differ from the defaults, such as {@code event_retention_ms}
      */
     public CompletableFuture<Group> createGroup(String name, String plugin, int replicas, GroupLimits limits) {
+        return creation(groupRequest(name, plugin, replicas, limits).build()).launch();
+    }
+
+    /**
+     * Creates a sharded group, whose replicas and limits apply to each range. See
+     * {@link #createGroup(String, String, int, GroupLimits)}.
+     */
+    public CompletableFuture<Group> createGroup(
+            String name, String plugin, int replicas, GroupLimits limits, ShardingOptions sharding) {
+        var request = groupRequest(name, plugin, replicas, limits).setSharding(sharding);
+        Operation<Group> creation = creation(request.build());
+        // An older node would create an ordinary group instead. Listing ranges fails while the cluster may have one.
+        return new RangeListing(cluster, name, null)
+                .launch()
+                .handle((map, error) -> error)
+                .thenCompose(error -> {
+                    boolean absent = error instanceof QuorateException known
+                            && known.reason().equals("GROUP_NOT_FOUND");
+                    return error == null || absent ? creation.launch() : CompletableFuture.failedFuture(error);
+                });
+    }
+
+    private static CreateGroupRequest.Builder groupRequest(
+            String name, String plugin, int replicas, GroupLimits limits) {
         Arguments.require(replicas >= 0, "the number of replicas must not be negative");
-        var request = CreateGroupRequest.newBuilder()
+        return CreateGroupRequest.newBuilder()
                 .setName(name)
                 .setPlugin(plugin)
                 .setReplicas(replicas)
-                .setLimits(limits)
-                .build();
+                .setLimits(limits);
+    }
+
+    private Operation<Group> creation(CreateGroupRequest request) {
         var creation = new ManagementCall<>(
-                cluster, CATALOG, null, GroupsGrpc.getCreateMethod(), List.of(request), response -> group(name));
+                cluster,
+                CATALOG,
+                null,
+                GroupsGrpc.getCreateMethod(),
+                List.of(request),
+                response -> group(request.getName()));
         creation.repeatable = false;
         creation.reportsUnknown = true;
-        return creation.launch();
+        return creation;
     }
 
     /**

@@ -49,6 +49,7 @@ final class Route {
         return switch (failure.action()) {
             case REDIRECT -> redirect(address, failure.error().metadata().getOrDefault("leader_address", ""));
             case WAIT -> Math.max(backoff.nextNanos(), failure.retryAfterNanos());
+            case AWAIT_MOVE -> Backoff.movingNanos();
             case NEXT_NODE -> {
                 leave(address);
                 yield ++unavailable < addresses.size()

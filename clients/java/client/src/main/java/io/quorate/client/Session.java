@@ -13,7 +13,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
-/** The client's session in one group. Commands wait in arrival order until it is open and its window has room. */
+/** The client's session in one group or range. Commands wait in order until it is open and its window has room. */
 final class Session {
     private final Cluster cluster;
     private final String group;
@@ -70,7 +70,7 @@ final class Session {
         cluster.sessions.remove(group, this);
         List<Command> moved = List.copyOf(waiting);
         waiting.clear();
-        moved.forEach(Command::begin);
+        moved.forEach(Command::beginInRange);
     }
 
     CompletableFuture<Void> close(Duration timeout) {

@@ -20,6 +20,8 @@ final class Subscription {
     private final boolean reportsProgress;
     /** The query of a follower; null for a plain watch. */
     private final ByteString query;
+    /** The query's routing key; null for none. */
+    private final RoutingKey routingKey;
 
     private final Watch watch;
     private final CompletableFuture<Watch> opened = new CompletableFuture<>();
@@ -30,11 +32,15 @@ final class Subscription {
     private boolean started;
     private boolean needsSnapshot;
     private long snapshotIndex = -1;
+    private long snapshotRange;
+    /** The range that owned the routing key before the watch started; null if it was not known. */
+    private String owner;
 
-    Subscription(Cluster cluster, String group, WatchOptions options, ByteString query) {
+    Subscription(Cluster cluster, String group, WatchOptions options, ByteString query, RoutingKey routingKey) {
         this.cluster = cluster;
         this.group = group;
         this.query = query;
+        this.routingKey = routingKey;
         request = options.request.toBuilder().setGroup(group).setProgress(true);
         reportsProgress = options.request.getProgress();
         needsSnapshot = query != null;
@@ -88,6 +94,9 @@ final class Subscription {
     }
 
     private void connect() {
+        if (!request.hasAfter()) {
+            owner = RoutedOperation.owner(cluster, group, routingKey);
+        }
         var opening = new Operation<EventStream>(cluster, group, null) {
             @Override
             void send(Attempt attempt) {
@@ -121,7 +130,7 @@ final class Subscription {
     }
 
     private void takeSnapshot() {
-        var snapshot = new Query(cluster, group, query, QueryOptions.linearizable());
+        var snapshot = new Query(cluster, group, routingKey, query, QueryOptions.linearizable());
         pending = snapshot;
         snapshot.start((reply, error) -> {
             if (error != null) {
@@ -129,7 +138,13 @@ final class Subscription {
                 interrupted(error, mayPass && snapshotIndex >= 0);
                 return;
             }
+            if (!snapshot.group.equals(owner)) {
+                // The reply may reflect events that the watch has received from the key's previous range.
+                startOver();
+                return;
+            }
             needsSnapshot = false;
+            snapshotRange = snapshot.range();
             snapshotIndex = reply.index();
             watch.add(new WatchItem.Snapshot(reply));
             readAhead();
@@ -142,8 +157,9 @@ final class Subscription {
             var event = response.getEvent();
             request.setAfter(event.getCursor());
             Position position = Position.of(event.getPosition());
-            if (position.index() > snapshotIndex) {
-                watch.add(new WatchItem.Event(event.getTopic(), event.getPayload(), position, event.getCursor()));
+            if (position.index() > snapshotIndex || event.hasRange() && event.getRange() != snapshotRange) {
+                watch.add(new WatchItem.Event(
+                        event.getTopic(), event.getPayload(), position, event.getCursor(), event.getRange()));
             }
         } else if (response.hasProgress()) {
             backoff.reset();

@@ -4,8 +4,11 @@ import com.google.protobuf.ByteString;
 
 /** An item of a {@link Watch}. Cursors are opaque: store them and pass them back, but never parse or compare them. */
 public sealed interface WatchItem {
-    /** An event that the command at {@code position} emitted. Use {@code cursor} to resume or to acknowledge. */
-    record Event(String topic, ByteString payload, Position position, String cursor) implements WatchItem {
+    /**
+     * An event that the command at {@code position} emitted. Use {@code cursor} to resume or to acknowledge. In a
+     * sharded group, {@code range} is the ID of the range to whose log the position refers; otherwise, it is 0.
+     */
+    record Event(String topic, ByteString payload, Position position, String cursor, long range) implements WatchItem {
         /** Returns the payload, decoded as UTF-8. */
         public String text() {
             return payload.toStringUtf8();

@@ -1,6 +1,7 @@
 package io.quorate.client.typed;
 
 import com.google.gson.JsonObject;
+import com.google.gson.JsonPrimitive;
 import io.quorate.client.Group;
 import io.quorate.client.QueryOptions;
 import io.quorate.client.RejectionException;
@@ -27,6 +28,7 @@ public final class TypedGroup {
     private final Group group;
     private final Map<String, Function<WatchItem.Event, TypedItem>> events = new ConcurrentHashMap<>();
     private final Map<String, UnaryOperator<TypedRejectionException>> rejections = new ConcurrentHashMap<>();
+    private final Map<String, String> routingKeys = new ConcurrentHashMap<>();
 
     /** Wraps a handle, with no events or rejection codes defined. */
     public TypedGroup(Group group) {
@@ -48,19 +50,26 @@ public final class TypedGroup {
         rejections.put(code, subclass);
     }
 
+    /** Names the argument that holds a method's routing key. Once any method has one, all others use the empty key. */
+    public void defineRoutingKey(String method, String argument) {
+        routingKeys.put(method, argument);
+    }
+
     /** Calls a command. */
     public <A, R> CompletableFuture<R> submit(
             String method, Codec<A> codec, A args, Codec<R> result, SubmitOptions options) {
+        JsonObject request = request(method, codec, args);
         return convert(
-                group.submit(request(method, codec, args), options),
+                routed(method, request).submit(request.toString(), options),
                 reply -> result.parse(reply.payload(), "the result of the applied command " + method));
     }
 
     /** Calls a query. */
     public <A, R> CompletableFuture<R> query(
             String method, Codec<A> codec, A args, Codec<R> result, QueryOptions options) {
+        JsonObject request = request(method, codec, args);
         return convert(
-                group.query(request(method, codec, args), options),
+                routed(method, request).query(request.toString(), options),
                 reply -> result.parse(reply.payload(), "the result of " + method));
     }
 
@@ -80,7 +89,8 @@ public final class TypedGroup {
             Codec<R> result,
             BiFunction<R, Long, TypedItem> snapshot,
             String... topics) {
-        return open(group.follow(request(method, codec, args), topics), item -> {
+        JsonObject request = request(method, codec, args);
+        return open(routed(method, request).follow(request.toString(), topics), item -> {
             if (item instanceof WatchItem.Snapshot raw) {
                 R value = result.parse(raw.reply().payload(), "the result of " + method);
                 return snapshot.apply(value, raw.reply().index());
@@ -89,12 +99,21 @@ public final class TypedGroup {
         });
     }
 
-    private static <A> String request(String method, Codec<A> codec, A args) {
+    private static <A> JsonObject request(String method, Codec<A> codec, A args) {
         return new Fields(new JsonObject())
                 .required("method", Codec.TEXT, method)
                 .required("args", codec, args)
-                .json
-                .toString();
+                .json;
+    }
+
+    private Group routed(String method, JsonObject request) {
+        String argument = routingKeys.get(method);
+        if (argument != null
+                && request.get("args") instanceof JsonObject args
+                && args.get(argument) instanceof JsonPrimitive key) {
+            return group.forKey(key.getAsString());
+        }
+        return routingKeys.isEmpty() ? group : group.forKey("");
     }
 
     private TypedItem decodeEvent(WatchItem item) {
