@@ -1,7 +1,9 @@
 """Resharding. The conformance suite covers the component's exports, through the typed probe."""
 
+import importlib
 import runpy
 import sys
+from io import BytesIO
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -40,6 +42,23 @@ def test_each_slice_has_one_whole_position_of_all_spaces(group: SimpleNamespace)
     for length in range(len(data)):
         with pytest.raises(Rejection, match="truncated"):
             NOTES.adopt(*CALL, data[:length])
+
+
+def test_a_memory_machine_reshards(group: SimpleNamespace, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Calls the component's exports natively, because a component is slow to build and compile."""
+    monkeypatch.setitem(sys.modules, "machine", importlib.import_module("registers"))
+    monkeypatch.setitem(sys.modules, "componentize_py_types", SimpleNamespace(Err=Exception))
+    # Each run of the module creates its own machine.
+    source, target = (SimpleNamespace(**runpy.run_module("quorate.component")) for _ in range(2))
+    for group.key in KEYS:
+        source.Machine().apply(1, 0, 0, b"value" + group.key)
+    for group.key in reversed(KEYS):
+        stream = BytesIO()
+        monkeypatch.setattr(sys.modules["quorate._host"], "_stream", stream)
+        assert source.Resharding().release(0, b"", 1) == group.key
+        stream.seek(0)
+        target.Resharding().adopt(0)
+        assert (source.Machine().query(b""), target.Machine().query(b"")) == (b"", b"value" + group.key)
 
 
 class Plain(typed.Machine):
