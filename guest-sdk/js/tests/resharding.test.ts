@@ -24,6 +24,7 @@ function moduleUrl(source: string): string {
 const HOST = moduleUrl(`
   const chunks = [];
   export const request = {};
+  export const log = console.error;
   export const key = () => request.key;
   export const position = (key) => key;
   export const write = (chunk) => chunks.push(chunk);
