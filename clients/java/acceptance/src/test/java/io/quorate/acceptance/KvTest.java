@@ -1,6 +1,7 @@
 package io.quorate.acceptance;
 
 import static io.quorate.acceptance.Support.failure;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -8,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
 import io.quorate.client.Group;
+import io.quorate.client.QuorateClient;
 import io.quorate.client.kv.Batch;
 import io.quorate.client.kv.BatchCrossesRangesException;
 import io.quorate.client.kv.DistributedLock;
@@ -23,6 +25,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -35,6 +38,7 @@ class KvTest {
     static final QuorateExtension QUORATE = new QuorateExtension();
 
     private static final Duration HOUR = Duration.ofHours(1);
+    private static final Duration BRIEF = Duration.ofMillis(300);
     private static final ByteString A = bytes("a");
     private static final ByteString Z = bytes("z");
 
@@ -128,6 +132,53 @@ class KvTest {
     }
 
     @Test
+    void keysAndListsCrossASplitOfAHashedGroup() throws Exception {
+        Group group = QUORATE.client().group("test/hashed");
+        manage(group, "create", "--plugin", deploy("kv").name() + "@1", "--replicas", "1", "--hashed", "1");
+        Kv kv = new Kv(group);
+        var keys = IntStream.range(0, 32).mapToObj(i -> bytes("key" + i)).toList();
+        kv.putAll(keys.stream().map(key -> new Kv.Entry(key, key)).toList()).get();
+        manage(group, "split", "--at", "key0");
+        assertEquals(keys.stream().map(Optional::of).toList(), kv.multiGet(keys).get());
+
+        var map = group.refreshRangeMap().get();
+        var inOtherRange = keys.stream()
+                .map(key -> !map.rangeOf(key).equals(map.rangeOf(keys.get(0))))
+                .toList();
+        assertTrue(map.hashed() && inOtherRange.contains(true));
+        kv.put(keys.get(0), A).get();
+        var writes = keys.stream().map(key -> new Kv.CompareAndPut(key, key, Z)).toList();
+        assertEquals(inOtherRange, kv.compareAndPutAll(writes).get());
+        assertTrue(failure(RuntimeException.class, kv.scan(Scan.all()))
+                .getMessage()
+                .contains("no key order"));
+    }
+
+    @Test
+    void aSlowGrantIsRenewedOrWithheld() throws Exception {
+        var slowRequests = new AtomicInteger();
+        // Without batching, each request calls the token supplier, which can therefore delay it.
+        var builder = QuorateClient.builder(QUORATE.address()).batching(false).token(() -> {
+            if (slowRequests.getAndDecrement() > 0) {
+                assertDoesNotThrow(() -> Thread.sleep(BRIEF.toMillis()));
+            }
+            return "unused";
+        });
+        try (var client = builder.timeout(Duration.ofSeconds(60)).build()) {
+            Group group = client.group(deploy("lock").name());
+            var lock = new DistributedLock(group, A, BRIEF).withoutRenewal();
+            slowRequests.set(1);
+            long began = System.nanoTime();
+            lock.tryLock(HOUR).orElseThrow().lost().get();
+            assertTrue(System.nanoTime() - began >= 2 * BRIEF.toNanos(), "a whole lease follows the delay");
+
+            slowRequests.set(Integer.MAX_VALUE);
+            assertEquals(Optional.empty(), new DistributedLock(group, Z, BRIEF).tryLock());
+            slowRequests.set(0);
+        }
+    }
+
+    @Test
     void aLockIsReentrantAndPassesToItsWaiterAcrossASplit() throws Exception {
         Group group = deploy("lock");
         var ada = new DistributedLock(group, Z, HOUR).withContext(A);
@@ -152,8 +203,8 @@ class KvTest {
     @Test
     void aHolderRenewsItsLeaseAndLearnsOfItsLoss() throws Exception {
         Group group = deploy("lock");
-        var brief = new DistributedLock(group, A, Duration.ofMillis(50)).withoutRenewal();
-        brief.tryLock().orElseThrow().lost().get();
+        var brief = new DistributedLock(group, A, BRIEF).withoutRenewal();
+        brief.tryLock(HOUR).orElseThrow().lost().get();
 
         var lock = new DistributedLock(group, Z, Duration.ofSeconds(4));
         LockGuard guard = lock.tryLock().orElseThrow();

@@ -59,7 +59,10 @@ public final class DistributedLock {
         return new DistributedLock(group, name, lease, context, false);
     }
 
-    /** Acquires the lock, unless another contender holds it. */
+    /**
+     * Acquires the lock, unless another contender holds it, or the group responds too slowly to confirm the lease
+     * before it ends.
+     */
     public Optional<LockGuard> tryLock() {
         return reenter().or(() -> request(newOwner(), 0, false));
     }
@@ -133,9 +136,12 @@ public final class DistributedLock {
         }
         long token = Words.number(Words.exactly(3, reply.get().payload()).get(1));
         var granted = new Lease(group, name, token, lease, sent);
-        // A waiter's lease began at an unknown time, so the waiter starts a new one.
-        if (queued && !Failures.await(granted.renew())) {
-            return Optional.empty();
+        // A waiter's lease began at an unknown time, and a slow request may have used up the lease.
+        if (queued || System.nanoTime() - sent >= lease.toNanos() / Lease.RENEWALS_PER_LEASE) {
+            granted = new Lease(group, name, token, lease, System.nanoTime());
+            if (!Failures.await(granted.renew()) || !granted.held()) {
+                return Optional.empty();
+            }
         }
         granted.keep(renews);
         held = granted;

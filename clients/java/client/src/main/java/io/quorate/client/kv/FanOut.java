@@ -18,7 +18,8 @@ import java.util.concurrent.CompletionException;
 
 /**
  * One operation on a list of keys. The cached range map only groups the keys. A range skips the keys that it does not
- * own, and those are sent again, so an outdated map costs round trips but never correctness.
+ * own, and those are sent again, so an outdated map costs round trips. A rejection does not list the skipped keys, so
+ * it fails the rest of its part.
  */
 final class FanOut {
     /** The default of {@code events_per_command_max}. Each write emits one event. */

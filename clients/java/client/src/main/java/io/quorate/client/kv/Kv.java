@@ -163,6 +163,10 @@ public final class Kv {
     /**
      * Applies the writes of each range if all their conditions hold, and returns for each write whether it was applied.
      * Fails like {@link #putAll}. To change all keys or none, use {@link #batch}.
+     *
+     * <p>The range map at the start of the call divides the writes into parts. False means that the write was not
+     * applied because a condition in its part failed; its own condition may not have been checked. During a split or
+     * merge, a part can span ranges, so it can be partly applied, and a write can fail because of one in another range.
      */
     public CompletableFuture<List<Boolean>> compareAndPutAll(List<CompareAndPut> writes) {
         var items = writes.stream().map(CompareAndPut::toBatch).toList();

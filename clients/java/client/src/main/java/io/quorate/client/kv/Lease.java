@@ -12,7 +12,7 @@ import java.util.concurrent.TimeUnit;
  * starts it. Times are values of {@link System#nanoTime}.
  */
 final class Lease {
-    private static final int RENEWALS_PER_LEASE = 3;
+    static final int RENEWALS_PER_LEASE = 3;
 
     final long token;
     final CompletableFuture<Void> lost = new CompletableFuture<>();
