@@ -176,6 +176,9 @@ pub enum Request {
     Recover {
         /// The members that are left, this replica among them. All of them vote from then on.
         survivors: Vec<ReplicaId>,
+        /// Whether the catalog lists the group as a range. The survivors may have lost the entry that sharded it, so
+        /// that entry is repeated before the new epoch, which then fences the range.
+        is_range: bool,
     },
     /// Tell from where on the machine's state has everything that was answered before this read, from any
     /// replica. Answered by [`Effect::ReadReady`](crate::Effect::ReadReady).

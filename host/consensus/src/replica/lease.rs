@@ -110,7 +110,7 @@ impl Replica {
         let raft = &self.raw.raft;
         if !self.is_leader()
             || self.lease.forfeited_in == raft.term
-            || !raft.commit_to_current_term()
+            || !self.may_confirm_reads()
             // Others may vote next than those who promised not to.
             || raft.has_pending_conf()
             || self.configuration.is_joint()

@@ -196,7 +196,9 @@ impl Replica {
                 self.leading().and_then(|()| self.propose_priorities(id, &priorities))
             }
             Request::TransferLeader { to } => self.transfer_leader(id, to, effects),
-            Request::Recover { survivors } => return self.recover(id, &survivors, peers, effects),
+            Request::Recover { survivors, is_range } => {
+                return self.recover(id, &survivors, is_range, peers, effects);
+            }
             Request::Read(_) if self.is_witness => Err(Refusal::Witness),
             Request::Read(ReadMode::Lease) if self.holds_lease() => {
                 let index = self.raw.raft.raft_log.committed;

@@ -31,7 +31,7 @@ impl Replica {
             let mut moved = self.append_waiting(&mut admitted, peers);
             moved |= self.leave_joint();
             moved |= self.promote(effects);
-            moved |= self.propose_recovered();
+            moved |= self.propose_recovered(peers);
             moved |= self.ask_reads();
             while self.raw.has_ready() {
                 self.take_ready(effects)?;
@@ -73,10 +73,7 @@ impl Replica {
             if *admitted == Admitted::OneEntry && matches!(packed.body, EntryBody::Commands { .. }) {
                 *admitted = Admitted::Nothing;
             }
-            let mut message = Message { from: self.replica.0, ..Message::default() };
-            message.set_msg_type(MessageType::MsgPropose);
-            message.set_entries(vec![Entry { data: packed.body.encode(), ..Entry::default() }].into());
-            if self.raw.raft.step(message).is_err() {
+            if !self.append(&packed.body) {
                 self.proposals.put_back(packed);
                 break;
             }
@@ -85,6 +82,14 @@ impl Replica {
             moved = true;
         }
         moved
+    }
+
+    /// Appends an entry as the leader. Returns false if Raft refuses it.
+    pub(super) fn append(&mut self, body: &EntryBody) -> bool {
+        let mut message = Message { from: self.replica.0, ..Message::default() };
+        message.set_msg_type(MessageType::MsgPropose);
+        message.set_entries(vec![Entry { data: body.encode(), ..Entry::default() }].into());
+        self.raw.raft.step(message).is_ok()
     }
 
     fn may_append(&self) -> bool {
@@ -105,9 +110,14 @@ impl Replica {
         }
     }
 
+    /// Whether this leader's commit index is recent enough for linearizable reads.
+    pub(super) fn may_confirm_reads(&self) -> bool {
+        self.raw.raft.commit_to_current_term() && !self.recovers_range()
+    }
+
     fn ask_reads(&mut self) -> bool {
         if self.is_leader() {
-            if !self.raw.raft.commit_to_current_term() {
+            if !self.may_confirm_reads() {
                 return false;
             }
             for message in self.reads.take_held() {

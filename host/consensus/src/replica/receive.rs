@@ -119,7 +119,7 @@ impl Replica {
                 return;
             }
             // raft drops these without a word until the leader has committed an entry of its term.
-            MessageType::MsgReadIndex if self.is_leader() && !self.raw.raft.commit_to_current_term() => {
+            MessageType::MsgReadIndex if self.is_leader() && !self.may_confirm_reads() => {
                 self.reads.hold(message);
                 return;
             }

@@ -8,8 +8,10 @@
 
 use super::{Replica, ReplicaFault, by_replica::ByReplica, election_ticks, proposals::refuse};
 use crate::{
-    Configuration, Effect, RaftMessage, RaftMessageType, Refusal, RequestId, configuration, peers::Peers,
+    Configuration, Effect, EntryBody, RaftMessage, RaftMessageType, Refusal, RequestId, configuration,
+    peers::Peers,
 };
+use quorate_proto::entry::RangeOrder;
 use quorate_types::{Member, MemberRole, ReplicaId};
 use raft::{
     StateRole,
@@ -32,6 +34,7 @@ pub(super) struct Recovery {
     /// Votes, until all are there.
     votes: Vec<Message>,
     is_proposed: bool,
+    is_range: bool,
 }
 
 fn refused<T>(cause: impl Into<String>) -> Result<T, Refusal> {
@@ -44,6 +47,7 @@ impl Replica {
         &mut self,
         request: RequestId,
         survivors: &[ReplicaId],
+        is_range: bool,
         peers: &Peers,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
@@ -61,7 +65,8 @@ impl Replica {
         self.raw.raft.become_follower(term, raft::INVALID_ID);
         let ticks_left = ELECTIONS_MAX * election_ticks(&self.config);
         let votes = Vec::new();
-        self.recovery = Some(Box::new(Recovery { request, next, ticks_left, votes, is_proposed: false }));
+        self.recovery =
+            Some(Box::new(Recovery { request, next, ticks_left, votes, is_proposed: false, is_range }));
         self.campaigns_now = true;
         Ok(())
     }
@@ -171,16 +176,27 @@ impl Replica {
 
     /// Proposes the configuration of the survivors once this replica leads them. Whether there was anything
     /// to do.
-    pub(super) fn propose_recovered(&mut self) -> bool {
+    pub(super) fn propose_recovered(&mut self, peers: &Peers) -> bool {
         let is_due = self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed);
         let raft = &self.raw.raft;
         if !is_due || !self.is_leader() || !raft.commit_to_current_term() || raft.has_pending_conf() {
             return false;
         }
+        if self.recovers_range() {
+            let shard = EntryBody::Order { time_ms: self.stamp_ms(peers), order: RangeOrder::Shard.into() };
+            if !self.append(&shard) {
+                return false;
+            }
+        }
         let Some(recovery) = &mut self.recovery else { return false };
         recovery.is_proposed = true;
         let (next, request) = (recovery.next.clone(), recovery.request);
         self.append_configuration(&next, Some(request)).is_ok()
+    }
+
+    /// Whether this replica is recovering a range. Until the new epoch fences it, it may hold keys that have moved.
+    pub(super) fn recovers_range(&self) -> bool {
+        self.recovery.as_ref().is_some_and(|recovery| recovery.is_range)
     }
 
     /// A configuration of this epoch is committed: whoever proposed it, there is nothing left to recover from an

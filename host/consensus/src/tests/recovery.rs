@@ -5,13 +5,15 @@ use super::{
     cluster::{Cluster, GROUP, voter, voters},
     lone::message,
 };
-use crate::{Input, RaftMessage, RaftMessageType, RaftState, Refusal, Request, RequestId, Role};
+use crate::{EntryBody, Input, RaftMessage, RaftMessageType, RaftState, Refusal, Request, RequestId, Role};
+use quorate_proto::entry::RangeOrder;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 
 fn recover(cluster: &mut Cluster, node: u64, survivors: &[u64]) -> RequestId {
     let request = cluster.request(NodeId(node), GROUP);
     let survivors = survivors.iter().copied().map(ReplicaId).collect();
-    cluster.input(NodeId(node), Input::request(GROUP, request, Request::Recover { survivors }));
+    cluster
+        .input(NodeId(node), Input::request(GROUP, request, Request::Recover { survivors, is_range: false }));
     request
 }
 
@@ -67,6 +69,26 @@ fn the_survivors_of_a_lost_majority_go_on() {
             cluster.start(NodeId(node));
         }
         cluster.commit(b"after a restart");
+    }
+}
+
+#[test]
+fn a_range_is_sharded_before_its_new_epoch_and_read_only_after_it() {
+    let mut cluster = with_two_of_five(1);
+    let request = cluster.request(NodeId(2), GROUP);
+    let recover = Request::Recover { survivors: vec![ReplicaId(1), ReplicaId(2)], is_range: true };
+    cluster.input(NodeId(2), Input::request(GROUP, request, recover));
+    cluster.until("the survivor leads", |cluster| cluster.status(2).role == Role::Leader);
+    let reads = [cluster.read(1), cluster.read(2)];
+    let Answer::Applied { index: fenced_at } = cluster.answer(request) else { panic!("not recovered") };
+    let (_, before) = &cluster.checks.committed[&GROUP][&(fenced_at - 1)];
+    assert!(
+        matches!(before, EntryBody::Order { order, .. } if *order == RangeOrder::Shard.into()),
+        "{before:?}"
+    );
+    for read in reads {
+        let answer = cluster.answer(read);
+        assert!(matches!(answer, Answer::Read { index } if index >= fenced_at), "{answer:?}");
     }
 }
 

@@ -337,7 +337,10 @@ fn a_recovery_counts_no_witness_as_having_data() {
     let recover = |cluster: &mut Cluster, node: u64, survivors: &[u64]| {
         let request = cluster.request(NodeId(node), GROUP);
         let survivors = survivors.iter().copied().map(ReplicaId).collect();
-        cluster.input(NodeId(node), Input::request(GROUP, request, Request::Recover { survivors }));
+        cluster.input(
+            NodeId(node),
+            Input::request(GROUP, request, Request::Recover { survivors, is_range: false }),
+        );
         cluster.answer(request)
     };
     let mut cluster = cluster(10);

@@ -3,13 +3,14 @@
 
 use super::Members;
 use crate::{Deadline, RequestError, view::GroupRecovered};
+use quorate_catalog::CatalogState;
 use quorate_consensus::{Configuration, Refusal, Request};
 use quorate_node::{applying::Answer, requests::Unanswered};
 use quorate_types::{GroupId, GroupName, NodeId, ReplicaId};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long an operator waits for the catalog to note a recovery.
+/// How long a recovery waits for the catalog, before it starts and after it has ended.
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Members {
@@ -53,7 +54,8 @@ impl Members {
             }
         }
         tracing::warn!(group = %name, ?survivors, "group recovery requested by an operator");
-        let request = Request::Recover { survivors: replicas };
+        let request =
+            Request::Recover { survivors: replicas, is_range: self.is_range(group, deadline).await };
         let configuration = match self.requests.ask(group, request, deadline).await {
             Ok(Answer::Configured(configuration)) => configuration,
             Ok(other) => return refused(format!("unexpected response: {other:?}")),
@@ -63,6 +65,14 @@ impl Members {
         tracing::warn!(group = %name, epoch = configuration.epoch, "group recovered with its surviving replicas");
         self.wait_recovered(group, configuration.epoch, deadline).await;
         Ok(GroupRecovered { epoch: configuration.epoch, members: configuration.members })
+    }
+
+    /// A survivor that missed the sharding of its group may also have an outdated catalog, so that is refreshed if it
+    /// has a quorum.
+    async fn is_range(&self, group: GroupId, deadline: Deadline) -> bool {
+        let range = |state: &CatalogState| state.group(group)?.range.as_ref().map(drop);
+        let deadline = deadline.at_most(CATALOG_TIMEOUT.min(deadline.remaining() / 4));
+        !group.is_catalog() && matches!(self.catalog.find(deadline, range).await, Ok(Some(())))
     }
 
     /// Waits until the catalog knows of a recovery, of which whoever leads the group tells it. If that takes

@@ -1,6 +1,6 @@
 //! Groups lose a majority of their voters for good, and an operator has those that are left go on.
 
-use crate::{checks::Invariant, cluster::Simulation, disk::lock, events::Event};
+use crate::{Bug, checks::Invariant, cluster::Simulation, disk::lock, events::Event};
 use quorate_catalog::holders;
 use quorate_consensus::{Configuration, EntryBody, Input, Refusal, Request, RequestId, Role};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -194,7 +194,9 @@ impl Simulation {
         }
         self.coverage.recoveries_asked += 1;
         let survivors = survivors.iter().map(|member| member.replica).collect();
-        self.tell(node, [Input::request(group, request, Request::Recover { survivors })]);
+        let is_range = self.catalog().group(group).is_some_and(|group| group.range.is_some())
+            && self.settings.bug != Some(Bug::RecoverAsUnsharded);
+        self.tell(node, [Input::request(group, request, Request::Recover { survivors, is_range })]);
     }
 
     /// An operator who is wrong asks for it while all is well. Whether it was refused is seen when it is
@@ -218,7 +220,10 @@ impl Simulation {
             let request = self.request(at);
             self.needless.insert(request);
             self.coverage.recoveries_needless += 1;
-            self.tell(at, [Input::request(group, request, Request::Recover { survivors: vec![own] })]);
+            self.tell(
+                at,
+                [Input::request(group, request, Request::Recover { survivors: vec![own], is_range: false })],
+            );
         }
     }
 

@@ -221,6 +221,8 @@ bugs! {
     ReturnOnTimeout = "return-on-timeout";
     /// A recovered range keeps the bounds that its surviving log has.
     RecoveredKeepsBounds = "recovered-keeps-bounds";
+    /// A range whose surviving log predates its sharding is recovered like an unsharded group.
+    RecoverAsUnsharded = "recover-as-unsharded";
     /// A command's key is checked when it is proposed, and not when it is applied.
     BoundsAtProposalOnly = "bounds-at-proposal-only";
     /// A query's key is checked before it waits for its read index.
@@ -257,6 +259,7 @@ impl Bug {
             Self::AdoptUncommitted
             | Self::ReturnOnTimeout
             | Self::RecoveredKeepsBounds
+            | Self::RecoverAsUnsharded
             | Self::BoundsAtProposalOnly
             | Self::BoundsBeforeReadIndex
             | Self::AdoptTwice

@@ -42,9 +42,6 @@ struct RangeRecord {
     ended_epoch: Option<u64>,
     /// Whether it has been without sessions since it last owned a key.
     is_drained: bool,
-    /// Whether it was recovered to a state from before it was sharded, which no fence protects. This is a documented
-    /// limit: it may overlap other ranges until it is fitted, which the end of the run still checks.
-    was_unsharded: bool,
 }
 
 impl RangeRecord {
@@ -155,17 +152,11 @@ impl Model {
         point: &AppliedPoint,
         coverage: &mut Coverage,
     ) -> Checked {
-        let new = || RangeRecord {
-            point: point.clone(),
-            changed_at: 0,
-            ended_epoch: None,
-            is_drained: false,
-            was_unsharded: false,
-        };
+        let new =
+            || RangeRecord { point: point.clone(), changed_at: 0, ended_epoch: None, is_drained: false };
         let record = self.ranges.entry(range).or_insert_with(new);
         let before = record.state();
         record.point = point.clone();
-        record.was_unsharded |= record.ended_epoch.is_some() && point.range.is_none();
         let after = record.state();
         record.is_drained =
             after.bounds.is_empty() && (record.is_drained || point.tables.sessions.is_empty());
@@ -218,8 +209,7 @@ impl Model {
 
     /// No two ranges serve one position, and a key that has had an owner is in a range or in a slice.
     fn check_owners(&mut self) -> Checked {
-        let served: Vec<_> =
-            self.ranges.values().filter(|record| !record.was_unsharded).map(RangeRecord::served).collect();
+        let served: Vec<_> = self.ranges.values().map(RangeRecord::served).collect();
         if (0..served.len()).any(|place| served[..place].iter().any(|other| other.overlaps(&served[place]))) {
             return Err((Invariant::OneOwner, format!("ranges overlap:\n{}", self.describe())));
         }
