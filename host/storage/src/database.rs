@@ -22,7 +22,7 @@ const STATE_BUFFER_BYTES_MAX: usize = 32 << 20;
 const BUFFERS_BYTES_MAX: usize = 96 << 20;
 /// The files made of buffers are merged with older ones when they were so much: the less, the more often the same is
 /// written again. Writes are slowed down, and stopped, at so many times that.
-const UNMERGED_BYTES: usize = 64 << 20;
+pub(crate) const UNMERGED_BYTES: usize = 64 << 20;
 const UNMERGED_TIMES_SLOW: i32 = 8;
 const UNMERGED_TIMES_MAX: i32 = 12;
 /// When the write-ahead files of one database reach this, the oldest buffers are written out so that they can
@@ -36,9 +36,6 @@ const DATABASE_MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// A scan that passes over so many removed keys has the writes in memory written out: only a compaction
 /// clears away what was removed, and it sees only what is in table files.
 const SCANNED_REMOVALS_MAX: &str = "10000";
-/// A table file is compacted soon if so many keys in a row were removed, but for a few between them.
-const REMOVALS_WINDOW: usize = 4_096;
-const REMOVALS_IN_WINDOW_MAX: usize = 2_048;
 const BACKGROUND_JOBS_MAX: i32 = 2;
 /// Written bytes are handed to the disk in pieces of this size rather than all at the end of a file.
 const BYTES_PER_SYNC: u64 = 1 << 20;
@@ -184,8 +181,6 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
             blocks.set_block_restart_interval(KEYS_PER_RESTART);
             options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
             options.set_memtable_whole_key_filtering(true);
-            // A share of the whole file says nothing: one end of a queue is what is scanned.
-            options.add_compact_on_deletion_collector_factory(REMOVALS_WINDOW, REMOVALS_IN_WINDOW_MAX, 0.0);
         }
         Content::Blobs => {
             options.set_enable_blob_files(true);

@@ -4,6 +4,7 @@ use super::{
     incarnation::Incarnation,
     keys,
     sync::{SharedSync, SyncMethod},
+    tombstones::Tombstones,
     value_cache::ValueCache,
 };
 use crate::{
@@ -65,6 +66,7 @@ pub(crate) struct OpenDatabase {
     /// How table files are written that the database is to take in.
     pub(super) table_options: Options,
     pub(super) values: ValueCache,
+    pub(super) tombstones: Tombstones,
     memtable_bytes: AtomicUsize,
     syncs: SharedSync,
     flushes: SharedSync,
@@ -84,6 +86,7 @@ impl OpenDatabase {
             table_options,
             values: ValueCache::new(VALUE_CACHE_BYTES_MAX),
             memtable_bytes: AtomicUsize::new(database::STATE_BUFFER_BYTES),
+            tombstones: Tombstones::default(),
             syncs: SharedSync::default(),
             flushes: SharedSync::default(),
             unlogged: Mutex::default(),
@@ -166,8 +169,9 @@ impl OpenDatabase {
     /// Makes the group's commits so far survive a power failure.
     pub(super) fn sync_commits(&self, group: GroupId) -> Result<(), StorageError> {
         // A growing database is synced regularly, and by threads that may block.
-        if let Err(error) = database::fit_memtables(&self.db, &self.memtable_bytes) {
-            tracing::warn!(path = %self.path.display(), %error, "failed to resize the memtables");
+        let fitted = database::fit_memtables(&self.db, &self.memtable_bytes);
+        if let Err(error) = fitted.and_then(|()| self.tombstones.relax(&self.db)) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to adapt the database options to its size");
         }
         if !self.unlogged().contains(&group) {
             return self.sync();

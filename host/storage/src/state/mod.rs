@@ -15,6 +15,7 @@ mod table_writer;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod value_cache;
 mod view;
 

@@ -1,4 +1,7 @@
-use super::{database::OpenDatabase, handle::Handle, keys::DataKeys, value_cache::Version};
+use super::{
+    database::OpenDatabase, handle::Handle, keys::DataKeys, tombstones::skipped_by_thread,
+    value_cache::Version,
+};
 use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{HostFault, ScanRange, StoreView};
@@ -78,6 +81,7 @@ impl View {
         options.fill_cache(!is_once);
         options.set_iterate_lower_bound(self.data.key(&range.keys.start));
         options.set_iterate_upper_bound(self.data.end(range.keys.end.as_deref()));
+        let skipped_before = skipped_by_thread();
         let mut cursor = self.database.db.raw_iterator_opt(options);
         if range.reverse {
             cursor.seek_to_last();
@@ -105,7 +109,24 @@ impl View {
                 cursor.next();
             }
         }
+        if !is_once && self.database.tombstones.note_scan(skipped_by_thread().saturating_sub(skipped_before))
+        {
+            self.compact_scanned(range, cursor.key());
+        }
         cursor.status().map_err(|error| self.failed(error))
+    }
+
+    /// Compacts the part of `range` that a scan has read. `reached` is none if it read all of it.
+    fn compact_scanned(&self, range: &ScanRange, reached: Option<&[u8]>) {
+        let (start, end) = (self.data.key(&range.keys.start), self.data.end(range.keys.end.as_deref()));
+        let (first, last) = if range.reverse {
+            (reached.unwrap_or(&start), &end[..])
+        } else {
+            (&start[..], reached.unwrap_or(&end))
+        };
+        if let Err(error) = self.database.tombstones.compact(&self.database.db, first, last) {
+            tracing::warn!(group = %self.group, %error, "failed to start a compaction of deleted keys");
+        }
     }
 }
 
@@ -146,5 +167,10 @@ impl StoreView for WriterView {
         // What is gathered has no order.
         self.handle.write_gathered()?;
         self.written.scan(range)
+    }
+
+    fn visit_once(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
+        self.handle.write_gathered()?;
+        self.written.visit_once(range, visit)
     }
 }

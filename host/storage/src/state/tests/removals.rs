@@ -241,3 +241,36 @@ fn removed_keys_are_cleared_away_where_scans_meet_them() {
         thread::sleep(Duration::from_millis(20));
     }
 }
+
+/// Commits the changes, and writes them to a table file of their own.
+fn flush(state: &GroupState, changes: StoreChanges, index: u64) {
+    state.commit(changes, &point(index)).unwrap();
+    state.database().db.flush().unwrap();
+    state.database().db.wait_for_compact(&Default::default()).unwrap();
+}
+
+#[test]
+fn tombstones_are_compacted_only_once_they_have_slowed_down_scans() {
+    const KEYS: u64 = 20_000;
+    for (is_new, reverse) in [(true, false), (false, false), (false, true)] {
+        let disk = Disk::new();
+        let state = state(&disk);
+        let db = &state.database().db;
+        let all = |value: Option<Bytes>| StoreChanges {
+            keys: (0..KEYS).map(|number| (key(number.to_be_bytes()), value.clone())).collect(),
+            ..StoreChanges::default()
+        };
+        flush(&state, all(Some(key("waits"))), 1);
+        if !is_new {
+            db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        }
+        flush(&state, all(None), 2);
+        let (view, mut walked) = (state.view_of_writer().unwrap(), Walked::begin());
+        let slow_scans = (0..200).position(|_| {
+            assert!(view.scan(&ScanRange { reverse, ..ScanRange::everything() }).unwrap().is_empty());
+            db.wait_for_compact(&Default::default()).unwrap();
+            walked.keys() == 0
+        });
+        assert!(slow_scans > Some(10), "{slow_scans:?}, new: {is_new}, reverse: {reverse}");
+    }
+}

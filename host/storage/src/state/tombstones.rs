@@ -1,0 +1,87 @@
+//! Compacts tombstones once they slow down scans.
+//!
+//! RocksDB can instead compact every file that has many tombstones. But sessions delete a row for each command, so each
+//! memtable flush would then rewrite the whole database.
+
+use crate::database::{STATE_BUFFER_BYTES, UNMERGED_BYTES};
+use rocksdb::{
+    AsRawPtr, DB,
+    perf::{PerfContext, PerfMetric},
+    properties,
+};
+use std::sync::{
+    Mutex, PoisonError,
+    atomic::{AtomicU64, Ordering},
+};
+
+/// A scan that skips fewer tombstones is not slow.
+const SKIPPED_PER_SCAN_MIN: u64 = 2_048;
+/// Slow scans must skip this many tombstones in total to cause a compaction, which can be far more expensive.
+const SKIPPED_PER_COMPACTION: u64 = 1_000_000;
+/// The level that RocksDB fills first.
+const LAST_LEVEL: usize = 6;
+
+/// The number of tombstones that this thread's iterators have skipped so far.
+pub(super) fn skipped_by_thread() -> u64 {
+    PerfContext::default().metric(PerfMetric::InternalDeleteSkippedCount)
+}
+
+/// The cost of one database's tombstones to its scans.
+#[derive(Default)]
+pub(super) struct Tombstones {
+    /// By slow scans since the last compaction.
+    skipped: AtomicU64,
+    /// Whether a single file in level 0 starts a compaction.
+    is_eager: Mutex<bool>,
+}
+
+impl Tombstones {
+    /// Counts the tombstones that a scan skipped. Returns whether its keys should be [compacted](Self::compact).
+    pub(super) fn note_scan(&self, skipped: u64) -> bool {
+        skipped >= SKIPPED_PER_SCAN_MIN
+            && self.skipped.fetch_add(skipped, Ordering::Relaxed) + skipped >= SKIPPED_PER_COMPACTION
+    }
+
+    /// Moves the files with these keys one level down, in the background.
+    pub(super) fn compact(&self, db: &DB, first: &[u8], last: &[u8]) -> Result<(), rocksdb::Error> {
+        self.skipped.store(0, Ordering::Relaxed);
+        let mut error = std::ptr::null_mut();
+        // SAFETY: the database and both keys outlive the call, which is thread-safe and keeps no pointer. `error` stays
+        // null or receives a string that the caller must free.
+        #[allow(unsafe_code)]
+        unsafe {
+            let (start, end) = (first.as_ptr().cast(), last.as_ptr().cast());
+            librocksdb_sys::rocksdb_suggest_compact_range(
+                db.as_raw_ptr(),
+                start,
+                first.len(),
+                end,
+                last.len(),
+                &raw mut error,
+            );
+            // A failed suggestion is repeated by later scans.
+            librocksdb_sys::rocksdb_free(error.cast());
+        }
+        // A suggestion skips the lowest level that has files, which in a new database is level 0.
+        self.set_eager(db, !has_last_level(db)?)
+    }
+
+    /// Restores the usual compaction of level 0 once suggestions work. Call it regularly while the database grows.
+    pub(super) fn relax(&self, db: &DB) -> Result<(), rocksdb::Error> {
+        if has_last_level(db)? { self.set_eager(db, false) } else { Ok(()) }
+    }
+
+    fn set_eager(&self, db: &DB, wanted: bool) -> Result<(), rocksdb::Error> {
+        let mut is_eager = self.is_eager.lock().unwrap_or_else(PoisonError::into_inner);
+        if *is_eager != wanted {
+            let files = if wanted { 1 } else { UNMERGED_BYTES / STATE_BUFFER_BYTES };
+            db.set_options(&[("level0_file_num_compaction_trigger", &files.to_string())])?;
+            *is_eager = wanted;
+        }
+        Ok(())
+    }
+}
+
+fn has_last_level(db: &DB) -> Result<bool, rocksdb::Error> {
+    Ok(db.property_int_value(properties::num_files_at_level(LAST_LEVEL))? > Some(0))
+}
