@@ -7,7 +7,7 @@ use crate::{
     digest::EntryDigest,
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, Full, Outcome, PendingTimers, StoreChanges},
+    ports::{AppliedPoint, Full, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges, StoreView},
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
 };
 use bytes::Bytes;
@@ -86,6 +86,23 @@ impl Replica {
     }
 }
 
+/// A view whose scans bypass the block cache. Released keys are never read again, and would displace those that are.
+struct Uncached(Arc<dyn StoreView>);
+
+impl StoreView for Uncached {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
+        let mut pairs = Vec::new();
+        self.0.visit_once(range, &mut |key, value| {
+            pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        })?;
+        Ok(pairs)
+    }
+}
+
 /// A replica's machine while it applies a range order.
 struct OrderMachine<'a> {
     start: &'a ReplicaStart,
@@ -130,7 +147,7 @@ impl SliceMachine for OrderMachine<'_> {
                     .view_of_writer()
                     .map_err(ReplicaFault::while_doing("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
-                (&mut fresh, Overlay::for_migration(view, &start.limits))
+                (&mut fresh, Overlay::for_migration(Arc::new(Uncached(view)), &start.limits))
             }
             Machine::Memory(machine) => {
                 (machine.instance_before(start, position, None, self.growth)?, Overlay::empty())
