@@ -23,6 +23,7 @@ const PASSED_ON: [HeaderName; 3] =
 
 /// A caller: its token, its trace, and the connection that it came by. Nothing else that it says goes on, so
 /// that nobody passes for another.
+#[derive(Clone)]
 pub(super) struct Caller {
     metadata: HeaderMap,
     extensions: Extensions,

@@ -50,6 +50,7 @@ const REPEATED: &str = "quorate-repeated";
 const EMPTY_BODY_BYTES_MAX: usize = 16;
 
 const BYTES: &str = "application/octet-stream";
+pub(super) const QUERY: &str = "/quorate.v1.Commands/Query";
 
 fn method(name: &'static str) -> PathAndQuery {
     PathAndQuery::from_static(name)
@@ -82,7 +83,7 @@ pub(super) fn ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Refused>
 }
 
 /// What a node has answered, which is no message of ours if it cannot be read.
-fn decode<M: Message + Default>(answered: Bytes) -> Result<M, Refused> {
+pub(super) fn decode<M: Message + Default>(answered: Bytes) -> Result<M, Refused> {
     let unread = |error: prost::DecodeError| RequestError::Internal { why: error.to_string() };
     Ok(M::decode(answered).map_err(|error| ApiError::from(unread(error)))?)
 }
@@ -140,14 +141,21 @@ impl Http {
             Repeat::Never
         };
         let command = body::read_message(body, false, caller.deadline).await?;
-        let message = v1::SubmitRequest { group, command, ticket, idempotency_key, route }.encode_to_vec();
+        let mut message = v1::SubmitRequest { group, command, ticket, idempotency_key, route };
         let path = method("/quorate.v1.Commands/Submit");
-        let answered = match self.ask(&caller, repeat, &path, message.into()).await {
-            // With a ticket or a key it may be sent again, so that `curl --retry` does.
-            Err(refused) if repeat == Repeat::Deduplicated && refused.is_unknown() => {
-                return Err(refused.with(StatusCode::SERVICE_UNAVAILABLE));
+        let answered = loop {
+            match self.ask(&caller, repeat, &path, message.encode_to_vec().into()).await {
+                // With a ticket or a key it may be sent again, so that `curl --retry` does.
+                Err(refused) if repeat == Repeat::Deduplicated && refused.is_unknown() => {
+                    return Err(refused.with(StatusCode::SERVICE_UNAVAILABLE));
+                }
+                // A session belongs to one range, so its client does the routing.
+                Err(refused) if message.route.is_none() && ticket.is_none() => {
+                    let route = self.declared_route(&caller, &message.group, &message.command, refused);
+                    message.route = Some(Box::pin(route).await?);
+                }
+                answered => break answered?,
             }
-            answered => answered?,
         };
         let submitted: v1::SubmitResponse = decode(answered)?;
         let v1::Position { index, ordinal, time_ms } = submitted.position.unwrap_or_default();
@@ -189,10 +197,16 @@ impl Http {
         let route = route(parts)?;
         let request = body::read_message(body, true, caller.deadline).await?;
         let consistency = consistency.into();
-        let message =
-            v1::QueryRequest { group, request, consistency, max_staleness_ms, route }.encode_to_vec();
-        let path = method("/quorate.v1.Commands/Query");
-        let answered = self.ask(&caller, Repeat::Harmless, &path, message.into()).await?;
+        let mut message = v1::QueryRequest { group, request, consistency, max_staleness_ms, route };
+        let answered = loop {
+            match self.ask(&caller, Repeat::Harmless, &method(QUERY), message.encode_to_vec().into()).await {
+                Err(refused) if message.route.is_none() => {
+                    let route = self.declared_route(&caller, &message.group, &message.request, refused);
+                    message.route = Some(Box::pin(route).await?);
+                }
+                answered => break answered?,
+            }
+        };
         let queried: v1::QueryResponse = decode(answered)?;
         let mut answer = of_outcome(queried.outcome, queried.applied);
         if let Some(range) = queried.range {

@@ -24,6 +24,7 @@ mod refused;
 mod remainder;
 mod resource;
 mod route;
+mod typed_route;
 mod uploads;
 mod watch;
 

@@ -1,6 +1,6 @@
 //! `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe.
 
-use quorate_end_to_end::{Cluster, Output, Settings, Walk, component, quorate_in};
+use quorate_end_to_end::{Cluster, Output, Settings, Walk, component, plain_http, quorate_in};
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -75,6 +75,7 @@ async fn methods_are_called_by_name() {
     expect(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
     expect(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
     calls_follow_a_split(&cluster);
+    http_calls_need_no_routing_key(&cluster).await;
     resharding_is_tested(&cluster);
 }
 
@@ -87,6 +88,25 @@ fn calls_follow_a_split(cluster: &Cluster) {
     expect(cluster, "call demo/tally add name=7 amount=1", 0, "43\n");
     expect(cluster, "call demo/tally add name=7 amount=2 --idempotency-key k", 0, "42\n");
     expect(cluster, "call demo/tally whoami --key zoë", 2, "the plugin declares its routing keys");
+}
+
+async fn http_calls_need_no_routing_key(cluster: &Cluster) {
+    run(cluster, "group create demo/untyped --plugin demo/kv@1 --hashed 2");
+    let row = json!({ "route": "zoë", "name": "n", "number": 5 });
+    let fill = json!({ "route": "zoë", "name": "n", "start": 5, "count": 1, "value": "posted" });
+    for (path, method, args, status, text) in [
+        ("tally/commands", "fill", &fill, 200, ""),
+        ("tally/queries", "get", &row, 200, "posted"),
+        ("tally/commands", "add", &json!({ "name": "7", "amount": 1 }), 200, "44"),
+        ("tally/queries", "get", &json!({ "route": 1 }), 422, "route"),
+        ("untyped/queries", "get", &row, 400, "KEY_REQUIRED"),
+    ] {
+        let (request, body) =
+            (format!("POST /v1/groups/demo/{path}"), json!({ "method": method, "args": args }));
+        let told =
+            plain_http::ask(cluster.node(1).address(), &request, "", body.to_string().as_bytes()).await;
+        assert!(told.status == status && told.body.contains(text), "{body}: {told:?}");
+    }
 }
 
 fn resharding_is_tested(cluster: &Cluster) {
