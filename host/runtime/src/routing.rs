@@ -116,6 +116,21 @@ impl Routing {
         runs
     }
 
+    /// Like [`runs`](Self::runs), but with one run for each range. Commands keep their order only within it.
+    #[must_use]
+    pub fn by_range(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<Run> {
+        let mut runs = self.runs(destination, commands);
+        runs.sort_by_key(|(range, _)| range.as_ref().ok().copied());
+        runs.dedup_by(|(range, run), (earlier_range, earlier)| {
+            let is_same = matches!((range, earlier_range), (Ok(range), Ok(other)) if range == other);
+            if is_same {
+                earlier.append(run);
+            }
+            is_same
+        });
+        runs
+    }
+
     /// The address that a redirect to this node would give.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {

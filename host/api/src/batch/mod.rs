@@ -218,7 +218,7 @@ impl BatchStream {
         self.others_unanswered += alone.len();
         self.others.extend(alone);
         let Some(known) = known else { return };
-        for (group, run) in self.node.routing.runs(&known, commands) {
+        for (group, run) in self.node.routing.by_range(&known, commands) {
             let refused = self.batches.submit_run(group, run).into_iter();
             self.answers.extend(
                 refused.map(|(sequence, refused)| submitted(sequence, refused.map_err(ApiError::from))),
