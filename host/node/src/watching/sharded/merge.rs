@@ -76,6 +76,9 @@ pub struct Merge {
     /// Whether a gap is an error instead of a message.
     is_retained: bool,
     has_started: bool,
+    /// Whether the watch continues after a given event. Otherwise, it misses nothing of a range that is deleted before
+    /// it has started.
+    is_resumed: bool,
     has_gap: bool,
     has_skipped: bool,
     effects: Vec<MergeEffect>,
@@ -96,13 +99,19 @@ impl Merge {
             catalog_round: 0,
             is_retained: spec.is_strict,
             has_started: false,
+            is_resumed: !matches!(spec.start, WatchStart::Now | WatchStart::Oldest | WatchStart::Consumer(_)),
             has_gap: matches!(origin, Origin::Gap),
             has_skipped: false,
             effects: Vec::new(),
         };
         match origin {
+            Origin::Each(WatchStart::Now) | Origin::Gap => {
+                merge.add_missing(set, &FeedStart::At(WatchStart::Now));
+                for (range, feed) in &mut merge.feeds {
+                    feed.is_finished = set.retired.contains(range);
+                }
+            }
             Origin::Each(start) => merge.add_missing(set, &FeedStart::At(start)),
-            Origin::Gap => merge.add_missing(set, &FeedStart::At(WatchStart::Now)),
             Origin::After(cursor) => {
                 merge.is_retained &= is_retained(&cursor);
                 merge.removed = cursor.removed;
@@ -141,6 +150,7 @@ impl Merge {
             self.effects.push(MergeEffect::Close { range });
         }
         has_gap |= mem::replace(&mut self.removed, set.removed) < set.removed;
+        has_gap &= self.has_started || self.is_resumed;
         if has_gap && self.is_retained {
             return Err(RetentionRefusal::EventsGone);
         }

@@ -100,6 +100,23 @@ fn a_deleted_range_is_a_gap_unless_it_was_read_to_its_end() {
 }
 
 #[test]
+fn a_new_watch_misses_nothing_of_a_retired_range_that_is_deleted() {
+    for (start, has_started) in
+        [(WatchStart::Oldest, false), (WatchStart::Now, false), (WatchStart::Now, true)]
+    {
+        let mut merge = Merge::open(&spec(start), &set(&[1, 2], &[1], 0)).expect("opens");
+        deliver(&mut merge, 2, 1, 0, &[]);
+        if has_started {
+            deliver(&mut merge, 1, 1, 0, &[]);
+        }
+        let mut messages = merge.messages();
+        merge.ranges(&set(&[2], &[], 1), 0).expect("no gap");
+        messages.extend(merge.messages());
+        assert!(matches!(messages[..], [WatchMessage::Started { .. }]), "{messages:?}");
+    }
+}
+
+#[test]
 fn a_cursor_opens_only_ranges_of_its_group() {
     let mut merge = Merge::open(&after("s1-1-0_1-0.0.0_77f-0.0.0_z"), &set(&[1], &[], 0)).expect("opens");
     assert!(

@@ -53,12 +53,15 @@ impl Watches {
         change: ConsumerChange,
         deadline: Deadline,
     ) -> Result<bool, RequestError> {
+        // A first slice in flight brings a deleted consumer back at its target. The source answers only once that slice
+        // is settled, so a second visit finds the copy.
+        let visits = if change == ConsumerChange::Delete { 2 } else { 1 };
         let (mut visited, mut has_changed) = (BTreeSet::new(), false);
         // A split may copy its source's consumers just before they change, so this repeats until no range is new.
         loop {
             let ranges = self.current_ranges(group, deadline).await?.ranges.into_iter();
             let requests: Vec<_> = ranges
-                .filter(|range| visited.insert(*range))
+                .filter(|range| (0..visits).any(|visit| visited.insert((*range, visit))))
                 .map(|range| (range, change_request(consumer, change)))
                 .collect();
             if requests.is_empty() {

@@ -66,9 +66,13 @@ impl Watches {
             Some(Request::Change(change)) => {
                 let command = wire::decode_change(change)?;
                 let is_needed = !is_acknowledged(&*self.point(range)?, &command);
-                Ok(Reply::Changed(
-                    is_needed && self.requests.change_consumer(range, command, deadline).await?,
-                ))
+                let is_deletion = command.change == ConsumerChange::Delete;
+                let has_changed =
+                    is_needed && self.requests.change_consumer(range, command, deadline).await?;
+                if is_deletion {
+                    self.first_slice_settled(range, deadline).await?;
+                }
+                Ok(Reply::Changed(has_changed))
             }
             Some(Request::ListConsumers(_)) => {
                 let stream = self.requests.retained_events(range, deadline).await?;
@@ -101,6 +105,18 @@ impl Watches {
             watch.first.insert(1, WatchMessage::Missed { count: 0 });
         }
         Ok(watch)
+    }
+
+    /// Waits while the range sends the first slice of a resharding, which has a copy of its consumers.
+    async fn first_slice_settled(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
+        let outgoing = |point: &AppliedPoint| Some(point.range.as_ref()?.outgoing.as_ref()?.id.number);
+        while outgoing(&*self.point(range)?) == Some(1) {
+            if !deadline.allows_another_look().await {
+                let why = "the first slice of a split or merge is in flight".to_owned();
+                return Err(RequestError::GroupNotReady { group: range, why });
+            }
+        }
+        Ok(())
     }
 
     fn point(&self, range: GroupId) -> Result<Arc<AppliedPoint>, RequestError> {

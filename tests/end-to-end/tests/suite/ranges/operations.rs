@@ -99,6 +99,24 @@ async fn a_refused_slice_returns_to_its_source(cluster: &Cluster) {
     assert!(explained.stdout.contains("stays in the first range"), "{explained:?}");
 }
 
+async fn a_consumer_that_is_deleted_during_a_split_stays_deleted(cluster: &Cluster) {
+    create_ledger(cluster, "mail", "--ordered --fixed --replicas 1 --limit event_retention_ms=3600000").await;
+    let group = handle(cluster, "mail");
+    group.create_consumer("billing", false).await.expect("created");
+    // The first slice takes several entries, so that the deletion usually overtakes it.
+    group.for_key("z").submit("pad z 8000000").await.expect("applied");
+    let started = json(cluster, "group split test/mail --at x --no-wait");
+    let at_source = format!("{}/queries?key=z", text(&started["source"]));
+    wait::until("the slice is released", async || {
+        let told = post(cluster, 1, &at_source, "", "get z").await;
+        if told.status == 200 { Err(told.body) } else { Ok(()) }
+    })
+    .await;
+    group.delete_consumer("billing").await.expect("deleted");
+    settles_at(cluster, "mail", 2).await;
+    assert_eq!(group.list_consumers().await.expect("listed").consumers, []);
+}
+
 async fn the_driver_splits_by_size_and_by_load(cluster: &Cluster) {
     create_ledger(cluster, "large", "--ordered --split-size 30KiB --merge-after 1s").await;
     create_ledger(cluster, "busy", "--ordered --replicas 1 --split-load 1 --split-after 1ms").await;
@@ -123,6 +141,7 @@ async fn ranges_are_upgraded_limited_and_split_automatically() {
     upgrades_reach_new_ranges(&cluster).await;
     a_tenant_at_its_storage_quota_can_split(&cluster).await;
     a_refused_slice_returns_to_its_source(&cluster).await;
+    a_consumer_that_is_deleted_during_a_split_stays_deleted(&cluster).await;
     the_driver_splits_by_size_and_by_load(&cluster).await;
 }
 
