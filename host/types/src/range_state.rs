@@ -48,8 +48,9 @@ pub enum ReshardingFailure {
     /// The plugin does not export `resharding`, returned an error, trapped, or broke the contract.
     #[error("{0}")]
     Plugin(String),
-    /// The slice that starts with `key` exceeds the limit.
-    #[error("moving the slice that starts at key \"{}\" takes {bytes} bytes, and the limit is {bytes_max}", key.escape_ascii())]
+    /// The slice that starts at `key` exceeds the limit. For the last slice of a split, `key` is the requested border.
+    /// It is empty if the plugin did not return a border.
+    #[error("moving {} takes {bytes} bytes, and the limit is {bytes_max}", oversized(key))]
     KeyTooLarge { key: Bytes, bytes: u64, bytes_max: u64 },
     /// The next slice of a split would have left the source empty.
     #[error("the range has too few keys left to split")]
@@ -70,6 +71,13 @@ pub struct ReshardingProgress {
     pub bytes: u64,
     /// A failure closes the resharding.
     pub failure: Option<ReshardingFailure>,
+}
+
+fn oversized(key: &[u8]) -> String {
+    match key {
+        [] => "the range's highest keys".to_owned(),
+        _ => format!("the first key at or above \"{}\"", key.escape_ascii()),
+    }
 }
 
 /// The state of a range according to its own log.

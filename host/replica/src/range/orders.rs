@@ -71,8 +71,13 @@ impl RangeEntry<'_> {
         }
         let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
         let released = self.attempt(call, self.range.bounds.clone(), |output, range| {
-            let border = output.border(range, &floor)?;
-            output.check_size(range.partitioning.key_at(&border), &start.limits)?;
+            // The size comes first, because an oversized key can also make the plugin exceed its other limits.
+            let border = output.border(range, &floor);
+            output.check_size(
+                range.partitioning.key_at(border.as_deref().unwrap_or_default()),
+                &start.limits,
+            )?;
+            let border = border?;
             if border == range.bounds.start && !release.may_empty {
                 return Err(ReshardingFailure::Indivisible);
             }

@@ -65,20 +65,15 @@ fn a_split_does_not_empty_its_source() {
 
 #[test]
 fn a_key_that_is_too_large_is_named_and_still_served() {
-    for kind in KINDS {
+    let named = KINDS.map(|kind| (CounterPlugin::new(kind), "the first key at or above \"big\""));
+    let unnamed = (flawed(MachineKind::Store, Flaw::ReleaseFails), "the range's highest keys");
+    for (plugin, subject) in named.into_iter().chain([unnamed]) {
         let limits = GroupLimits { changed_bytes_per_migration_max: 2_000, ..GroupLimits::default() };
-        let mut source = Range::open(
-            SOURCE,
-            CounterPlugin::new(kind),
-            Some(RangeState::new(Partitioning::Hashed, Bounds::all())),
-            limits,
-        );
+        let mut source =
+            Range::open(SOURCE, plugin, Some(RangeState::new(Partitioning::Hashed, Bounds::all())), limits);
         source.submit("big", Command::new("pad 1000"));
         source.release("");
-        assert_eq!(
-            source.failure(),
-            "moving the slice that starts at key \"big\" takes 1043 bytes, and the limit is 1000"
-        );
+        assert_eq!(source.failure(), format!("moving {subject} takes 1043 bytes, and the limit is 1000"));
         assert_eq!(source.add("big"), "2");
     }
 }
