@@ -177,7 +177,10 @@ impl<'a> Planner<'a> {
             lower.report.bytes.saturating_add(upper.report.bytes),
             lower.load().saturating_add(upper.load()),
         );
-        let is_small = bytes < policy.split_bytes / MERGE_DIVISOR && load < policy.split_load / MERGE_DIVISOR;
+        let crowded_until_ms = lower.report.keys_crowded_until_ms.max(upper.report.keys_crowded_until_ms);
+        let is_small = bytes < policy.split_bytes / MERGE_DIVISOR
+            && load < policy.split_load / MERGE_DIVISOR
+            && !self.horizon.is_before_wall(crowded_until_ms);
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
         if upper.entry.is_manual || !is_small || !self.has_lasted(PlacementRule::Merge, upper, delay) {
             return;

@@ -21,6 +21,8 @@ const UNROUTED_PREFIX: [u8; 4] = [0; 4];
 /// The first byte of a routed record's location: at or before a position, or above all positions.
 const AT_POSITION: u8 = 0;
 const LAST: u8 = 1;
+/// Above this fraction of a limit, merging two ranges could leave too little room for new keys.
+const CROWDED_DIVISOR: u64 = 4;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +98,14 @@ impl IdempotencyKeys {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// If the keys take more than a quarter of a limit, the log time at which the last one expires; otherwise 0.
+    #[must_use]
+    pub fn crowded_until_ms(&self, limits: &GroupLimits) -> u64 {
+        let is_crowded = self.count() > limits.idempotency_keys_max / CROWDED_DIVISOR
+            || self.bytes > limits.idempotency_bytes_max / CROWDED_DIVISOR;
+        if is_crowded { self.by_expiry.last().map_or(0, |(expires_ms, _)| *expires_ms) } else { 0 }
     }
 
     /// Whether any outcome is restricted to its caller, which nodes before level 13 would ignore.

@@ -134,6 +134,7 @@ impl ApplyWorker {
         progress.plugin = replica.code();
         self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
         progress.can_reshard = replica.plugin().reshards();
+        progress.keys_crowded_until_ms = replica.applied().tables.keys.crowded_until_ms(replica.limits());
         progress.state_version = replica.plugin().state_version();
         // Dropped after the lock is released, because it may hold the last reference to large tables.
         let previous = mem::replace(&mut progress.applied, replica.applied_point());

@@ -140,6 +140,7 @@ impl ReplicaOpener {
             measured_index: size.map_or(0, |size| size.index),
             measured_table_bytes: Progress::table_bytes(replica.applied()),
             can_reshard: replica.plugin().reshards(),
+            keys_crowded_until_ms: replica.applied().tables.keys.crowded_until_ms(replica.limits()),
             measured_moved: Progress::moved(replica.applied()),
             bytes_since: 0,
             retained_change: replica.applied().tables.retained_bytes(),

@@ -63,6 +63,7 @@ fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
             bytes: size.measured,
             can_reshard: progress.can_reshard,
             median,
+            keys_crowded_until_ms: progress.keys_crowded_until_ms,
         })
     })
 }

@@ -40,6 +40,8 @@ pub(crate) struct Progress {
     pub(crate) plugin: CodeId,
     pub(crate) state_version: u32,
     pub(crate) can_reshard: bool,
+    /// See [`RangeReport::keys_crowded_until_ms`](quorate_types::RangeReport::keys_crowded_until_ms).
+    pub(crate) keys_crowded_until_ms: u64,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
     /// The last snapshot that was saved. A store machine may have deleted it since.

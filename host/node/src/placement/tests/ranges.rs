@@ -31,8 +31,13 @@ impl Cluster {
     fn measure(&mut self, bytes: u64) {
         for range in self.sharded().ranges.clone() {
             let (_, sample) = self.groups.entry(range.group).or_insert((NodeId(1), sample(range.group)));
-            sample.range =
-                Some(Box::new(RangeReport { bounds: range.bounds, bytes, can_reshard: true, median: None }));
+            sample.range = Some(Box::new(RangeReport {
+                bounds: range.bounds,
+                bytes,
+                can_reshard: true,
+                median: None,
+                keys_crowded_until_ms: 0,
+            }));
         }
     }
 
@@ -72,6 +77,9 @@ fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() 
     cluster.measure(GIB / 8);
     assert_eq!(cluster.goals_after(40, 0), []);
     cluster.measure(GIB / 9);
+    cluster.report().keys_crowded_until_ms = u64::MAX;
+    assert_eq!(cluster.goals_after(40, 0), [], "the merged range could run out of idempotency keys");
+    cluster.report().keys_crowded_until_ms = 1;
     assert_eq!(cluster.goals_after(25, 0), []);
     assert_eq!(cluster.goals_after(10, 0), [Goal::Merge]);
 }

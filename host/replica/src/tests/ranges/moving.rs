@@ -98,6 +98,12 @@ fn idempotency_records_follow_their_routes_slice_by_slice() {
                 assert_eq!(answers, [first, "WrongRange"], "{command:?}");
             }
         }
+        let limits = [63, 64]
+            .map(|idempotency_keys_max| GroupLimits { idempotency_keys_max, ..GroupLimits::default() });
+        assert_eq!(
+            limits.map(|limits| target.point().tables.keys.crowded_until_ms(&limits) > NOW_MS),
+            [true, false]
+        );
         assert_eq!([source, target].map(|range| range.point().tables.keys.count()), [0, 16]);
     }
 }
