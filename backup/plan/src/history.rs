@@ -14,13 +14,15 @@ pub struct History {
     pub logs: BTreeSet<LogName>,
     /// The marks, by index.
     pub marks: BTreeSet<Mark>,
+    /// The [local marks](Part::LocalMark), which do not extend a range in time.
+    pub(crate) local_marks: BTreeSet<Mark>,
     /// The total size of all objects.
     pub stored_bytes: u64,
     /// The start times of the backups that uploaded the chunks. Chunks are too many to keep by name.
     pub(crate) chunk_times: BTreeSet<u64>,
     pub(crate) has_retired: bool,
-    /// The time of the history's mark in the record of a backup service.
-    pub(crate) followed_ms: Option<u64>,
+    /// For each run record in which this range trails a sibling, the times of its own mark and of the newest one.
+    pub(crate) lags: BTreeSet<(u64, u64)>,
     /// In a summary, the last of the log objects whose names were merged.
     pub(crate) last_merged: Option<LogName>,
 }
@@ -61,10 +63,11 @@ impl History {
             bases: BTreeSet::new(),
             logs: BTreeSet::new(),
             marks: BTreeSet::new(),
+            local_marks: BTreeSet::new(),
             stored_bytes: 0,
             chunk_times: BTreeSet::new(),
             has_retired: false,
-            followed_ms: None,
+            lags: BTreeSet::new(),
             last_merged: None,
         }
     }
@@ -76,9 +79,17 @@ impl History {
             Part::Base(base) => _ = self.bases.insert(base),
             Part::Log(log) => _ = self.logs.insert(log),
             Part::Mark(mark) => _ = self.marks.insert(mark),
+            Part::LocalMark(mark) => _ = self.local_marks.insert(mark),
             Part::Chunk(chunk) => _ = self.chunk_times.insert(chunk.taken_ms),
             Part::Retired { .. } => self.has_retired = true,
         }
+    }
+
+    /// The names of all marks, including local ones.
+    #[must_use]
+    pub fn mark_parts(&self) -> Vec<Part> {
+        let local = self.local_marks.iter().copied().map(Part::LocalMark);
+        self.marks.iter().copied().map(Part::Mark).chain(local).collect()
     }
 
     /// Whether there are only remains of unfinished or expired backups.
@@ -187,6 +198,6 @@ impl History {
         let bases = self.bases.iter().map(|base| base.end);
         bases
             .chain(followed.flat_map(|log| [log.first.saturating_sub(1), log.last]))
-            .chain(self.marks.iter().map(|mark| mark.index))
+            .chain(self.marks.union(&self.local_marks).map(|mark| mark.index))
     }
 }

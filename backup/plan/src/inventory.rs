@@ -35,11 +35,22 @@ impl Inventory {
         }
     }
 
-    /// Records a mark from a run record. The record may outlive the history, so a mark without one is ignored.
-    pub fn add_run_mark(&mut self, id: &HistoryId, mark: Mark) {
-        if let Some(history) = self.histories.get_mut(id).filter(|history| !history.is_empty()) {
-            history.marks.insert(mark);
-            history.followed_ms = history.followed_ms.max(Some(mark.time_ms));
+    /// Records the marks of one run record. The record may outlive a history, so a mark without one is ignored.
+    pub fn add_run_marks(&mut self, marks: &[(HistoryId, Mark)]) {
+        // Lag is judged within one record, because a stopped service still lists ranges that have since been removed.
+        let mut newest = BTreeMap::new();
+        for (id, mark) in marks {
+            let time_ms = newest.entry(id.whole()).or_insert(mark.time_ms);
+            *time_ms = mark.time_ms.max(*time_ms);
+        }
+        for (id, mark) in marks {
+            if let Some(history) = self.histories.get_mut(id).filter(|history| !history.is_empty()) {
+                history.marks.insert(*mark);
+                let newest_ms = newest[&id.whole()];
+                if mark.time_ms < newest_ms {
+                    history.lags.insert((mark.time_ms, newest_ms));
+                }
+            }
         }
     }
 

@@ -113,8 +113,11 @@ pub enum Part {
     Chunk(ChunkName),
     /// Log entries.
     Log(LogName),
-    /// An empty object whose name extends a range in time.
+    /// An object whose name extends a range in time.
     Mark(Mark),
+    /// The end of a range in a local backup of a sharded group. The time only links the ranges of that backup: the
+    /// replica may have been stale by then.
+    LocalMark(Mark),
     /// A copy of an expired manifest. It protects chunks that a running backup may be reusing.
     Retired {
         /// The time at which the base expired.
@@ -218,6 +221,7 @@ impl Part {
             }
             ("chunks", &[taken_ms, id]) => Self::Chunk(ChunkName { taken_ms, id }),
             ("marks", &[index, time_ms]) => Self::Mark(Mark { index, time_ms }),
+            ("marks", &[index, time_ms, 1]) => Self::LocalMark(Mark { index, time_ms }),
             ("retired", &[time_ms, id]) => Self::Retired { time_ms, id },
             _ => return None,
         })
@@ -236,6 +240,7 @@ impl fmt::Display for Part {
             }
             Self::Chunk(ChunkName { taken_ms, id }) => write!(formatter, "chunks/{taken_ms}-{id}"),
             Self::Mark(Mark { index, time_ms }) => write!(formatter, "marks/{index:020}-{time_ms}"),
+            Self::LocalMark(Mark { index, time_ms }) => write!(formatter, "marks/{index:020}-{time_ms}-1"),
             Self::Retired { time_ms, id } => write!(formatter, "retired/{time_ms}-{id}"),
         }
     }

@@ -74,7 +74,7 @@ impl History {
     fn last_activity_ms(&self) -> u64 {
         let times =
             self.bases.iter().map(|base| base.taken_ms).chain(self.logs.iter().map(|log| log.time_ms));
-        times.chain(self.marks.iter().map(|mark| mark.time_ms)).max().unwrap_or(0)
+        times.chain(self.marks.union(&self.local_marks).map(|mark| mark.time_ms)).max().unwrap_or(0)
     }
 
     /// The newest complete base from before the retention window.
@@ -101,7 +101,9 @@ impl History {
             mark.index < anchor.index
                 || self.marks.range(*mark..).nth(1).is_some_and(|next| next.index == mark.index)
         });
-        let rest = logs.copied().map(Part::Log).chain(marks.copied().map(Part::Mark)).collect();
+        let local = self.local_marks.iter().filter(|mark| mark.index < anchor.index);
+        let marks = marks.copied().map(Part::Mark).chain(local.copied().map(Part::LocalMark));
+        let rest = logs.copied().map(Part::Log).chain(marks).collect();
         self.bases.range(..anchor).map(|base| vec![Part::Base(*base)]).chain([rest]).collect()
     }
 
@@ -110,7 +112,7 @@ impl History {
         let logs = self.logs.iter().filter(|log| !self.is_in_flight(log, now_ms));
         let (exported, followed): (Vec<LogName>, Vec<LogName>) =
             logs.partition(|log| log.export_ms.is_some());
-        let mut steps = vec![self.marks.iter().copied().map(Part::Mark).collect()];
+        let mut steps = vec![self.mark_parts()];
         steps.extend(followed.into_iter().rev().map(|log| vec![Part::Log(log)]));
         steps.push(self.bases.iter().copied().map(Part::Base).collect());
         steps.push(exported.into_iter().map(Part::Log).collect());

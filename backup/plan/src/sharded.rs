@@ -1,6 +1,6 @@
 //! Finds the times at which a sharded group may be restorable, and the ranges that it had then.
 
-use crate::{BaseName, History, Inventory, Range, ResolveError, Scope, Selector, Target};
+use crate::{BaseName, History, Inventory, Part, Range, ResolveError, Scope, Selector, Target};
 use quorate_types::{ClusterId, GroupId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,20 @@ pub struct Member<'a> {
     pub span: Range,
     /// The last base before the moment.
     pub base: BaseName,
+}
+
+impl Member<'_> {
+    /// The mark whose list of ranges applies at `time_ms`: the first from that time on, or else the last.
+    #[must_use]
+    pub fn mark_for(&self, time_ms: u64) -> Option<Part> {
+        let History { marks, local_marks, .. } = self.history;
+        if let Some(mark) = local_marks.iter().rfind(|mark| mark.time_ms == time_ms) {
+            return Some(Part::LocalMark(*mark));
+        }
+        let nearest =
+            marks.iter().rev().min_by_key(|mark| (mark.time_ms < time_ms, mark.time_ms.abs_diff(time_ms)));
+        nearest.copied().map(Part::Mark)
+    }
 }
 
 /// The archived ranges of the sharded groups that a selector matches.
@@ -77,11 +91,23 @@ impl<'a> RangeHistories<'a> {
         let (limit, mut moments) = (self.target.time_ms(), BTreeSet::new());
         for history in &self.histories {
             // Only a mark proves that an idle range still existed, so the timestamps of entries are no candidates.
-            let marks = history.marks.iter().map(|mark| mark.time_ms).filter(|_| !self.is_exact());
+            let marks = history
+                .marks
+                .union(&history.local_marks)
+                .map(|mark| mark.time_ms)
+                .filter(|_| !self.is_exact());
             let times = marks.filter(|time| limit.is_none_or(|limit| *time <= limit)).chain(limit);
             moments.extend(times.map(|time_ms| Moment { time_ms, sharded: history.id.whole() }));
         }
         moments.into_iter().rev().filter(|moment| Some(*moment) >= self.unsharded).collect()
+    }
+
+    /// Whether a local backup ended at this moment.
+    #[must_use]
+    pub fn is_local(&self, Moment { time_ms, sharded }: Moment) -> bool {
+        self.histories.iter().any(|history| {
+            history.id.whole() == sharded && history.local_marks.iter().any(|mark| mark.time_ms == time_ms)
+        })
     }
 
     /// The ranges whose logs include a moment; none if a backup service knew of a range that it had not archived so far.
@@ -89,16 +115,12 @@ impl<'a> RangeHistories<'a> {
     /// # Errors
     /// Fails if an object that covers the moment is lost.
     pub fn members(&self, Moment { time_ms, sharded }: Moment) -> Result<Vec<Member<'a>>, ResolveError> {
-        let histories = || self.histories.iter().copied().filter(|history| history.id.whole() == sharded);
-        let followed_until_ms = histories().filter_map(|history| history.followed_ms).max();
         let mut members = BTreeMap::new();
-        for history in histories() {
+        for history in self.histories.iter().copied().filter(|history| history.id.whole() == sharded) {
             match self.span_at(history, time_ms)? {
                 // As for any group, the earlier epoch was still serving at a time that two epochs cover.
                 Some(span) => _ = members.entry(history.id.group).or_insert((history, span)),
-                None if history.followed_ms.is_some_and(|own| own < time_ms)
-                    && Some(time_ms) <= followed_until_ms =>
-                {
+                None if history.lags.iter().any(|&(own, newest)| own < time_ms && time_ms <= newest) => {
                     return Ok(Vec::new());
                 }
                 None => {}
@@ -115,7 +137,8 @@ impl<'a> RangeHistories<'a> {
 
     fn span_at(&self, history: &History, time_ms: u64) -> Result<Option<Range>, ResolveError> {
         // A leader whose clock is ahead stamps a base later than the mark that follows it.
-        let mark = history.marks.iter().rfind(|mark| mark.time_ms == time_ms && !self.is_exact());
+        let marks = history.marks.union(&history.local_marks);
+        let mark = marks.filter(|mark| mark.time_ms == time_ms && !self.is_exact()).max();
         let found = history.find(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
         found.transpose().map_err(|lost| ResolveError::Missing(history.id.clone(), lost))
     }
@@ -128,7 +151,7 @@ impl<'a> RangeHistories<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{HistoryId, Mark, ObjectName, Part};
+    use crate::{HistoryId, Mark, ObjectName};
     use quorate_types::GroupName;
 
     /// Adds a base of range `id` of sharded group 1, or of the unsharded group `id`.
@@ -174,10 +197,58 @@ mod tests {
     #[test]
     fn a_range_that_a_service_lags_on_is_not_taken_for_deleted() {
         let mut inventory = Inventory::default();
-        for (id, time_ms) in [(1, 30), (2, 20)] {
-            let history = back_up(&mut inventory, id, true, 10, 10);
-            inventory.add_run_mark(&history, Mark { index: 10, time_ms });
-        }
+        let marks = [(1, 30), (2, 20)]
+            .map(|(id, time_ms)| (back_up(&mut inventory, id, true, 10, 10), Mark { index: 10, time_ms }));
+        inventory.add_run_marks(&marks);
         assert_eq!(moments(&inventory, Target::Latest)[..2], [(30, vec![]), (20, vec![1, 2])]);
+    }
+
+    #[test]
+    fn the_record_of_a_stopped_service_does_not_block_later_moments() {
+        let mut inventory = Inventory::default();
+        let [kept, removed] = [1, 2].map(|id| back_up(&mut inventory, id, true, 10, 10));
+        let mark = |time_ms| Mark { index: 10, time_ms };
+        inventory.add_run_marks(&[(kept.clone(), mark(21)), (removed, mark(20))]);
+        inventory.add_run_marks(&[(kept, mark(50))]);
+        assert_eq!(moments(&inventory, Target::Latest)[..2], [(50, vec![1]), (21, vec![])]);
+        assert_eq!(moments(&inventory, Target::Time(40)), [(40, vec![1])]);
+    }
+
+    #[test]
+    fn a_local_backup_is_restorable_but_does_not_make_a_stale_range_current() {
+        let mut inventory = Inventory::default();
+        for (id, index) in [(1, 10), (2, 30)] {
+            let history = back_up(&mut inventory, id, true, index, index);
+            let path = history.object(Part::LocalMark(Mark { index, time_ms: 30 })).to_string();
+            inventory.add(ObjectName::parse(&path).unwrap(), 0);
+        }
+        assert_eq!(moments(&inventory, Target::Latest)[0], (30, vec![1, 2]));
+        assert_eq!(moments(&inventory, Target::Time(30)), [(30, vec![2])]);
+    }
+
+    #[test]
+    fn a_local_mark_expires_with_its_base() {
+        let mut inventory = Inventory::default();
+        let id = back_up(&mut inventory, 1, true, 10, 10);
+        let mark = Part::LocalMark(Mark { index: 10, time_ms: 20 });
+        inventory.add(id.object(mark), 0);
+        back_up(&mut inventory, 1, true, 30, 30);
+        let expires = |exists, cutoff_ms| {
+            inventory.expired(&inventory.histories[&id], exists, cutoff_ms, 100).concat().contains(&mark)
+        };
+        assert_eq!([expires(true, 29), expires(true, 30), expires(false, 31)], [false, true, true]);
+    }
+
+    #[test]
+    fn the_history_from_before_sharding_expires_once_its_range_precedes_the_window() {
+        let mut inventory = Inventory::default();
+        let unsharded = back_up(&mut inventory, 1, false, 10, 10);
+        let range = back_up(&mut inventory, 1, true, 30, 30);
+        // This history sorts between the two, so the range is not found as a later epoch.
+        back_up(&mut inventory, 2, false, 40, 40);
+        let expired = |id: &HistoryId, cutoff_ms| {
+            inventory.expired(&inventory.histories[id], true, cutoff_ms, 100).concat().len()
+        };
+        assert_eq!([expired(&unsharded, 29), expired(&unsharded, 30), expired(&range, 50)], [0, 2, 0]);
     }
 }

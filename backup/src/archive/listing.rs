@@ -48,7 +48,9 @@ impl Archive {
         }
         let runs = self.read_runs(&inventory).await?;
         let add_marks = |inventory: &mut Inventory| {
-            runs.iter().flat_map(|run| &run.marks).for_each(|(id, mark)| inventory.add_run_mark(id, *mark));
+            for run in &runs {
+                inventory.add_run_marks(&run.marks);
+            }
         };
         add_marks(&mut inventory);
         // A listing is not atomic: it can show a new object and miss the one that was written just before.

@@ -1,6 +1,6 @@
 //! Writes and reads log objects and marks.
 
-use super::{Archive, envelope::corrupt, wire};
+use super::{Archive, envelope::corrupt, objects::is_damage, wire};
 use crate::{
     BackupError, Result,
     plan::{History, HistoryId, LogName, Mark, Part, ResolveError},
@@ -11,6 +11,7 @@ use quorate_proto::{
     errors,
     v1::{LogEntries, LogPosition, PluginIdentity},
 };
+use quorate_types::GroupId;
 use std::{collections::VecDeque, ops::RangeInclusive};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -73,6 +74,35 @@ impl Archive {
     /// range's last objects.
     pub async fn write_mark(&self, history: &HistoryId, mark: Mark) -> Result<()> {
         self.put(&history.object(Part::Mark(mark)), BytesMut::new()).await.map(drop)
+    }
+
+    /// Stores a mark that lists the IDs and creation times of a sharded group's ranges. Nothing else reveals that a
+    /// backup lacks a range that has events but no keys.
+    pub(crate) async fn write_mark_with_ranges(
+        &self,
+        history: &HistoryId,
+        mark: Part,
+        ranges: &[(GroupId, u64)],
+    ) -> Result<()> {
+        let ranges =
+            ranges.iter().map(|&(id, created_ms)| wire::KnownRange { group: id.0, created_ms }).collect();
+        self.put_message(&history.object(mark), &wire::MarkContent { ranges }).await.map(drop)
+    }
+
+    /// The ranges that a mark lists and that were created by `time_ms`.
+    pub(crate) async fn read_mark_ranges(
+        &self,
+        history: &HistoryId,
+        mark: Part,
+        time_ms: u64,
+    ) -> Result<Vec<GroupId>> {
+        let content = match self.get_message::<wire::MarkContent>(&history.object(mark)).await {
+            // A mark from a run record has no object, and a damaged mark must not prevent a restore.
+            Err(error) if is_damage(&error) => return Ok(Vec::new()),
+            content => content?,
+        };
+        let created = content.ranges.into_iter().filter(|range| range.created_ms <= time_ms);
+        Ok(created.map(|range| GroupId(range.group)).collect())
     }
 
     /// The last restorable position. Returns `None` if the history needs a new base, because it has none or its last

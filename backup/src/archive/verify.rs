@@ -124,8 +124,8 @@ impl Verifier<'_> {
                 self.require_plugin(id.cluster, id.name.tenant(), &plugin.digest)?;
             }
         }
-        for mark in &history.marks {
-            self.check_listed(archive.get(&id.object(Part::Mark(*mark))).await)?;
+        for mark in history.mark_parts() {
+            self.check_listed(archive.get(&id.object(mark)).await)?;
         }
         Ok(())
     }

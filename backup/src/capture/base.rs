@@ -7,7 +7,7 @@ use super::{
 use crate::{
     BackupError, Unit,
     archive::history_of,
-    plan::{HistoryId, Mark, follow::Position},
+    plan::{HistoryId, Mark, Part, follow::Position},
 };
 use quorate_client::ExportPart;
 use quorate_proto::{errors, v1::ExportRequest};
@@ -123,10 +123,8 @@ impl Capture {
         let summary = writer.finish(end.clone()).await.map_err(Fault::Archive)?;
         // A local export may be stale, and a deleted group's name may belong to a successor by now.
         let time_ms = if options.local || group.is_deleted { end.time_ms.min(taken_ms) } else { taken_ms };
-        self.archive
-            .write_mark(&history, Mark { index: end.index, time_ms })
-            .await
-            .map_err(Fault::Archive)?;
+        let mark = Part::Mark(Mark { index: end.index, time_ms });
+        self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(Fault::Archive)?;
         let (state_bytes, uploaded_bytes) = (summary.state_bytes, summary.uploaded_bytes);
         Ok(Exported { history, end: from_wire(&end), taken_ms, node, state_bytes, uploaded_bytes })
     }

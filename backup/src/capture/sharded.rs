@@ -11,7 +11,7 @@ use super::{
 use crate::{
     BackupError, Result,
     plan::{
-        HistoryId, Inventory, Mark,
+        HistoryId, Inventory, Mark, Part,
         follow::{Fetched, Poll, Position},
     },
 };
@@ -117,7 +117,10 @@ impl ShardedBackup<'_> {
         };
         let mut outcomes = Vec::new();
         for (range, (end, outcome)) in ranges.iter().zip(archived) {
-            self.capture.archive.write_mark(&range.history, Mark { index: end.index, time_ms }).await?;
+            let mark = Mark { index: end.index, time_ms };
+            // A sibling's newer entry does not prove that a local replica was current at that time.
+            let mark = if self.options.local { Part::LocalMark(mark) } else { Part::Mark(mark) };
+            self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;
             outcomes.push((range.name.clone(), outcome));
         }
         Ok(Some(outcomes))

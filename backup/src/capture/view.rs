@@ -14,6 +14,7 @@ use std::{
     collections::BTreeMap,
     fmt::Display,
     str::FromStr,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -43,6 +44,8 @@ pub(super) struct SourceGroup {
     pub(super) is_deleted: bool,
     pub(super) created_ms: u64,
     pub(super) membership: Option<RangeMembership>,
+    /// For a range, the IDs and creation times of all ranges of its sharded group.
+    pub(super) ranges: Arc<[(GroupId, u64)]>,
     /// The addresses of the nodes that have a replica with data.
     pub(super) replicas: BTreeMap<NodeId, String>,
 }
@@ -102,6 +105,7 @@ impl View {
                 groups.push(group);
             }
         }
+        link_ranges(&mut groups);
         Ok(Self { cluster, catalog, groups, clock })
     }
 
@@ -162,6 +166,7 @@ impl SourceGroup {
             is_deleted: group.phase() == GroupPhase::Deleted,
             created_ms: group.created_ms,
             membership: group.range,
+            ranges: Arc::default(),
             replicas: replicas.collect(),
         })
     }
@@ -174,6 +179,22 @@ impl SourceGroup {
 
     pub(super) fn unreachable(&self) -> BackupError {
         BackupError::new(errors::UNREACHABLE, format!("no replica of group {} responds", self.name))
+    }
+}
+
+/// Fills in [`SourceGroup::ranges`].
+fn link_ranges(groups: &mut [SourceGroup]) {
+    let mut sharded: BTreeMap<GroupId, Vec<&mut SourceGroup>> = BTreeMap::new();
+    for group in groups {
+        if let Some(id) = group.history.sharded {
+            sharded.entry(id).or_default().push(group);
+        }
+    }
+    for members in sharded.into_values() {
+        let ranges: Arc<[_]> = members.iter().map(|range| (range.history.group, range.created_ms)).collect();
+        for member in members {
+            member.ranges = Arc::clone(&ranges);
+        }
     }
 }
 

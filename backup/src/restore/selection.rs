@@ -13,6 +13,7 @@ use crate::{
     replay::{ReplayOptions, timeline},
 };
 use quorate_proto::errors;
+use quorate_types::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How far before a requested time a range's log may be cut, because its leader's clock differed from its neighbor's.
@@ -30,7 +31,7 @@ pub(super) enum Selection {
 pub(super) struct RangePoints {
     /// In key order, followed by the ranges without keys.
     pub(super) ranges: Vec<(RestorePoint, Piece)>,
-    /// Every command that was acknowledged before this time is included.
+    /// Every command that was acknowledged before this time is included, unless the backup was local.
     pub(super) time_ms: u64,
 }
 
@@ -72,27 +73,36 @@ impl Restorer {
         inventory: &Inventory,
         selector: &Selector,
     ) -> Result<Selection> {
-        Selecting { archive, inventory, replay: &self.options.replay, progress: &self.progress }
-            .select(selector)
-            .await
+        let selecting =
+            Selecting { archive, inventory, replay: &self.options.replay, progress: &self.progress };
+        let (selection, problem) = selecting.select(selector).await?;
+        if let Some(problem) = problem {
+            self.progress.warn(problem);
+        }
+        Ok(selection)
     }
 }
 
 impl Selecting<'_> {
-    /// Returns an error for each sharded group in `scope` whose archived ranges never cover all keys. Of the groups that
-    /// have had one name, only the last is checked, because retention removes the ranges of the others one by one.
+    /// Returns an error for each sharded group in `scope` that has no complete backup, or a later local backup that
+    /// cannot be restored. Of the groups that have had one name, only the last is checked, because retention removes the
+    /// ranges of the others one by one.
     pub async fn verify_sharded(self, scope: &Scope) -> Vec<BackupError> {
         let ranges = self.inventory.histories_in(scope).filter(|history| history.id.sharded.is_some());
         let groups: BTreeSet<_> = ranges.map(|range| (range.id.cluster, range.id.name.logical())).collect();
         let mut errors = Vec::new();
         for (cluster, name) in groups {
             let selecting = Selecting { archive: &self.archive.of_cluster(cluster), ..self };
-            errors.extend(selecting.select(&Selector::new(name, Target::Latest)).await.err());
+            match selecting.select(&Selector::new(name, Target::Latest)).await {
+                Ok((_, problem)) => errors.extend(problem.map(incomplete)),
+                Err(error) => errors.push(error),
+            }
         }
         errors
     }
 
-    async fn select(self, selector: &Selector) -> Result<Selection> {
+    /// Also returns a problem, if there is one that fails a verification but only causes a warning in a restore.
+    async fn select(self, selector: &Selector) -> Result<(Selection, Option<String>)> {
         let Self { archive, inventory, .. } = self;
         let Selector { name, target, .. } = selector;
         if name.range_id().is_some() {
@@ -102,6 +112,8 @@ impl Selecting<'_> {
         let histories = inventory.range_histories(archive.selected_cluster(), selector)?;
         let (moments, mut timelines) = (histories.moments(), Timelines::new());
         let (mut best, mut newest_ms) = (None::<RangePoints>, 0);
+        // The newest cut that has all keys but lacks a range, and the newest local backup that has no complete cut.
+        let (mut partial, mut unusable_ms) = (None::<(RangePoints, GroupId)>, 0);
         for &moment in &moments {
             if best.as_ref().is_some_and(|best| best.time_ms >= moment.time_ms) {
                 break;
@@ -111,7 +123,26 @@ impl Selecting<'_> {
                 newest_ms = newest_ms.max(moment.time_ms);
             }
             let points = self.cut(&members, moment.time_ms, *target, &mut timelines).await?;
-            best = points.into_iter().chain(best).max_by_key(|points| points.time_ms);
+            if let Some(points) = points {
+                let Some(range) = self.absent_range(&members, moment.time_ms).await? else {
+                    best = best.filter(|best| best.time_ms >= points.time_ms).or(Some(points));
+                    continue;
+                };
+                partial = partial.or(Some((points, range)));
+            }
+            if histories.is_local(moment) {
+                unusable_ms = unusable_ms.max(moment.time_ms);
+            }
+        }
+        let partial_ms = partial.as_ref().map_or(0, |(points, _)| points.time_ms);
+        let mut problem = None;
+        if best.is_none()
+            && let Some((points, range)) = partial
+        {
+            best = Some(points);
+            problem = Some(format!(
+                "the backup of {name} lacks range {range}; it has all keys, but may lack retained events"
+            ));
         }
         if let Target::Time(time_ms) = target {
             best = best.filter(|best| time_ms.saturating_sub(best.time_ms) <= CLOCK_SKEW_MS_MAX);
@@ -125,13 +156,31 @@ impl Selecting<'_> {
                 (point.range.until_ms, Selection::Single(Box::new(point)))
             }
         };
-        if newest_ms.saturating_sub(time_ms) > UNUSED_MS_MAX {
-            let time = time_text(time_ms);
+        let time = time_text(time_ms);
+        if problem.is_none() && unusable_ms > time_ms {
+            problem = Some(format!(
+                "the ranges in a local backup of {name} are inconsistent; a restore falls back to {time}"
+            ));
+        } else if partial_ms > time_ms || newest_ms.saturating_sub(time_ms) > UNUSED_MS_MAX {
             self.progress.warn(format!(
                 "the later backups of {name} lack some ranges; it is complete only up to {time}"
             ));
         }
-        Ok(selection)
+        Ok((selection, problem))
+    }
+
+    /// A range that existed at `time_ms` but is not a member. A cut cannot detect one that has no keys.
+    async fn absent_range(self, members: &[Member<'_>], time_ms: u64) -> Result<Option<GroupId>> {
+        let mut absent = BTreeSet::<GroupId>::new();
+        for member in members {
+            if let Some(mark) = member.mark_for(time_ms) {
+                absent.extend(self.archive.read_mark_ranges(&member.history.id, mark, time_ms).await?);
+            }
+        }
+        for member in members {
+            absent.remove(&member.history.id.group);
+        }
+        Ok(absent.pop_first())
     }
 
     async fn cut(
@@ -163,6 +212,12 @@ impl Selecting<'_> {
             Some(RangePoints { ranges: cut.pieces.into_iter().map(point).collect::<Option<_>>()?, time_ms })
         }))
     }
+}
+
+fn incomplete(problem: String) -> BackupError {
+    BackupError::new(errors::BACKUP_INCOMPLETE, problem)
+        .with_cause("the backup did not finish, or it read stale replicas with `--local`")
+        .with_remedy("repeat the backup, without `--local` if every range has a quorum")
 }
 
 fn not_covered(Selector { name, target, .. }: &Selector) -> BackupError {

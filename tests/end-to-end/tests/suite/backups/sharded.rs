@@ -10,6 +10,7 @@ use quorate_end_to_end::{Settings, wait};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
+    path::PathBuf,
     process::Command,
     sync::{
         Arc,
@@ -42,6 +43,23 @@ fn ranges(fixture: &Fixture, name: &str) -> Vec<String> {
         .iter()
         .map(|range| range["name"].as_str().expect("a name").to_owned())
         .collect()
+}
+
+fn time_text(time_ms: u64) -> String {
+    let instant = format!("--date=@{}.{:03}", time_ms / 1000, time_ms % 1000);
+    let time = Command::new("date").args(["-u", &instant, "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
+    String::from_utf8_lossy(time.trim_ascii()).into_owned()
+}
+
+/// Runs a backup, and returns the files that it added for one range.
+fn back_up(fixture: &Fixture, arguments: &str, range: &str) -> Vec<PathBuf> {
+    let directory = format!("/groups/{}-", range.trim_start_matches("test/").replace(':', "/"));
+    let before = fixture.objects(&directory);
+    fixture.ok(&format!("backup create ARCHIVE {arguments}"));
+    let mut added = fixture.objects(&directory);
+    added.retain(|file| !before.contains(file));
+    assert!(!added.is_empty(), "{directory}");
+    added
 }
 
 /// Checks that a copy has the first `acknowledged` keys, and that each of its keys is in exactly one range and has
@@ -117,6 +135,7 @@ async fn a_copy_from_the_middle_of_a_split_or_merge_has_every_key_once() {
     fixture.ok("group delete test/restored --purge");
 
     a_merge_is_restored_to_any_time(&fixture, written.load(Ordering::Relaxed)).await;
+    a_local_backup_is_not_taken_for_current(&fixture);
 }
 
 async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize) {
@@ -138,9 +157,7 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     let time_ms = serde_json::from_str::<Value>(release).expect("JSON")["operation"]["time_ms"]
         .as_u64()
         .expect(release);
-    let instant = format!("--date=@{}.{:03}", time_ms / 1000, time_ms % 1000);
-    let time = Command::new("date").args(["-u", &instant, "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
-    let time = String::from_utf8_lossy(time.trim_ascii());
+    let time = time_text(time_ms);
     assert!(
         fixture
             .ok(&format!("backup restore ARCHIVE test/kv --at {time} --as test/midway"))
@@ -148,7 +165,10 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     );
     check(fixture, "test/midway", acknowledged).await;
 
-    // The emptied range still has unacknowledged events.
+    // The emptied range still has unacknowledged events, so the restore must skip a newer backup that lacks it.
+    for file in back_up(fixture, "test/kv", &source) {
+        std::fs::remove_file(file).expect("removable");
+    }
     let report = fixture.json("backup restore ARCHIVE --tenant test --replace");
     assert_eq!(report["groups"][1]["ranges"], 1, "{report}");
     check(fixture, "test/kv", acknowledged).await;
@@ -165,7 +185,8 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
         report["groups"][0]["replaced"].as_str().expect("a name")
     ));
     assert_eq!(fixture.ok("query test/count --key ada get"), "5");
-    fixture.ok("backup verify ARCHIVE --replay");
+    let verified = fixture.run("backup verify ARCHIVE --replay");
+    assert!(verified.code == 0 && verified.stderr.contains("test/kv lack some ranges"), "{verified:?}");
     fixture.fails("replay ARCHIVE test/kv", "RANGE_REQUIRED");
     fixture.fails("backup restore ARCHIVE test/count --index 2 --as test/no", "RANGE_REQUIRED");
     fixture.fails(&format!("backup restore ARCHIVE {source} --as test/no"), "RESTORE_REFUSED");
@@ -176,4 +197,27 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     let base = fixture.objects("/groups/count/").remove(0);
     std::fs::remove_dir_all(base.ancestors().nth(2).expect("the directory of a range")).expect("removable");
     fixture.fails("backup verify ARCHIVE test/count --replay", "does not cover all keys");
+}
+
+fn a_local_backup_is_not_taken_for_current(fixture: &Fixture) {
+    fixture.ok("backup create ARCHIVE test/count");
+    let value = fixture.ok("submit test/count --key ada 'add 1'");
+    let added = back_up(fixture, "test/count --local", &ranges(fixture, "test/count")[0]);
+    fixture.ok("backup restore ARCHIVE test/count --as test/local");
+    assert_eq!(fixture.ok("query test/local --key ada get"), value);
+
+    // Only one range has an entry at the time of the backup's last mark. The other might have been stale.
+    let marks = added.iter().filter_map(|file| file.to_str()?.split_once("/marks/"));
+    let times = marks.filter_map(|(_, name)| name.split('-').nth(1)?.parse::<u64>().ok());
+    let time = time_text(times.max().expect("a mark"));
+    fixture.fails(
+        &format!("backup restore ARCHIVE test/count --at {time} --as test/no"),
+        "BACKUP_POINT_NOT_COVERED",
+    );
+
+    // Without one range, the local backup has no cut, but the earlier backup still does.
+    for file in added {
+        std::fs::remove_file(file).expect("removable");
+    }
+    fixture.fails("backup verify ARCHIVE test/count --replay", "a restore falls back to");
 }
