@@ -24,8 +24,18 @@ pub(super) struct Grant {
 }
 
 impl Grant {
+    /// Returns the time from which the lease counts, or `None` if it may have ended.
+    pub(super) async fn confirm(&self, sent: Instant, is_queued: bool) -> Result<Option<Instant>> {
+        if !is_queued && sent.elapsed() < self.lease / RENEWALS_PER_LEASE {
+            return Ok(Some(sent));
+        }
+        // A waiter's lease began at an unknown time, and a slow request may have used up the lease.
+        let sent = Instant::now();
+        Ok((self.renew().await? && sent.elapsed() < self.lease).then_some(sent))
+    }
+
     /// Returns `false` if the token no longer holds the lock.
-    pub(super) async fn renew(&self) -> Result<bool> {
+    async fn renew(&self) -> Result<bool> {
         self.send("renew", &[&milliseconds(self.lease)]).await
     }
 

@@ -1,7 +1,7 @@
 //! Operations on lists of keys.
 //!
 //! The cached range map only groups the keys. A range skips the keys that it does not own, and those are sent again, so
-//! an outdated map costs round trips but never correctness.
+//! an outdated map costs round trips. A rejection does not list the skipped keys, so it fails the rest of its part.
 
 use super::{Batch, Error, Kv, Result, batch, query, submit, words};
 use bytes::Bytes;
@@ -77,6 +77,10 @@ impl Kv {
 
     /// Applies the items of each range if all their conditions hold, and returns for each item whether it was applied.
     /// Fails like [`put_all`](Self::put_all). To change all keys or none, use [`batch`](Self::batch).
+    ///
+    /// The range map at the start of the call divides the items into parts. `false` means that the item was not applied
+    /// because a condition in its part failed; its own condition may not have been checked. During a split or merge,
+    /// a part can span ranges, so it can be partly applied, and an item can fail because of one in another range.
     pub async fn compare_and_put_all(&self, items: &[CompareAndPut<'_>]) -> Result<Vec<bool>> {
         let items = items.iter().map(|item| item.to_batch()).collect();
         self.write_all(items, Mode::Conditional).await

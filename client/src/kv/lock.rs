@@ -74,7 +74,8 @@ impl Lock {
         Self { renews: false, ..self }
     }
 
-    /// Acquires the lock, or returns `None` if another contender holds it.
+    /// Acquires the lock, or returns `None` if another contender holds it, or if the group responds too slowly to
+    /// confirm the lease before it ends.
     pub async fn try_acquire(&mut self) -> Result<Option<LockGuard>> {
         self.acquire(Duration::ZERO).await
     }
@@ -98,9 +99,8 @@ impl Lock {
                 }
             }
             let sent = Instant::now();
-            // A waiter's lease began at an unknown time, so the waiter starts a new one.
             if let Some(grant) = self.request(&owner, remaining).await?
-                && (!is_queued || grant.renew().await?)
+                && let Some(sent) = grant.confirm(sent, is_queued).await?
             {
                 let lease = Lease::start(grant, sent, self.renews);
                 self.held = Arc::downgrade(&lease);

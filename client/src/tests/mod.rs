@@ -7,6 +7,7 @@ mod first_attempts;
 mod group_commands;
 mod groups;
 mod leaders;
+mod locks;
 mod lost_answers;
 mod pipeline;
 mod pipeline_failures;

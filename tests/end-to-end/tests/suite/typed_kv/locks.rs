@@ -43,7 +43,8 @@ pub(super) async fn renewal_and_loss(fixture: &mut Fixture, group: &GroupHandle)
     assert!(!guard.is_held());
     assert!(matches!(guard.release().await, Err(Error::LockLost)));
 
-    let guard = Lock::new(group, "cut off", Duration::from_millis(300)).try_acquire().await.unwrap().unwrap();
+    let guard =
+        Lock::new(group, "cut off", Duration::from_millis(300)).acquire(PATIENCE).await.unwrap().unwrap();
     fixture.cluster.node_mut(1).kill();
     timeout(PATIENCE / 2, guard.lost()).await.expect("the lease ends before the renewal's deadline");
 }

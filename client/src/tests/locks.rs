@@ -1,0 +1,60 @@
+//! Locks whose grant arrives after a whole lease.
+
+use super::support::{FakeNode, GUARD, applied, client, soon};
+use crate::kv::Lock;
+use futures::FutureExt;
+use quorate_proto::v1::{OpenSessionResponse, Outcome, SessionId, outcome};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const LEASE: Duration = Duration::from_millis(300);
+/// Addressing a range needs no range map.
+const RANGE: &str = "acme/locks:1";
+
+/// A node that delays each `acquire` by one lease, grants the tokens 1, 2 and so on, and renews all but `expired`.
+async fn slow_node(renewal_delay: Duration, expired: Option<u64>) -> FakeNode {
+    let (node, mut token) = (FakeNode::start().await, 0_u64);
+    node.open_session.answers(|_| {
+        let session = Some(SessionId { term: 1, number: 1 });
+        Ok(OpenSessionResponse { session, timeout_ms: 600_000, commands_max: 4 })
+    });
+    node.submit.set(Box::new(move |(request, _)| {
+        let is_acquire = request.command.starts_with(b"acquire ");
+        token += u64::from(is_acquire);
+        let mut response = applied(token, format!("held {token} 0"));
+        if !is_acquire && expired == Some(token) {
+            let result = Some(outcome::Result::Rejection("job is free".into()));
+            response.outcome = Some(Outcome { result, fuel: 0 });
+        }
+        async move {
+            sleep(if is_acquire { LEASE } else { renewal_delay }).await;
+            Ok(response)
+        }
+        .boxed()
+    }));
+    node
+}
+
+#[tokio::test]
+async fn a_slow_grant_gets_a_whole_lease() {
+    let node = slow_node(Duration::ZERO, None).await;
+    let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE).without_renewal();
+    let began = Instant::now();
+    let guard = lock.acquire(GUARD).await.expect("a reply").expect("a guard");
+    soon("the lease ends", guard.lost()).await;
+    assert!(began.elapsed() >= LEASE * 2, "a whole lease follows the delay");
+}
+
+#[tokio::test]
+async fn an_expired_grant_is_requested_again() {
+    let node = slow_node(Duration::ZERO, Some(1)).await;
+    let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
+    assert!(lock.acquire(GUARD).await.expect("a reply").expect("a guard").token() > 1);
+}
+
+#[tokio::test]
+async fn a_grant_whose_renewal_is_also_slow_is_withheld() {
+    let node = slow_node(LEASE, None).await;
+    let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
+    assert!(lock.try_acquire().await.expect("a reply").is_none());
+}
