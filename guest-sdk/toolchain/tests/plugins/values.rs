@@ -1,15 +1,16 @@
 //! What the SDKs make of values that the host does not take, and that a language lets pass.
+//! The memory machines in C and Go also test resharding.
 
 use crate::engine;
 use crate::exports::{built, template};
 use quorate_replica::ports::GroupLimits;
 use quorate_script::{Script, Subject};
 use quorate_toolchain::{BuildError, c, go, javascript};
+use quorate_types::Partitioning::{Hashed, Ordered};
 
 /// Runs a component, if there is one, through a script.
-fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) {
-    let Some(component) = component else { return };
-    let bytes = component.unwrap_or_else(|error| panic!("{error}"));
+fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> Option<Subject> {
+    let bytes = component?.unwrap_or_else(|error| panic!("{error}"));
     let plugin = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let digest = plugin.checked().digest;
     let subject = Subject { plugin, digest, limits: GroupLimits::default() };
@@ -17,68 +18,29 @@ fn follows(component: Option<Result<Vec<u8>, BuildError>>, script: &str) {
         let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
         panic!("{}", failures.join("\n"));
     }
+    Some(subject)
 }
 
-/// Of a machine that logs its commands, and refuses to load anything.
-const NO_TEXT: &str = r#"
-[[case]]
-name = "lines and reasons that are not UTF-8 come through"
-steps = [
-    { apply = { hex = "61ff62" }, reply = "", logs = ["info a\uFFFDb"] },
-    { load = { hex = "61ff62" }, rejected = "a\uFFFDb" },
-]
-"#;
+/// Covers both resharding and invalid UTF-8, because each additional component takes seconds to compile.
+const REGISTERS: &str = include_str!("registers/tests.toml");
 
 #[test]
-fn what_is_no_text_can_be_logged_in_c() {
-    let source = r#"
-#include "quorate/quorate.h"
-static quorate_answer apply(quorate_position position, quorate_bytes command) {
-    (void)position;
-    quorate_log(QUORATE_INFO, "%s", quorate_string(command));
-    return quorate_reply((quorate_bytes){0});
-}
-static quorate_answer query(quorate_bytes request) { return quorate_reply(request); }
-static quorate_answer save(void) { return quorate_reply((quorate_bytes){0}); }
-static quorate_answer load(void) {
-    quorate_bytes saved = quorate_read_all();
-    return (quorate_answer){saved.length > 0, saved};
-}
-QUORATE_MEMORY_MACHINE(apply, query, save, load)
-"#;
-    follows(built("c", c::ready, "", &[("machine.c", source)]), NO_TEXT);
+fn a_memory_machine_reshards_and_logs_invalid_utf8_in_c() {
+    let files = [("machine.c", include_str!("registers/machine.c"))];
+    assert_reshards(built("c", c::ready, "", &files));
 }
 
 #[test]
-fn what_is_no_text_can_be_logged_in_go() {
-    let source = r#"
-package main
-
-import (
-	"quorate"
-	"quorate/memory"
-)
-
-type machine struct{}
-
-func (machine) Apply(context *quorate.Context, command []byte) ([]byte, error) {
-	context.Log(quorate.Info, "%s", command)
-	return nil, nil
-}
-func (machine) Query(quorate.Host, []byte) ([]byte, error) { return nil, nil }
-func (machine) Save() ([]byte, error)                      { return nil, nil }
-func (machine) Load(saved []byte) error {
-	if len(saved) > 0 {
-		return quorate.RejectBytes(saved)
-	}
-	return nil
-}
-
-func init() { memory.Export(machine{}) }
-func main() {}
-"#;
+fn a_memory_machine_reshards_and_logs_invalid_utf8_in_go() {
     let module = template("go/template/go.mod").replace("NAME", "tried");
-    follows(built("go", go::ready, "", &[("machine.go", source), ("go.mod", &module)]), NO_TEXT);
+    let files = [("machine.go", include_str!("registers/machine.go")), ("go.mod", module.as_str())];
+    assert_reshards(built("go", go::ready, "", &files));
+}
+
+fn assert_reshards(component: Option<Result<Vec<u8>, BuildError>>) {
+    let Some(subject) = follows(component, REGISTERS) else { return };
+    let script = Script::parse(REGISTERS).unwrap();
+    assert!(quorate_script::run_resharding(&subject, &script, &[Ordered, Hashed]).unwrap() > 0);
 }
 
 #[test]
