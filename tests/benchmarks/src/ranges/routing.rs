@@ -7,21 +7,24 @@ use crate::{
     process::CpuTimer,
     table::microseconds,
 };
-use quorate_client::{GroupHandle, Partitioning};
-use std::time::{Duration, Instant};
+use quorate_client::{GroupHandle, Partitioning, ShardingOptions};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::task::JoinSet;
 
 const TURNS_PER_SECOND: u32 = 10;
 const WARM_UP_ROUNDS: u32 = 5;
-const RANGES: u64 = 24;
+const RANGES: u32 = 24;
 const KEYS_PER_RANGE: u64 = 1_000;
-/// All commands go to the middle range, so that their batching equals that of an unsharded group.
-const FIRST_KEY: u64 = RANGES / 2 * KEYS_PER_RANGE;
 
 struct Variant {
     name: &'static str,
     group: GroupHandle,
     is_routed: bool,
+    /// Numbers of keys in the middle range, so that the batching of commands equals that of an unsharded group.
+    keys: Arc<[u64]>,
     turns: Vec<Turn>,
 }
 
@@ -44,13 +47,19 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     for (name, sharding) in [
         ("unrouted", None),
         ("control", None),
-        ("ordered", fixed(Partitioning::Ordered, (1..RANGES).map(|range| range * KEYS_PER_RANGE))),
-        ("hashed", fixed(Partitioning::Hashed, [])),
+        ("ordered", fixed(Partitioning::Ordered, (1..RANGES).map(|range| u64::from(range) * KEYS_PER_RANGE))),
+        (
+            "hashed",
+            fixed(Partitioning::Hashed, []).map(|options| ShardingOptions { ranges: RANGES, ..options }),
+        ),
     ] {
         let (is_routed, group) = (sharding.is_some(), nodes.create(name, sharding).await);
         let map = group.range_map().await.expect("the range map");
-        nodes.client.transfer_group(map.range_of(&key(FIRST_KEY)), Some(1)).await.expect("node 1 leads");
-        variants.push(Variant { name, group, is_routed, turns: Vec::new() });
+        let (middle, _) = map.ranges().nth(map.ranges().count() / 2).expect("at least one range");
+        nodes.client.transfer_group(middle, Some(1)).await.expect("node 1 leads");
+        let keys = (0..u64::MAX).filter(|number| map.range_of(&key(*number)) == middle);
+        let keys = (0..KEYS_PER_RANGE).zip(keys).map(|(_, number)| number).collect();
+        variants.push(Variant { name, group, is_routed, keys, turns: Vec::new() });
     }
     say(&format!("routing: measuring for {} s", arguments.seconds as usize * variants.len()));
     for round in 0..WARM_UP_ROUNDS + arguments.seconds * TURNS_PER_SECOND {
@@ -81,11 +90,11 @@ async fn turn(nodes: &Nodes, variant: &Variant, callers: u64) -> Turn {
     let client = CpuTimer::start(std::process::id());
     let (end, mut running) = (Instant::now() + Duration::from_secs(1) / TURNS_PER_SECOND, JoinSet::new());
     for caller in 0..callers {
-        let (group, is_routed) = (variant.group.clone(), variant.is_routed);
+        let (group, is_routed, keys) = (variant.group.clone(), variant.is_routed, variant.keys.clone());
         running.spawn(async move {
             let mut count = 0;
             while count == 0 || Instant::now() < end {
-                put(&group, FIRST_KEY + (count * callers + caller) % KEYS_PER_RANGE, is_routed).await;
+                put(&group, keys[((count * callers + caller) % KEYS_PER_RANGE) as usize], is_routed).await;
                 count += 1;
             }
             count

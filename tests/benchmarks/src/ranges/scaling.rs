@@ -1,4 +1,4 @@
-//! The busiest node's CPU time per command, with the same ranges and load on 3, 6 and 9 nodes.
+//! The busiest node's CPU time per command, with the same ranges on 3, 6 and 9 nodes.
 
 use super::{Arguments, DEADLINE, Nodes, fixed, put};
 use crate::{
@@ -50,21 +50,38 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
         let pause = DEADLINE * (arguments.seconds + 1);
         sample.nodes.client.pause_placement(pause).await.expect("the driver pauses");
     }
+    measure(&mut samples, "the same total load", [arguments.rate; 3], arguments, goals).await;
+    let rates = [1, 2, 3].map(|thirds| arguments.rate * thirds / 3);
+    measure(&mut samples, "the same load per node", rates, arguments, goals).await;
+}
+
+/// `rates` are the commands per second of each cluster.
+async fn measure(
+    samples: &mut [Sample],
+    load: &str,
+    rates: [u32; 3],
+    arguments: &Arguments,
+    goals: &mut Goals,
+) {
     say(&format!("scaling: measuring for {} s", arguments.seconds as usize * SIZES.len()));
     let rounds = arguments.seconds * TURNS_PER_SECOND;
     for round in 0..WARM_UP_ROUNDS + rounds {
-        for sample in &mut samples {
-            sample.turn(arguments.rate, round >= WARM_UP_ROUNDS).await;
+        for (sample, rate) in samples.iter_mut().zip(rates) {
+            if round == WARM_UP_ROUNDS {
+                sample.cpu.fill(Duration::ZERO);
+                sample.sent = 0;
+            }
+            sample.turn(rate).await;
         }
     }
-    line(&format!("Scaling, with {RANGES} ranges and {} commands/s", arguments.rate));
-    let commands = f64::from(rounds * (arguments.rate / TURNS_PER_SECOND));
-    let busiest =
-        |sample: &Sample| microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / commands;
+    line(&format!("Scaling, with {RANGES} ranges and {load}: {rates:?} commands/s"));
+    let busiest = |sample: &Sample| {
+        microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / sample.sent as f64
+    };
     for (sample, size) in samples.iter().zip(SIZES) {
         line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.shares().await));
         let proportional = busiest(&samples[0]) * SIZES[0] as f64 / size as f64;
-        let mean = microseconds(sample.cpu.iter().sum()) / commands / size as f64;
+        let mean = microseconds(sample.cpu.iter().sum()) / sample.sent as f64 / size as f64;
         let what = format!(
             "  µs per command: mean {mean:.1}, busiest {:.1}; relative to proportional",
             busiest(sample)
@@ -84,7 +101,7 @@ impl Sample {
         (1..=self.cpu.len() as u64).map(share).collect()
     }
 
-    async fn turn(&mut self, rate: u32, is_measured: bool) {
+    async fn turn(&mut self, rate: u32) {
         let timers: Vec<_> = self.nodes.processes().into_iter().map(CpuTimer::start).collect();
         let (mut ticks, mut running) = (interval(Duration::from_secs(1) / rate), JoinSet::new());
         for _ in 0..rate / TURNS_PER_SECOND {
@@ -95,8 +112,6 @@ impl Sample {
             self.sent += 1;
         }
         running.join_all().await;
-        if is_measured {
-            self.cpu.iter_mut().zip(timers).for_each(|(cpu, timer)| *cpu += timer.elapsed());
-        }
+        self.cpu.iter_mut().zip(timers).for_each(|(cpu, timer)| *cpu += timer.elapsed());
     }
 }
