@@ -133,12 +133,11 @@ fn known_seed(bug: Bug) -> Option<u64> {
         Bug::ForgetWaiting => Some(145),
         Bug::StaleIndex => Some(84),
         Bug::TimeUnsaid => Some(82),
-        Bug::StaleTransferReport | Bug::RecoverAsUnsharded => Some(77),
+        Bug::StaleTransferReport | Bug::RecoverAsUnsharded | Bug::RecoveredKeepsBounds => Some(77),
         Bug::MonotonicIsSet => Some(76),
         Bug::ForgetWrongRange => Some(19),
         Bug::BoundsBeforeSession => Some(15),
         Bug::AdoptBeforeStamp => Some(7),
-        Bug::RecoveredKeepsBounds => Some(6),
         Bug::MergeWithoutRound => Some(5),
         Bug::ReturnOnTimeout
         | Bug::BoundsAtProposalOnly
