@@ -168,16 +168,23 @@ impl OpenDatabase {
 
     /// Makes the group's commits so far survive a power failure.
     pub(super) fn sync_commits(&self, group: GroupId) -> Result<(), StorageError> {
+        if self.unlogged().contains(&group) {
+            let flushed = self.flushes.run(|| self.db.latest_sequence_number(), |_| self.db.flush());
+            flushed.map_err(|error| self.failed("be synced", error))?;
+        } else {
+            self.sync()?;
+        }
         // A growing database is synced regularly, and by threads that may block.
+        self.adapt();
+        Ok(())
+    }
+
+    /// Adapts the memtables and compactions to the table files. A failure affects only performance and disk usage.
+    fn adapt(&self) {
         let fitted = database::fit_memtables(&self.db, &self.memtable_bytes);
-        if let Err(error) = fitted.and_then(|()| self.tombstones.relax(&self.db)) {
+        if let Err(error) = fitted.and_then(|()| self.tombstones.review(&self.db)) {
             tracing::warn!(path = %self.path.display(), %error, "failed to adapt the database options to its size");
         }
-        if !self.unlogged().contains(&group) {
-            return self.sync();
-        }
-        let flushed = self.flushes.run(|| self.db.latest_sequence_number(), |_| self.db.flush());
-        flushed.map_err(|error| self.failed("be synced", error))
     }
 
     /// Makes all writes so far survive a power failure, except commits that [bypass the WAL](Self::bypass_wal).
@@ -261,6 +268,7 @@ impl StateDatabase {
         };
         database::clear_scanned_removals(&db, path)?;
         let database = OpenDatabase::new(db, path, &budget.cache, lock);
+        database.adapt();
         // Loads that a crash has ended begin anew.
         remove_folder(&database.loading_folder())?;
         let database = Arc::new(database);

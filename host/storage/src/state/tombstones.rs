@@ -1,4 +1,4 @@
-//! Compacts tombstones once they slow down scans.
+//! Compacts tombstones once they slow down scans, or make up much of the database.
 //!
 //! RocksDB can instead compact every file that has many tombstones. But sessions delete a row for each command, so each
 //! memtable flush would then rewrite the whole database.
@@ -18,6 +18,10 @@ use std::sync::{
 const SKIPPED_PER_SCAN_MIN: u64 = 2_048;
 /// Slow scans must skip this many tombstones in total to cause a compaction, which can be far more expensive.
 const SKIPPED_PER_COMPACTION: u64 = 1_000_000;
+/// Fewer tombstones take no significant disk space.
+const STORED_MIN: u64 = 2_048;
+/// A compaction that only frees disk space may rewrite this many bytes for each tombstone.
+const REWRITTEN_BYTES_PER_TOMBSTONE_MAX: u64 = 256;
 /// The level that RocksDB fills first.
 const LAST_LEVEL: usize = 6;
 
@@ -26,11 +30,13 @@ pub(super) fn skipped_by_thread() -> u64 {
     PerfContext::default().metric(PerfMetric::InternalDeleteSkippedCount)
 }
 
-/// The cost of one database's tombstones to its scans.
+/// The cost of one database's tombstones.
 #[derive(Default)]
 pub(super) struct Tombstones {
     /// By slow scans since the last compaction.
     skipped: AtomicU64,
+    /// The size of the table files at the last [review](Self::review).
+    reviewed_bytes: AtomicU64,
     /// Whether a single file in level 0 starts a compaction.
     is_eager: Mutex<bool>,
 }
@@ -59,15 +65,24 @@ impl Tombstones {
                 last.len(),
                 &raw mut error,
             );
-            // A failed suggestion is repeated by later scans.
+            // A failed suggestion is repeated later.
             librocksdb_sys::rocksdb_free(error.cast());
         }
         // A suggestion skips the lowest level that has files, which in a new database is level 0.
         self.set_eager(db, !has_last_level(db)?)
     }
 
-    /// Restores the usual compaction of level 0 once suggestions work. Call it regularly while the database grows.
-    pub(super) fn relax(&self, db: &DB) -> Result<(), rocksdb::Error> {
+    /// Compacts all files if that is cheap for their number of tombstones, and restores the usual compaction of level 0
+    /// once suggestions work. Call it regularly while the database is written to.
+    pub(super) fn review(&self, db: &DB) -> Result<(), rocksdb::Error> {
+        let bytes = db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default();
+        // Listing the files is too slow for every sync.
+        if self.reviewed_bytes.swap(bytes, Ordering::Relaxed) != bytes {
+            let stored: u64 = db.live_files()?.iter().map(|file| file.num_deletions).sum();
+            if stored >= STORED_MIN.max(bytes / REWRITTEN_BYTES_PER_TOMBSTONE_MAX) {
+                return self.compact(db, &[0], &[u8::MAX]);
+            }
+        }
         if has_last_level(db)? { self.set_eager(db, false) } else { Ok(()) }
     }
 

@@ -109,8 +109,7 @@ impl View {
                 cursor.next();
             }
         }
-        if !is_once && self.database.tombstones.note_scan(skipped_by_thread().saturating_sub(skipped_before))
-        {
+        if self.database.tombstones.note_scan(skipped_by_thread().saturating_sub(skipped_before)) {
             self.compact_scanned(range, cursor.key());
         }
         cursor.status().map_err(|error| self.failed(error))

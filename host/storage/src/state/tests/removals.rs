@@ -274,3 +274,22 @@ fn tombstones_are_compacted_only_once_they_have_slowed_down_scans() {
         assert!(slow_scans > Some(10), "{slow_scans:?}, new: {is_new}, reverse: {reverse}");
     }
 }
+
+#[test]
+fn a_sync_compacts_tombstones_unless_that_would_rewrite_much_live_data() {
+    const KEYS: u64 = 3_000;
+    for (live, remaining) in [(1, 0), (4 * KEYS, KEYS)] {
+        let disk = Disk::new();
+        let state = state(&disk);
+        let db = &state.database().db;
+        db.set_options(&[("compression", "kNoCompression")]).unwrap();
+        let keys =
+            (KEYS..KEYS + live).map(|number| (key(number.to_be_bytes()), Some(key([7; 100])))).collect();
+        flush(&state, StoreChanges { keys, ..StoreChanges::default() }, 1);
+        let keys = (0..KEYS).map(|number| (key(number.to_be_bytes()), None)).collect();
+        flush(&state, StoreChanges { keys, ..StoreChanges::default() }, 2);
+        state.flush().unwrap();
+        db.wait_for_compact(&Default::default()).unwrap();
+        assert_eq!(db.live_files().unwrap().iter().map(|file| file.num_deletions).sum::<u64>(), remaining);
+    }
+}
