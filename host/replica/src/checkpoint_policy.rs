@@ -56,6 +56,8 @@ pub(crate) struct Growth {
     /// The part of `entries` and `bytes` that a sync of the state has covered.
     pub(crate) synced_entries: u64,
     pub(crate) synced_bytes: u64,
+    /// The size of the slices that were adopted.
+    pub(crate) adopted_bytes: u64,
     /// Whether a resharding has ended, which outdates the state's known size.
     pub(crate) is_resized: bool,
     /// The log time at which a slice last left or arrived, unless its resharding has ended.

@@ -128,7 +128,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         let lacks_snapshot = replica.lacks_local_snapshot()?;
-        let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes);
+        // Snapshots are deferred during a resharding, so a large target can compact its log only by syncing.
+        let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes) + replica.adopted_bytes();
         self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
         match self.need {
             Need::Immediate if lacks_snapshot => self.begin(replica, leads, effects),

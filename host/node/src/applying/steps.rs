@@ -64,13 +64,13 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying = requests;
-        let code = self.replica.code();
+        let (code, adopted_bytes) = (self.replica.code(), self.replica.adopted_bytes());
         match self.replica.apply(&entry) {
             Ok(result) => {
                 let requests = mem::take(&mut self.applying);
                 let changes_members = result.configuration.is_some();
                 self.applied(AppliedEntry { entry, requests, result }, effects);
-                if changes_members {
+                if changes_members || self.replica.adopted_bytes() > adopted_bytes {
                     self.snapshots.review(&mut self.replica, self.lifecycle.leads(), effects)?;
                 }
                 // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and

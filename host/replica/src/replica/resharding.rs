@@ -21,6 +21,12 @@ impl Replica {
         self.growth.is_resized
     }
 
+    /// The size of the slices adopted since the last snapshot or measurement began, or since the replica was opened.
+    #[must_use]
+    pub fn adopted_bytes(&self) -> u64 {
+        self.growth.adopted_bytes
+    }
+
     /// Applies a range order. `point` is that of the entry, without its digest.
     pub(super) fn reshard(
         &mut self,
@@ -57,6 +63,9 @@ impl Replica {
         }
         .apply(order)?;
         let (call, mut changes) = machine.finish();
+        if let (RangeOrder::Adopt(part), Some(_)) = (order, &call) {
+            self.growth.adopted_bytes += part.slice.state_bytes;
+        }
 
         let range = Arc::new(range);
         let previous = point.range.replace(range.clone());

@@ -181,3 +181,29 @@ async fn ranges_survive_crashes_and_the_loss_of_nodes() {
     json(&cluster, &replace);
     assert_eq!([totals(&cluster, "first").await, totals(&cluster, "single").await], ["11111111", "11110000"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_range_that_becomes_large_in_a_split_writes_no_snapshot_of_it() {
+    const LARGE_BYTES: u64 = 20_000;
+    let configuration =
+        format!("[resharding]\nslice_bytes = 4096\n[snapshots]\nlocal_bytes_max = {LARGE_BYTES}\n");
+    let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
+    cluster.upload("kv").await;
+    create_kv(&cluster, "large", "--ordered --fixed");
+    pad(&cluster, "large", &KEYS).await;
+    json(&cluster, "group split test/large --at c");
+    let target = range_of(&cluster, "large", "z")["name"].take();
+    let mut saved_bytes = Vec::new();
+    for node in cluster.nodes() {
+        wait::until("the target's size is known", async || {
+            let replica = cluster.replica(node.id(), text(&target).trim_start_matches("test/")).await?;
+            if replica.snapshot_bytes > LARGE_BYTES { Ok(()) } else { Err(format!("{replica:?}")) }
+        })
+        .await;
+        let metrics = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
+        let total = metrics.lines().find_map(|line| line.strip_prefix("quorate_snapshot_bytes_total "));
+        saved_bytes.push(total.expect("the metric").parse::<u64>().expect("a number"));
+    }
+    // A leader may save a snapshot to measure its range.
+    assert!(saved_bytes.iter().any(|bytes| *bytes < LARGE_BYTES), "{saved_bytes:?}");
+}
