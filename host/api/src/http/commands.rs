@@ -141,18 +141,22 @@ impl Http {
             Repeat::Never
         };
         let command = body::read_message(body, false, caller.deadline).await?;
-        let mut message = v1::SubmitRequest { group, command, ticket, idempotency_key, route };
+        // A session belongs to one range, so its client does the routing.
+        let mut may_route = route.is_none() && ticket.is_none();
+        let mut encoded =
+            Bytes::from(v1::SubmitRequest { group, command, ticket, idempotency_key, route }.encode_to_vec());
         let path = method("/quorate.v1.Commands/Submit");
         let answered = loop {
-            match self.ask(&caller, repeat, &path, message.encode_to_vec().into()).await {
+            match self.ask(&caller, repeat, &path, encoded.clone()).await {
                 // With a ticket or a key it may be sent again, so that `curl --retry` does.
                 Err(refused) if repeat == Repeat::Deduplicated && refused.is_unknown() => {
                     return Err(refused.with(StatusCode::SERVICE_UNAVAILABLE));
                 }
-                // A session belongs to one range, so its client does the routing.
-                Err(refused) if message.route.is_none() && ticket.is_none() => {
+                Err(refused) if may_route => {
+                    let mut message: v1::SubmitRequest = decode(encoded)?;
                     let route = self.declared_route(&caller, &message.group, &message.command, refused);
                     message.route = Some(Box::pin(route).await?);
+                    (encoded, may_route) = (message.encode_to_vec().into(), false);
                 }
                 answered => break answered?,
             }
@@ -197,12 +201,17 @@ impl Http {
         let route = route(parts)?;
         let request = body::read_message(body, true, caller.deadline).await?;
         let consistency = consistency.into();
-        let mut message = v1::QueryRequest { group, request, consistency, max_staleness_ms, route };
+        let mut may_route = route.is_none();
+        let mut encoded = Bytes::from(
+            v1::QueryRequest { group, request, consistency, max_staleness_ms, route }.encode_to_vec(),
+        );
         let answered = loop {
-            match self.ask(&caller, Repeat::Harmless, &method(QUERY), message.encode_to_vec().into()).await {
-                Err(refused) if message.route.is_none() => {
+            match self.ask(&caller, Repeat::Harmless, &method(QUERY), encoded.clone()).await {
+                Err(refused) if may_route => {
+                    let mut message: v1::QueryRequest = decode(encoded)?;
                     let route = self.declared_route(&caller, &message.group, &message.request, refused);
                     message.route = Some(Box::pin(route).await?);
+                    (encoded, may_route) = (message.encode_to_vec().into(), false);
                 }
                 answered => break answered?,
             }
