@@ -42,19 +42,25 @@ pub fn find_method<'a>(description: &'a Description, name: &str) -> Result<&'a M
 
 /// Returns the routing key of a request, or `None` if the plugin declares no routing keys.
 ///
-/// An argument that is not a string gives the empty key, so that the plugin receives the request and explains the error.
+/// A malformed request gives the empty key, so that the plugin receives it and explains the error.
 #[must_use]
-pub fn routing_key(description: &Description, method: &Method, request: &[u8]) -> Option<String> {
+pub fn routing_key(description: &Description, request: &[u8]) -> Option<String> {
     description.routing_keys().first()?;
-    let request: Value = serde_json::from_slice(request).unwrap_or_default();
-    Some(
-        method
-            .routing_key
-            .as_ref()
-            .and_then(|field| request["args"][field].as_str())
-            .unwrap_or_default()
-            .to_owned(),
-    )
+    let request = parse(request);
+    let method = request["method"].as_str().and_then(|name| description.method(name));
+    let key = method.and_then(|method| request["args"][method.routing_key.as_ref()?].as_str());
+    Some(key.unwrap_or_default().to_owned())
+}
+
+/// Returns whether a request is JSON that names a method.
+#[must_use]
+pub fn is_typed(request: &[u8]) -> bool {
+    parse(request)["method"].is_string()
+}
+
+/// Null unless the request is JSON.
+fn parse(request: &[u8]) -> Value {
+    serde_json::from_slice(request.strip_prefix("\u{feff}".as_bytes()).unwrap_or(request)).unwrap_or_default()
 }
 
 /// Builds a request whose arguments are the JSON object `arguments`.

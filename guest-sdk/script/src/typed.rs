@@ -62,18 +62,6 @@ pub fn same_json(left: &Value, right: &Value) -> bool {
     }
 }
 
-/// The routing key of a request, according to the plugin's reply to `$describe`.
-pub(crate) fn routing_key(description: &Value, request: &[u8]) -> Bytes {
-    let request: Value =
-        serde_json::from_slice(request.strip_prefix("\u{feff}".as_bytes()).unwrap_or(request))
-            .unwrap_or_default();
-    let key = ["commands", "queries"].into_iter().find_map(|section| {
-        let field = description[section][request["method"].as_str()?]["routingKey"].as_str()?;
-        request["args"][field].as_str()
-    });
-    key.unwrap_or_default().to_owned().into()
-}
-
 pub(crate) fn has_result(reply: &[u8], expected: &Value) -> bool {
     serde_json::from_slice(reply).is_ok_and(|result| same_json(&result, expected))
 }

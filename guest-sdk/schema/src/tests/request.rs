@@ -53,7 +53,7 @@ fn the_routing_key_comes_from_the_declared_argument() {
     let key = |description: &[u8], method: &str, args: &str| {
         let description = Description::parse(description).unwrap();
         let method = find_method(&description, method).unwrap();
-        routing_key(&description, method, from_json(method, args).unwrap().as_bytes())
+        routing_key(&description, from_json(method, args).unwrap().as_bytes())
     };
     assert_eq!(key(PROBE, "get", r#"{"route": "zo\u00eb"}"#).unwrap(), "zoë");
     assert_eq!(key(PROBE, "get", r#"{"route": 7}"#).unwrap(), "");

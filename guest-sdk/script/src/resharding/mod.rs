@@ -5,13 +5,13 @@ mod ranges;
 pub use ranges::{MoveError, ScriptRanges};
 
 use crate::runner::{action, logged, shown};
-use crate::{Case, CaseFailure, Script, ScriptReplica, Step, Subject, data::Shown, typed};
+use crate::{Case, CaseFailure, Script, ScriptReplica, Step, Subject, data::Shown};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, GroupLimits, Outcome};
 use quorate_replica::{Random, ReplicaFault};
+use quorate_schema::{DESCRIBE_QUERY, Description, request::routing_key};
 use quorate_types::{Bounds, Caller, Partitioning};
 use ranges::WHOLE_STATE_BYTES;
-use serde_json::Value;
 
 /// How often a case runs for each partitioning.
 const SEEDS: u64 = 2;
@@ -94,7 +94,7 @@ struct Comparison {
     sharded: ScriptRanges,
     random: Random,
     /// The description of a typed plugin.
-    description: Option<Value>,
+    description: Option<Description>,
     caller: Option<Caller>,
     /// The distinct requests so far.
     requests: Vec<Request>,
@@ -103,10 +103,8 @@ struct Comparison {
 impl Comparison {
     fn new(subject: &Subject, partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
         let mut reference = ranges::open(subject, partitioning, Bounds::all())?;
-        let description = match reference.query(&Bytes::from_static(br#"{"method":"$describe"}"#))?.outcome {
-            Outcome::Reply(json) => {
-                serde_json::from_slice(&json).ok().filter(|json: &Value| json["format"] == 1)
-            }
+        let description = match reference.query(&Bytes::from_static(DESCRIBE_QUERY))?.outcome {
+            Outcome::Reply(json) => Description::parse(&json).ok(),
             _ => None,
         };
         let sharded = ScriptRanges::new(subject, partitioning)?;
@@ -136,7 +134,8 @@ impl Comparison {
     }
 
     fn request(&mut self, bytes: &Bytes, key: Option<&Bytes>, is_query: bool) -> Result<(), MoveError> {
-        let key = key.cloned().or_else(|| Some(typed::routing_key(self.description.as_ref()?, bytes)));
+        let declared = || Some(routing_key(self.description.as_ref()?, bytes).unwrap_or_default().into());
+        let key = key.cloned().or_else(declared);
         let request = Request { bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
         self.compare(&request)?;
         if !self.requests.contains(&request) {

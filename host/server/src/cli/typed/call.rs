@@ -93,7 +93,7 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
     let inapplicable = |option: &str| {
         usage(format!("{option} does not apply to the {} {name}", method.kind)).cure("omit the option")
     };
-    let key = match (request::routing_key(&description, method, &request), &arguments.key) {
+    let key = match (request::routing_key(&description, &request), &arguments.key) {
         (Some(_), Some(_)) => return Err(inapplicable("--key").cause("the plugin declares its routing keys")),
         (derived, given) => derived.or_else(|| given.clone()),
     };
