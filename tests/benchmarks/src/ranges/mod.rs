@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
     /// Size of the range to split
     #[arg(long, default_value_t = 1_024, value_parser = value_parser!(u64).range(1..=65_536))]
     mebibytes: u64,
-    /// Measured time for each variant, and before the split, in seconds
+    /// Measured time for each variant, in seconds. The split's baseline is nine times as long
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..=3_600))]
     seconds: u32,
     /// Concurrent callers in the split and routing parts

@@ -23,6 +23,8 @@ use tokio_util::sync::CancellationToken;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const POLLS_PER_PROGRESS: u64 = 50;
+/// The baseline must include compactions, as the split does. They can be 40 s apart, and halve the throughput.
+const BASELINE_PERIODS: u32 = 9;
 const MIB: f64 = 1_048_576.0;
 
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
@@ -36,8 +38,9 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let (stop, period) = (CancellationToken::new(), Duration::from_secs(arguments.seconds.into()));
     let call = |caller| split_load::call(kv.clone(), caller, arguments.callers, keys, stop.clone());
     let callers: JoinSet<_> = (0..arguments.callers).map(call).collect();
-    say(&format!("split: warming up and measuring the baseline for {period:?} each"));
-    sleep(2 * period).await;
+    let baseline_time = BASELINE_PERIODS * period;
+    say(&format!("split: warming up for {period:?}, and measuring the baseline for {baseline_time:?}"));
+    sleep(period + baseline_time).await;
     let began = Instant::now();
     let (is_split, growth_bytes) = split(&nodes, group.name(), keys / 2, arguments).await;
     let ended = Instant::now();
@@ -46,7 +49,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let operations: Vec<_> = callers.join_all().await.into_iter().flatten().collect();
 
     line(&format!("Splitting {} MiB, with {} callers", arguments.mebibytes, arguments.callers));
-    let (baseline, _) = report("before", &operations, began - period..began);
+    let (baseline, _) = report("before", &operations, began - baseline_time..began);
     let (throughput, slowest) = report("during", &operations, began..ended);
     report("after", &operations, ended..ended + period / 2);
     goals.require("the split reaches its border", is_split);
