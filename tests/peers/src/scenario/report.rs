@@ -37,7 +37,11 @@ impl Round {
 
 impl fmt::Display for Round {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (unit, figures) in [("ops/s", self.per_second()), ("ms p99", self.p99_ms())] {
+        // The throughput that belongs to the latency. It is lower if the other system uses the CPU without a load.
+        let alone = self.paired.and(self.alone).map(|both| both.map(|figures| figures.per_second as f64));
+        for (unit, figures) in
+            [("ops/s", self.per_second()), ("ops/s alone", alone), ("ms p99", self.p99_ms())]
+        {
             if let Some([ours, theirs]) = figures {
                 write!(formatter, "{ours} / {theirs} {unit} = {:.2}, ", ours / theirs)?;
             }
