@@ -15,8 +15,8 @@ use std::time::Instant;
 
 /// How long a JVM runs the workload alone before it is measured, so that its JIT compiler finishes.
 const JVM_WARM_UP_SECONDS: u32 = 25;
-/// With many regions, the compiler competes with hundreds of threads.
-const SHARDED_JVM_WARM_UP_SECONDS: u32 = 60;
+/// With many regions, the compiler competes with hundreds of threads, and throughput rises for about three minutes.
+const SHARDED_JVM_WARM_UP_SECONDS: u32 = 240;
 const WARM_UP_SECONDS: u32 = 1;
 /// The uninterrupted turn that measures the latency of a throughput workload.
 const LATENCY_SECONDS: u32 = 1;
