@@ -43,8 +43,10 @@ impl Level {
     pub const PLACEMENT: Self = Self(15);
     /// Groups can be sharded, commands carry routing keys, and plugins can use `range` and `resharding`.
     pub const RANGES: Self = Self(16);
-    /// What this version reads.
-    pub const READ: Self = Self::RANGES;
+    /// Every feature of release 0.4.0. Levels 9 to 16 belong to release 0.3.0, which finalizes directly to 16.
+    pub const RELEASE_0_4: Self = Self(17);
+    /// The highest level that this release supports.
+    pub const READ: Self = Self::RELEASE_0_4;
     /// The highest level that an existing cluster reaches by itself. Higher ones wait for `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY;
 

@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
 struct Build {
     /// The absolute path of the directory with the programs.
     binaries: PathBuf,
-    /// As `--version` prints it, such as `0.3.0 (1a2b3c4d)`.
+    /// As `--version` prints it, such as `0.4.0 (1a2b3c4d)`.
     release: String,
     /// The modification time of all packaged files, in seconds since the Unix epoch.
     timestamp: u64,

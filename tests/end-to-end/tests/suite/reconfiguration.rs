@@ -129,7 +129,7 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
     let version = json_of(&cluster, "cluster finalize --timeout 2min");
     assert_eq!(
         (&version["finalized"], &version["nodes"][2]["data_format"]),
-        (&json!(true), &json!(11)),
+        (&json!(true), &json!(12)),
         "{version}"
     );
 
