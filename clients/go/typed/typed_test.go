@@ -17,6 +17,7 @@ import (
 	quorate "quorate/client"
 	"quorate/client/internal/generated/awkward"
 	"quorate/client/internal/generated/probe"
+	released "quorate/client/internal/generated/released"
 	"quorate/client/quoratetest"
 	"quorate/client/typed"
 )
@@ -120,6 +121,15 @@ func TestProbe(t *testing.T) {
 		equal(t, sharded.Fill(ctx, probe.FillArgs{Route: "zoë", Count: 2}), nil)
 		equal(t, len(must(sharded.List(ctx, probe.ListArgs{Route: "zoë"})).Rows), 2)
 		equal(t, must(sharded.Add(ctx, probe.AddArgs{Amount: 3})), 3)
+	})
+
+	t.Run("a client that 0.3.0 generated sends the same bytes", func(t *testing.T) {
+		old, key := released.NewProbe(client.Group()), quorate.IdempotencyKey("released")
+		equal(t, old.Fill(ctx, released.FillArgs{Route: "old", Count: 2, Value: "v"}, key), nil)
+		equal(t, client.Fill(ctx, probe.FillArgs{Route: "old", Count: 2, Value: "v"}, key), nil)
+		equal(t, must(old.List(ctx, released.ListArgs{Route: "old"})).Rows[1].Value.Value, "v")
+		_, err := old.Add(ctx, released.AddArgs{Name: "old", Amount: -1})
+		equal(t, as[*released.NegativeError](t, err).Data.Total, -1)
 	})
 
 	t.Run("errors", func(t *testing.T) {

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, assert_type
 
 import pytest
-from generated import awkward
+from generated import awkward, probe_0_3
 from generated.probe import AddedEvent, AsyncProbe, EchoedEvent, Item, NegativeRejection, Probe, Values
 
 from quorate_client import AsyncClient, Client, Group, QuorateError, Rejected, Sharding, typed
@@ -65,6 +65,15 @@ def test_calls_are_routed_by_their_arguments(quorate_client: Client) -> None:
     probe.fill(route="zoë", name="n", start=0, count=2, value="v")
     assert len(probe.list(route="zoë").rows) == 2
     assert probe.add(name="n", amount=3) == 3
+
+
+def test_a_client_that_0_3_generated_works_and_sends_the_same_bytes(probe: Probe) -> None:
+    released = probe_0_3.Probe(probe.group)
+    for client in (released, probe):
+        client.fill(route="zoë", name="n", start=0, count=2, value="v", idempotency_key="released")
+    assert [row.value.value for row in released.list(route="zoë").rows] == ["v", "v"]
+    with pytest.raises(probe_0_3.NegativeRejection):
+        released.add(name="a", amount=-1)
 
 
 def test_rejections_have_a_code_and_data(probe: Probe) -> None:

@@ -5,6 +5,7 @@ import { type Group, RejectionError, TrapError } from "quorate-client";
 import { startDevNode } from "quorate-client/testing";
 import { type Api, type Shape, TypedGroup } from "quorate-client/typed";
 import { Awkward } from "./generated/awkward.js";
+import { Probe as ReleasedProbe } from "./generated/probe-0.3.js";
 import { type Color, Probe, type Values } from "./generated/probe.js";
 import { COUNTER, PROBE } from "./support.js";
 
@@ -52,6 +53,16 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
     await sharded.fill({ route: "zoë", name: "n", start: 0, count: 2, value: "v" });
     assert.equal((await sharded.list({ route: "zoë" })).rows.length, 2);
     assert.equal(await sharded.add({ name: "n", amount: 3 }), 3);
+  });
+
+  await t.test("that 0.3.0 generated works, and sends the same bytes", async () => {
+    const group = await node.deploy("test/released", PROBE);
+    const released = new ReleasedProbe(group);
+    for (const client of [released, new Probe(group)]) {
+      await client.fill({ route: "zoë", name: "n", start: 0, count: 2, value: "v" }, { idempotencyKey: "released" });
+    }
+    assert.deepEqual((await released.list({ route: "zoë" })).rows[1], { key: ["n", 1], value: { value: "v" } });
+    await assert.rejects(released.add({ name: "a", amount: -1 }), { code: "NEGATIVE" });
   });
 
   await t.test("passes the vectors", async () => {

@@ -4,6 +4,8 @@
 mod awkward;
 #[path = "../../rust/generated/probe.rs"]
 mod probe;
+#[path = "../../rust/generated/probe_0_3.rs"]
+mod released;
 
 use probe::{AddArgs, Color, FillArgs, Item, ListArgs, Probe, ProbeEvent, ProbeRejection, Values};
 use quorate_client::{
@@ -17,7 +19,6 @@ use tokio::time::timeout;
 
 #[tokio::test]
 async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
-    let _cpu = crate::languages::CPU.write().await;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let client = cluster.client(Default::default())?.with_deadline(PATIENCE);
     let (name, plugin) = ("test/probe".to_owned(), "test/probe@1".to_owned());
@@ -27,7 +28,27 @@ async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
     vectors(&probe).await?;
     follow(&probe).await?;
     failures(&probe).await;
+    released_client(&probe).await?;
     routing_keys(&client).await
+}
+
+/// A client that 0.3.0 generated works, and sends the same bytes.
+async fn released_client(probe: &Probe) -> anyhow::Result<()> {
+    let old = released::Probe::new(probe.group().clone());
+    let fill = released::FillArgs { route: "old".into(), count: 2, ..Default::default() };
+    old.fill(&fill).idempotency_key("released").await?;
+    probe
+        .fill(&FillArgs { route: "old".into(), count: 2, ..Default::default() })
+        .idempotency_key("released")
+        .await?;
+    assert_eq!(
+        old.list(&released::ListArgs { route: "old".into(), ..Default::default() }).await?.rows.len(),
+        2
+    );
+    let error =
+        old.add(&released::AddArgs { name: "old".into(), amount: -1 }).await.expect_err("a rejection");
+    assert!(matches!(error.rejection(), Some(released::ProbeRejection::Negative(_))), "{error}");
+    Ok(())
 }
 
 async fn routing_keys(client: &Client) -> anyhow::Result<()> {

@@ -96,6 +96,19 @@ class TypedTest {
     }
 
     @Test
+    void aReleasedGeneratedClientSendsTheSameBytes() {
+        var old = new released.generated.Probe(probe.group());
+        var key = SubmitOptions.idempotencyKey("released");
+        var fill = new released.generated.Probe.FillArgs("old", "n", 0, 2, "v");
+        old.fill(fill, key).join();
+        probe.fill(new Probe.FillArgs("old", "n", 0, 2, "v"), key).join();
+        var list = released.generated.Probe.ListArgs.builder("old").build();
+        assertEquals("v", old.list(list).join().rows().get(1).value().value());
+        var add = new released.generated.Probe.AddArgs("old", -1);
+        Support.failure(released.generated.Probe.NegativeException.class, old.add(add));
+    }
+
+    @Test
     void rejectionsHaveCodesAndData() {
         var negative = Support.failure(Probe.NegativeException.class, probe.add(new Probe.AddArgs("a", -3)));
         assertEquals("NEGATIVE", negative.code());

@@ -1,0 +1,87 @@
+// Lists the public API of the client, a generated client and the guest SDK, for tests/compatibility. Each line is a fact
+// that stays true when a member, an optional parameter or an alternative of a union is added.
+//
+// Usage: surface.js CLIENT SDK, with the built package and a checkout in which the SDK's packages are installed.
+
+import { join } from "node:path";
+import ts from "typescript";
+
+/** How deeply anonymous object and function types are listed. */
+const DEPTH_MAX = 3;
+
+const [client = "", sdk = ""] = process.argv.slice(2);
+const SDK_MODULES = ["index.ts", "memory.d.ts", "ranges.ts", "store.d.ts", "testing.ts", "zod.ts"];
+const modules = new Map([
+  ["client", join(client, "dist/index.d.ts")],
+  ["client/testing", join(client, "dist/testing.d.ts")],
+  ["client/typed", join(client, "dist/typed/index.d.ts")],
+  ["generated", join(client, "test/generated/probe.ts")],
+  ...SDK_MODULES.map((file) => [`sdk/${file.replace(/\..*/, "")}`, join(sdk, "guest-sdk/js/quorate", file)] as const),
+]);
+const program = ts.createProgram([...modules.values()], {
+  target: ts.ScriptTarget.ES2024,
+  module: ts.ModuleKind.Preserve,
+  strict: true,
+  allowImportingTsExtensions: true,
+  noEmit: true,
+});
+const checker = program.getTypeChecker();
+const facts = new Set<string>();
+
+function isPublic({ name, declarations = [] }: ts.Symbol): boolean {
+  const isHidden = (node: ts.Declaration): boolean =>
+    node.getSourceFile().fileName.includes("/node_modules/") ||
+    (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private) !== 0 ||
+    ts.getJSDocTags(node).some((tag) => tag.tagName.text === "internal");
+  return !/^(#|__#|prototype$)/.test(name) && !declarations.some(isHidden);
+}
+
+/** Lists a named type by its name, and any other by its structure. */
+function listType(path: string, type: ts.Type, depth: number): void {
+  for (const part of type.isUnion() ? type.types : [type]) {
+    const name = (part.aliasSymbol ?? part.getSymbol())?.name;
+    if (name !== undefined && !name.startsWith("__") && part.getCallSignatures().length === 0) {
+      facts.add(`${path}: ${name}`);
+    } else if (!(part.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) {
+      facts.add(`${path}: ${checker.typeToString(part)}`);
+    } else if (depth < DEPTH_MAX) {
+      listStructure(path, part, depth + 1);
+    }
+  }
+}
+
+function listStructure(path: string, type: ts.Type, depth: number): void {
+  for (const property of checker.getPropertiesOfType(type).filter(isPublic)) {
+    // The compiler appends a varying number to the names of well-known symbols.
+    const member = `${path}.${property.name.replace(/^__(@\w+)@\d+$/, "$1")}`;
+    facts.add(member);
+    listType(member, checker.getTypeOfSymbol(property), depth);
+  }
+  for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+    const parameters = signature.parameters.map((parameter) => parameter.valueDeclaration);
+    const required = parameters.filter((node) => node && ts.isParameter(node) && !checker.isOptionalParameter(node));
+    facts.add(`${path}() requires ${required.length} arguments`);
+    for (const [position, parameter] of signature.parameters.entries()) {
+      listType(`${path}(${position})`, checker.getTypeOfSymbol(parameter), depth);
+    }
+    listType(`${path}()`, signature.getReturnType(), depth);
+  }
+}
+
+for (const [name, file] of modules) {
+  const source = program.getSourceFile(file);
+  const module = source && checker.getSymbolAtLocation(source);
+  if (!module) throw new Error(`${file} is not a module`);
+  for (const exported of checker.getExportsOfModule(module).filter(isPublic)) {
+    const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+    const path = `${name} ${exported.name}`;
+    facts.add(path);
+    if (symbol.flags & ts.SymbolFlags.Value) listStructure(path, checker.getTypeOfSymbol(symbol), 0);
+    if (symbol.flags & ts.SymbolFlags.Type) {
+      const type = checker.getDeclaredTypeOfSymbol(symbol);
+      if (type.isUnion()) listType(path, type, 0);
+      else listStructure(path, type, 0);
+    }
+  }
+}
+console.log([...facts].join("\n"));
