@@ -4,6 +4,8 @@ use crate::{place, rocksdb};
 use anyhow::{Context, Result, bail};
 use std::{
     env,
+    ffi::OsStr,
+    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -19,17 +21,30 @@ const TOLD_FROM: Duration = Duration::from_secs(20);
 
 /// Cargo on this workspace, with its output in the cache and RocksDB compiled.
 pub(crate) fn cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
-    let mut command = plain_cargo(subcommand, arguments)?;
-    // Whoever sets it has one already.
+    with_rocksdb(plain_cargo(subcommand, arguments)?)
+}
+
+/// Cargo for builds that do not need RocksDB.
+pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
+    let mut command = in_checkout(&env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))?;
+    command.arg(subcommand).args(arguments);
+    Ok(command)
+}
+
+/// A program that runs Cargo on this workspace, in the same environment as [`cargo`].
+pub(crate) fn tool(program: &Path) -> Result<Command> {
+    with_rocksdb(in_checkout(program.as_os_str())?)
+}
+
+fn with_rocksdb(mut command: Command) -> Result<Command> {
     if env::var_os(ROCKSDB_FOLDER).is_none() {
         command.env(ROCKSDB_FOLDER, rocksdb::library()?).env("ROCKSDB_STATIC", "1");
     }
     Ok(command)
 }
 
-/// Cargo on what does without RocksDB.
-pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
-    let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+fn in_checkout(program: &OsStr) -> Result<Command> {
+    let mut command = Command::new(program);
     command.current_dir(place::checkout()).env("CARGO_TARGET_DIR", place::target()?);
     // The build script of ring has to run again whenever one of them changes. If it saw ours, ring and all that needs it
     // would be compiled anew after each plain `cargo test`, and for each checkout that shares the target folder.
@@ -38,7 +53,6 @@ pub(crate) fn plain_cargo(subcommand: &str, arguments: &[&str]) -> Result<Comman
             command.env_remove(name);
         }
     }
-    command.arg(subcommand).args(arguments);
     Ok(command)
 }
 
@@ -66,6 +80,20 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
+/// Runs a program that must succeed, and returns its standard output.
+pub(crate) fn output(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("cannot start {}", Shown(command)))?;
+    if !output.status.success() {
+        bail!("{} failed: {}", Shown(command), String::from_utf8_lossy(&output.stderr).trim());
+    }
+    String::from_utf8(output.stdout).with_context(|| format!("{} printed invalid UTF-8", Shown(command)))
+}
+
+/// Runs git in the checkout, and returns its standard output.
+pub(crate) fn git(arguments: &[&str]) -> Result<String> {
+    output(Command::new("git").args(arguments).current_dir(place::checkout()))
+}
+
 /// Whether a program runs and ends well; its output is dropped.
 pub(crate) fn succeeds(command: &mut Command) -> bool {
     command.output().is_ok_and(|output| output.status.success())
@@ -82,7 +110,7 @@ pub(crate) struct Shown<'a>(pub(crate) &'a Command);
 
 impl std::fmt::Display for Shown<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let program = std::path::Path::new(self.0.get_program());
+        let program = Path::new(self.0.get_program());
         write!(formatter, "{}", program.file_name().unwrap_or(program.as_os_str()).to_string_lossy())?;
         self.0.get_args().try_for_each(|argument| write!(formatter, " {}", argument.to_string_lossy()))
     }

@@ -1,7 +1,7 @@
 //! `cargo xtask check`: format, lints, documentation and dependencies.
 
 use crate::{
-    cargo::{self, cargo, say},
+    cargo::{self, cargo},
     clients::Libraries,
     components, console, place, setup, tools,
     workspaces::{self, cargo_on},
@@ -9,20 +9,21 @@ use crate::{
 use anyhow::Result;
 use std::{path::Path, process::Command, thread};
 
-/// The version of cargo-deny that is installed when the machine has none.
-const CARGO_DENY_VERSION: &str = "0.20.2";
+const CARGO_DENY_VERSION: &str = "0.19.0";
+
+const DENY_WARNINGS: &str = "-Dwarnings";
 
 pub(crate) fn run() -> Result<()> {
     workspaces::format(&["--check"])?;
     components::check()?;
     setup::ready()?;
     for manifest in workspaces::all() {
-        let arguments = ["--locked", "--workspace", "--all-targets", "--", "--deny", "warnings"];
+        let arguments = ["--locked", "--workspace", "--all-targets", "--", DENY_WARNINGS];
         cargo::run(cargo_on(manifest, "clippy", &arguments)?.env("CARGO_TERM_PROGRESS_WHEN", "never"))?;
     }
     // Most of the time one crate at a time writes into the index of the documentation, which leaves a core idle.
     let deny = thread::scope(|scope| {
-        let deny = scope.spawn(|| tools::find_or_install("cargo-deny", CARGO_DENY_VERSION));
+        let deny = scope.spawn(|| tools::pinned("cargo-deny", CARGO_DENY_VERSION));
         documentation()?;
         deny.join().expect("installing does not panic")
     })?;
@@ -33,7 +34,16 @@ pub(crate) fn run() -> Result<()> {
 
 fn documentation() -> Result<()> {
     let arguments = ["--locked", "--workspace", "--no-deps", "--document-private-items"];
-    cargo::run(cargo("doc", &arguments)?.env("RUSTDOCFLAGS", "--deny warnings"))
+    let mut command = cargo("doc", &arguments)?;
+    // With the environment that `cargo clippy` sets, Cargo reuses clippy's metadata instead of checking every crate again.
+    let sysroot = cargo::output(Command::new("rustc").args(["--print", "sysroot"]))?;
+    let driver = Path::new(sysroot.trim()).join("bin/clippy-driver");
+    if driver.exists() {
+        command
+            .env("RUSTC_WORKSPACE_WRAPPER", driver)
+            .env("CLIPPY_ARGS", format!("{DENY_WARNINGS}__CLIPPY_HACKERY__"));
+    }
+    cargo::run(command.env("RUSTDOCFLAGS", DENY_WARNINGS))
 }
 
 fn dependencies(deny: &Path) -> Result<()> {
@@ -43,12 +53,12 @@ fn dependencies(deny: &Path) -> Result<()> {
     if advisories_are_reachable() {
         checks.push("advisories");
     } else {
-        say("SKIPPED: the security advisory check, because github.com/rustsec is unreachable");
+        quorate_skip::say_skipped("the security advisory check", "github.com/rustsec is unreachable");
     }
     for manifest in workspaces::all() {
         let mut command = Command::new(deny);
         command.current_dir(place::checkout()).args(["--manifest-path", manifest, "--locked"]);
-        cargo::run(command.args(["--config", "deny.toml", "check"]).args(&checks))?;
+        cargo::run(command.args(["check", "--config", "deny.toml"]).args(&checks))?;
     }
     Ok(())
 }

@@ -1,13 +1,13 @@
 //! `cargo xtask console`: builds, checks, tests and benchmarks the web console in `console/`.
 
 use crate::{
-    cargo::{self, say},
+    availability::{download, or_skip, unavailable},
+    cargo,
     clients::{
         Server,
-        availability::{Unavailable, download, unavailable},
         typescript::{CHROMIUM, chromium, npm, ready},
     },
-    place,
+    place, stamp,
 };
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -32,25 +32,26 @@ pub(crate) fn run(task: Task) -> Result<()> {
 }
 
 pub(crate) fn check() -> Result<()> {
-    run_or_skip("checks", script("check"))
+    let check = || {
+        // This generates one of the inputs.
+        cargo::run(&mut script("types")?)?;
+        let inputs = ["console", "console/dist"].map(|path| place::checkout().join(path));
+        stamp::if_changed(&place::cache()?.join("console-check.stamp"), inputs, || {
+            cargo::run(&mut script("check")?)
+        })
+    };
+    or_skip("the console's checks", check())
 }
 
 pub(crate) fn test(server: &Server) -> Result<()> {
-    run_or_skip("tests", browser_script("test", server))
+    or_skip(
+        "the console's tests",
+        browser_script("test", server).and_then(|mut tests| cargo::run(&mut tests)),
+    )
 }
 
 pub(crate) fn bench(server: &Server, arguments: &[String]) -> Result<()> {
     cargo::run(browser_script("bench", server)?.arg("--").args(arguments))
-}
-
-fn run_or_skip(task: &str, command: Result<Command>) -> Result<()> {
-    match command {
-        Err(error) if error.is::<Unavailable>() => {
-            say(&format!("SKIPPED: the console's {task}: {error:#}"));
-            Ok(())
-        }
-        command => cargo::run(&mut command?),
-    }
 }
 
 /// Installs the dependencies if the lock file has changed, and returns the command for a script of `package.json`.

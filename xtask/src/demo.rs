@@ -4,13 +4,15 @@ use crate::{cargo, place, plugins, released, seaweedfs, setup};
 use anyhow::Result;
 use std::process::Command;
 
+const END_TO_END: &str = "quorate-end-to-end";
+
 /// The plugins and the input are part of the binary.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     setup::ready_for_server()?;
     cargo::build_server()?;
     match arguments {
         [subject] if subject == "nacos" => clients_of_nacos(),
-        [subject] if subject == "upgrade" => released::demo(),
+        [subject] if subject == "upgrade" => upgrade(),
         [subject] if subject == "restore" => restore(),
         [subject] if subject == "heal" => heal(),
         [subject] if subject == "ranges" => ranges(),
@@ -25,28 +27,35 @@ fn clients_of_nacos() -> Result<()> {
     cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", place::binary()?))
 }
 
+/// Runs the test of a rolling upgrade from the previous release, with its output.
+fn upgrade() -> Result<()> {
+    let mut test = test_of("quorate-compatibility", "rolling_upgrade::demo::")?;
+    released::provide(released::PREVIOUS, &mut test)?;
+    cargo::run(&mut test)
+}
+
 /// Runs the end-to-end test of a disaster recovery, with its output.
 fn restore() -> Result<()> {
-    let mut test = end_to_end_test("backups::demo::")?;
+    let mut test = test_of(END_TO_END, "backups::demo::")?;
     seaweedfs::provide_or_skip(&mut test);
     cargo::run(&mut test)
 }
 
 /// Runs the end-to-end test in which a cluster repairs and balances itself, with its output.
 fn heal() -> Result<()> {
-    cargo::run(&mut end_to_end_test("placement::demo::")?)
+    cargo::run(&mut test_of(END_TO_END, "placement::demo::")?)
 }
 
 /// Runs the end-to-end test in which a sharded group grows and shrinks, with its output.
 fn ranges() -> Result<()> {
-    cargo::run(&mut end_to_end_test("typed_kv::demo::")?)
+    cargo::run(&mut test_of(END_TO_END, "typed_kv::demo::")?)
 }
 
-fn end_to_end_test(filter: &str) -> Result<Command> {
+fn test_of(package: &str, filter: &str) -> Result<Command> {
     setup::ready()?;
     plugins::build_only("counter")?;
     let components = plugins::build_only("kv")?;
-    let mut test = cargo::cargo("test", &["--locked", "--package", "quorate-end-to-end", "--test", "suite"])?;
+    let mut test = cargo::cargo("test", &["--locked", "--package", package, "--test", "suite"])?;
     test.args([filter, "--", "--nocapture"]);
     test.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components);
     Ok(test)

@@ -2,16 +2,17 @@
 //!
 //! Each sets the machine up as far as it needs, so that a fresh clone works with one command.
 
+mod availability;
 mod bench;
 mod cargo;
 mod check;
 mod clients;
 mod components;
+mod conda;
 mod console;
 mod cores;
 mod demo;
 mod docs;
-mod failed_tests;
 mod fix;
 mod fuzz;
 mod go;
@@ -26,13 +27,13 @@ mod rocksdb;
 mod seaweedfs;
 mod setup;
 mod sim;
+mod stamp;
 mod test;
 mod tools;
 mod unpacked;
 mod workspaces;
 
 use clap::{Parser, Subcommand};
-use std::iter;
 
 #[derive(Parser)]
 #[command(
@@ -61,12 +62,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Run every test
-    Test {
-        /// Run only the tests with nodes of earlier releases; builds those releases first
-        #[arg(long)]
-        released: bool,
-    },
+    /// Run every test, or those that a change can affect
+    Test(test::Arguments),
     /// Check, test or regenerate the Python, TypeScript, Go and Java client libraries
     Clients(clients::Arguments),
     /// Build, check or test the web console
@@ -96,9 +93,9 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Run the endurance tests: a thousand simulated power cuts, a soak test of a million rounds, or both
+    /// Run the endurance tests, which are too long for `test`
     Endurance {
-        /// The test and its arguments: power --cuts N, life --rounds N, --help
+        /// One of them and its arguments: tests [NAME], power --cuts N, life --rounds N; by default all
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -126,8 +123,7 @@ fn main() -> anyhow::Result<()> {
     match Arguments::parse().command {
         Command::Setup { go } => setup::run(go),
         Command::Demo { arguments } => demo::run(&arguments),
-        Command::Test { released: false } => test::run(),
-        Command::Test { released: true } => released::test(),
+        Command::Test(arguments) => test::run(&arguments),
         Command::Clients(arguments) => clients::run(&arguments),
         Command::Console { task } => console::run(task),
         Command::Sim { arguments } => sim::run(&arguments),
@@ -142,7 +138,12 @@ fn main() -> anyhow::Result<()> {
         },
         Command::Profile { arguments } => peers::run("profile", &arguments),
         Command::Endurance { arguments } => {
-            bench::run(&iter::once("endurance".to_owned()).chain(arguments).collect::<Vec<_>>())
+            let on_nodes = || bench::run(&[&["endurance".to_owned()], &arguments[..]].concat());
+            match arguments.split_first() {
+                Some((first, names)) if first == "tests" => test::endurance(names),
+                Some(_) => on_nodes(),
+                None => test::endurance(&[]).and(on_nodes()),
+            }
         }
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
         Command::Docs => docs::run(),

@@ -1,6 +1,6 @@
 //! Building the plugins of the repository, as `quorate plugin build` does.
 
-use crate::{cargo::say, cores::on_all_cores, languages, place};
+use crate::{cargo::say, cores::on_all_cores, languages, place, stamp};
 use anyhow::{Context, Result};
 use std::{
     env, fs,
@@ -29,11 +29,24 @@ const FOLDERS: [(&str, &str); 14] = [
 const IN_EVERY_LANGUAGE: [&str; 3] = ["balance", "dictionary", "notes"];
 
 /// Typed plugins: the language that builds each, its directory, and the name of its component.
-const TYPED: [(&str, &str, &str); 4] = [
+pub(crate) const TYPED: [(&str, &str, &str); 4] = [
     ("rust", "tests/typed/rust", "probe-rust"),
     ("js", "tests/typed/typescript", "probe-typescript"),
     ("python", "tests/typed/python", "probe-python"),
     ("go", "tests/typed/go", "probe-go"),
+];
+
+/// The sources of the toolchain, which every build depends on.
+const TOOLCHAIN_INPUTS: [&str; 5] =
+    ["guest-sdk/toolchain/src", "guest-sdk/js/toolchain", "guest-sdk/python/toolchain", "wit", "Cargo.lock"];
+/// The workspaces and SDKs that plugins in Rust share.
+const RUST_INPUTS: [&str; 6] = [
+    "plugins",
+    "tests/plugins",
+    "examples/plugins/rust",
+    "guest-sdk/rust",
+    "guest-sdk/rust-typed",
+    "guest-sdk/values",
 ];
 
 /// Builds all, and returns the folder that holds `NAME.wasm` of each, and `LANGUAGE-NAME.wasm` of those that
@@ -48,7 +61,7 @@ pub(crate) fn build() -> Result<PathBuf> {
     for language in languages::ALL.into_iter().rev() {
         let skipped = folder.join(format!("{}.skipped", language.name));
         if let Err(why) = language.ready() {
-            say(&format!("SKIPPED: plugins in {}: {why}", language.title));
+            say(&format!("plugins in {} cannot be built: {why}", language.title));
             fs::write(&skipped, why).with_context(|| format!("cannot write {}", skipped.display()))?;
             continue;
         }
@@ -73,7 +86,7 @@ pub(crate) fn build() -> Result<PathBuf> {
     // The first in Rust may have to build the standard library, for which all others in Rust would wait.
     let (first, others) = of_folders.split_at(1);
     let waiting = [first, &of_languages[..], others].concat();
-    on_all_cores(waiting, |(source, component)| build_one(&source, &component))?;
+    on_all_cores(waiting, |(source, component)| build_if_changed(&source, &component))?;
     Ok(folder)
 }
 
@@ -90,8 +103,22 @@ pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let found = FOLDERS.iter().find(|(_, built)| *built == name);
     let (source, _) = found.with_context(|| format!("no plugin is named {name}"))?;
-    build_one(source, &folder.join(format!("{name}.wasm")))?;
+    build_if_changed(source, &folder.join(format!("{name}.wasm")))?;
     Ok(folder)
+}
+
+fn build_if_changed(source: &str, component: &Path) -> Result<()> {
+    let stamp = component.with_extension("stamp");
+    if !component.exists() {
+        fs::remove_file(&stamp).ok();
+    }
+    // A plugin in another language has a link to its SDK.
+    let is_rust = place::checkout().join(source).join("Cargo.toml").exists();
+    let inputs =
+        [source].into_iter().chain(TOOLCHAIN_INPUTS).chain(RUST_INPUTS.into_iter().filter(|_| is_rust));
+    stamp::if_changed(&stamp, inputs.map(|input| place::checkout().join(input)), || {
+        build_one(source, component)
+    })
 }
 
 pub(crate) fn build_one(source: &str, component: &Path) -> Result<()> {
@@ -101,13 +128,4 @@ pub(crate) fn build_one(source: &str, component: &Path) -> Result<()> {
     })
     .with_context(|| format!("cannot build {source}"))?;
     Ok(())
-}
-
-/// Says once more, behind all that was printed, which languages this machine could not build.
-pub(crate) fn say_what_was_skipped() {
-    for language in languages::ALL {
-        if let Err(why) = language.ready() {
-            say(&format!("SKIPPED: the tests of plugins in {}: {why}", language.title));
-        }
-    }
 }

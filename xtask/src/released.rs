@@ -1,110 +1,127 @@
-//! Nodes of earlier releases beside those of this one: `cargo xtask test --released` and `cargo xtask demo upgrade`.
+//! Builds earlier releases from the git history into the cache, for the tests of upgrades and rollbacks.
 
 use crate::{
-    cargo::{self, say},
-    place, plugins, rocksdb, setup,
+    availability::unavailable,
+    cargo::{self, git, plain_cargo, say, succeeds},
+    languages, place, plugins, rocksdb,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
-    env, fs,
+    env,
+    fs::{self, File},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
-/// An earlier release, and the tests that run its binary.
-struct Release {
-    commit: &'static str,
-    /// The environment variable that gives the binary to the tests.
-    variable: &'static str,
-    /// Their module in `tests/compatibility`.
-    tests: &'static str,
+/// The commit of the previous release, 0.3.0.
+pub(crate) const PREVIOUS: &str = "650fa76b";
+/// The commits of all releases.
+pub(crate) const ALL: [&str; 3] = [PREVIOUS, "68d249b4", "b854ea1"];
+
+/// Names the directory that has `COMMIT/quorate` of each built release.
+const VARIABLE: &str = "QUORATE_RELEASES";
+
+/// Builds a release unless it is cached, and makes it available to `tests`.
+///
+/// Fails with [`crate::availability::Unavailable`] if the git history lacks the commit, except in CI.
+pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
+    let releases = place::cache()?.join("released");
+    let directory = releases.join(commit);
+    fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
+    let lock = File::create(directory.join("lock")).context("cannot create the release's build lock")?;
+    lock.lock().context("cannot acquire the release's build lock")?;
+    if !directory.join("quorate").exists() {
+        build_server(commit, &directory)?;
+    }
+    tests.env(VARIABLE, releases);
+    Ok(())
 }
 
-const FIRST: Release = Release { commit: "b854ea1", variable: "QUORATE_RELEASED", tests: "released_nodes" };
-const PREVIOUS: Release =
-    Release { commit: "68d249b4", variable: "QUORATE_PREVIOUS_RELEASE", tests: "rolling_upgrade" };
-
-pub(crate) fn test() -> Result<()> {
-    [FIRST, PREVIOUS].iter().try_for_each(|release| run(release, &[]))
-}
-
-/// The rolling upgrade from the previous release, with its output.
-pub(crate) fn demo() -> Result<()> {
-    run(&PREVIOUS, &["--", "--nocapture", "--skip", "retention_and_keys"])
-}
-
-/// Gives `tests` the previous release if it is in the cache. Building it would take too long for every run.
-pub(crate) fn give_if_built(tests: &mut Command) -> Result<()> {
-    let binary = folder(PREVIOUS.commit)?.join("quorate");
-    if binary.exists() {
-        tests.env(PREVIOUS.variable, binary);
+/// Builds the typed probes of the previous release with that release's own toolchain and SDKs, after [`provide`].
+pub(crate) fn build_probes() -> Result<()> {
+    let directory = place::cache()?.join("released").join(PREVIOUS);
+    for (language, source, name) in plugins::TYPED {
+        let component = directory.join(format!("{name}.wasm"));
+        let is_ready = || languages::ALL.iter().any(|known| known.name == language && known.ready().is_ok());
+        if !component.exists() && is_ready() {
+            let mut build = Command::new(directory.join("quorate"));
+            let source = unpack(PREVIOUS, &directory)?.join(source);
+            cargo::run(build.args(["plugin", "build"]).arg(source).arg("--out").arg(component))?;
+        }
     }
     Ok(())
 }
 
-fn run(release: &Release, options: &[&str]) -> Result<()> {
-    setup::ready()?;
-    plugins::build_only("counter")?;
-    let components = plugins::build_only("kv")?;
-    cargo::build_server()?;
-    let released = binary(release.commit)?;
-    cargo::run(
-        cargo::cargo(
-            "test",
-            &["--locked", "--package", "quorate-compatibility", "--test", "suite", release.tests],
-        )?
-        .args(options)
-        .env("QUORATE_BINARY", place::binary()?)
-        .env("QUORATE_PLUGINS", components)
-        .env(release.variable, released),
-    )
-}
-
-fn folder(commit: &str) -> Result<PathBuf> {
-    Ok(place::cache()?.join("released").join(commit))
-}
-
-/// The `quorate` of a commit. Builds it where the cache lacks it.
-fn binary(commit: &str) -> Result<PathBuf> {
-    let folder = folder(commit)?;
-    let binary = folder.join("quorate");
-    if binary.exists() {
-        return Ok(binary);
-    }
-    say(&format!("building the server at {commit} (once, 10 to 20 minutes on 2 cores)"));
-    let (source, target) = (folder.join("source"), folder.join("target"));
-    take_source(commit, &source)?;
-    let mut build = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    build.current_dir(&source).env("CARGO_TARGET_DIR", &target);
-    build.args(["build", "--locked", "--package", "quorate-server", "--config", "profile.dev.debug=false"]);
+/// An interrupted build resumes, because its source and target directories stay until the binary is installed.
+fn build_server(commit: &str, directory: &Path) -> Result<()> {
+    let target = directory.join("target");
+    create_atomically(&target, copy_dependencies)?;
+    let source = unpack(commit, directory)?;
+    say(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
+    let mut build = plain_cargo("build", &["--locked", "--package", "quorate-server", "--bin", "quorate"])?;
+    build.current_dir(&source).env("CARGO_TARGET_DIR", &target).env("CARGO_INCREMENTAL", "0");
+    build.env("QUORATE_COMMIT", git(&["rev-parse", commit]).context("cannot resolve the commit")?.trim());
     if rocksdb_of(&source)? == rocksdb_of(place::checkout())? {
         build.env("ROCKSDB_LIB_DIR", rocksdb::library()?).env("ROCKSDB_STATIC", "1");
     }
     cargo::run(&mut build)?;
-    // Only a whole one gets the name.
-    let copy = folder.join("unfinished");
-    fs::copy(target.join("debug/quorate"), &copy)
-        .and_then(|_| fs::rename(&copy, &binary))
+    fs::rename(target.join("debug/quorate"), directory.join("quorate"))
         .and_then(|()| fs::remove_dir_all(&target))
-        .and_then(|()| fs::remove_dir_all(&source))
-        .with_context(|| format!("cannot install the binary in {}", folder.display()))?;
-    Ok(binary)
+        .with_context(|| format!("cannot install the binary in {}", directory.display()))
 }
 
-/// Unpacks the commit into a folder, without a word to the checkout's own git.
-fn take_source(commit: &str, folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    let mut archive = Command::new("git")
-        .args(["archive", "--format=tar", commit])
-        .current_dir(place::checkout())
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("cannot start git")?;
-    let files = archive.stdout.take().context("cannot capture the output of git")?;
-    cargo::run(Command::new("tar").arg("-x").arg("-C").arg(folder).stdin(files))?;
-    let status = archive.wait().context("failed to wait for git")?;
-    ensure!(status.success(), "commit {commit} not found; fetch the full git history");
+/// Copies the compiled dependencies of this checkout, most of which a release shares.
+///
+/// Building in the same target directory would be wrong: Cargo tells the local crates of two checkouts apart only by their
+/// versions and modification times.
+fn copy_dependencies(target: &Path) -> Result<()> {
+    for part in ["debug/.fingerprint", "debug/build", "debug/deps"] {
+        let (from, to) = (place::target()?.join(part), target.join(part));
+        fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
+        let paths = fs::read_dir(from).into_iter().flatten().flatten().map(|entry| entry.path());
+        let is_own =
+            |path: &Path| path.file_name().is_some_and(|name| name.to_string_lossy().contains("quorate"));
+        let is_executable = |path: &Path| path.is_file() && path.extension().is_none();
+        let paths: Vec<_> = paths.filter(|path| !is_own(path) && !is_executable(path)).collect();
+        for paths in paths.chunks(1_000) {
+            let mut copy = Command::new("cp");
+            ensure!(succeeds(copy.arg("-a").args(paths).arg(&to)), "cannot copy files to {}", to.display());
+        }
+    }
     Ok(())
+}
+
+/// Unpacks the commit's source unless it is cached, and returns its directory.
+fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
+    let source = directory.join("source");
+    create_atomically(&source, |source| {
+        if git(&["cat-file", "-e", commit]).is_err() {
+            let why = format!("commit {commit} was not found; fetch the full git history");
+            ensure!(env::var_os("CI").is_none(), why);
+            return Err(unavailable(why));
+        }
+        let mut archive = Command::new("git");
+        archive.args(["archive", "--format=tar", commit]).current_dir(place::checkout());
+        let mut archive = archive.stdout(Stdio::piped()).spawn().context("cannot start git")?;
+        let files = archive.stdout.take().context("cannot capture the output of git")?;
+        // With the current time, the sources are newer than any local crate among the copied dependencies.
+        cargo::run(Command::new("tar").args(["--extract", "--touch", "-C"]).arg(source).stdin(files))?;
+        ensure!(archive.wait().context("failed to wait for git")?.success(), "git archive failed");
+        Ok(())
+    })?;
+    Ok(source)
+}
+
+/// Creates a directory with `fill`, unless it exists. It gets its name only when it is complete.
+fn create_atomically(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+    if directory.exists() {
+        return Ok(());
+    }
+    let unfinished = directory.with_extension("unfinished");
+    fs::remove_dir_all(&unfinished).ok();
+    fs::create_dir_all(&unfinished).with_context(|| format!("cannot create {}", unfinished.display()))?;
+    fill(&unfinished)?;
+    fs::rename(&unfinished, directory).with_context(|| format!("cannot create {}", directory.display()))
 }
 
 /// The version of RocksDB's crate in the lock file of a checkout.

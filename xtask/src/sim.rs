@@ -13,17 +13,6 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     cargo::run(Command::new(place::simulation()?).args(arguments))
 }
 
-/// What belongs to the tests: seeds that get everywhere without a failure, and planted bugs that are all caught.
-pub(crate) fn test() -> Result<()> {
-    build()?;
-    cargo::run(Command::new(place::simulation()?).args(["--seeds", "500", "--everywhere"]))?;
-    for (scenario, seeds) in [("placement", "30"), ("ranges", "20")] {
-        let arguments = ["--scenario", scenario, "--seeds", seeds, "--everywhere"];
-        cargo::run(Command::new(place::simulation()?).args(arguments))?;
-    }
-    cargo::run(Command::new(place::simulation()?).arg("--planted"))
-}
-
 /// The crates that simulations spend their time in, compiled anew for them. The others are those of the tests.
 const OPTIMISED: [&str; 9] = [
     "quorate-catalog",

@@ -1,25 +1,34 @@
-//! Cargo tools from crates.io.
+//! Cargo tools.
 
 use crate::{
-    cargo::{self, plain_cargo},
-    place,
+    cargo::{self, plain_cargo, say},
+    conda, place,
 };
 use anyhow::Result;
 use std::{path::PathBuf, process::Command};
 
-/// Returns the tool on `PATH` or in the cache. If there is none, installs `version` into the cache.
+/// Returns the tool on `PATH` or in the cache. If there is none, builds `version` from crates.io into the cache.
 pub(crate) fn find_or_install(name: &str, version: &str) -> Result<PathBuf> {
-    if cargo::succeeds(Command::new(name).arg("--version")) {
-        return Ok(name.into());
-    }
-    let root = place::cache()?.join("tools");
+    if cargo::succeeds(Command::new(name).arg("--version")) { Ok(name.into()) } else { build(name, version) }
+}
+
+/// Returns exactly this version of a tool: conda-forge's build if it can be installed, and otherwise one from source.
+pub(crate) fn pinned(name: &str, version: &str) -> Result<PathBuf> {
+    conda::programs(name, version).map(|programs| programs.join(name)).or_else(|why| {
+        say(&format!("using {name} from crates.io, because conda-forge's build is unavailable: {why:#}"));
+        build(name, version)
+    })
+}
+
+fn build(name: &str, version: &str) -> Result<PathBuf> {
+    let root = place::cache()?.join("tools").join(format!("{name}-{version}"));
     let binary = root.join("bin").join(name);
-    if !cargo::succeeds(Command::new(&binary).arg("--version")) {
+    if !binary.exists() {
         cargo::run(
             plain_cargo("install", &[name, "--locked", "--version", version, "--root"])?
                 .arg(&root)
                 .env("CARGO_TARGET_DIR", place::cache()?.join("tools-target"))
-                // It runs for seconds: optimising it would take minutes.
+                // Optimizing the tool would take longer than it ever runs.
                 .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
                 .env("CARGO_PROFILE_RELEASE_LTO", "off"),
         )?;

@@ -159,8 +159,10 @@ mod tests {
 
     #[test]
     fn what_a_machine_defines_and_quorate_toml_lists_is_the_same() {
-        // The tests that build plugins say that they are skipped.
-        let Ok(node) = Node::find() else { return };
+        let node = match Node::find() {
+            Ok(node) => node,
+            Err(why) => return quorate_skip::say_skipped("plugins in JavaScript", &why.to_string()),
+        };
         let assert_says = |exports: &[Export], source: &str, words: [&str; 2]| {
             let said = refused(&node, exports, source);
             assert!(

@@ -189,8 +189,10 @@ mod tests {
 
     #[test]
     fn what_a_machine_defines_and_quorate_toml_lists_is_the_same() {
-        // The tests that build plugins say that they are skipped.
-        let Ok(python) = Python::find() else { return };
+        let python = match Python::find() {
+            Ok(python) => python,
+            Err(why) => return quorate_skip::say_skipped("plugins in Python", &why.to_string()),
+        };
         let machine = |method: &str| {
             format!("from quorate.memory import MemoryMachine\n\nclass Sum(MemoryMachine):\n    {method}\n")
         };
@@ -214,7 +216,10 @@ mod tests {
     /// Runs the SDK and the entry module on the local interpreter, because compiling a component takes too long.
     #[test]
     fn a_call_fails_instead_of_losing_a_value_or_skipping_work() {
-        let Ok(python) = Python::find() else { return };
+        let python = match Python::find() {
+            Ok(python) => python,
+            Err(why) => return quorate_skip::say_skipped("plugins in Python", &why.to_string()),
+        };
         let folder = tempfile::tempdir().unwrap();
         let source = "from quorate.store import *\n\
                       async def later(): pass\n\

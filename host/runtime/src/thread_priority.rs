@@ -177,7 +177,9 @@ mod tests {
 
     #[test]
     fn a_thread_takes_short_turns_until_it_gives_way_and_those_that_it_starts_do_not() {
-        let Some(usual) = turn().filter(|_| may_choose()) else { return };
+        let Some(usual) = turn().filter(|_| may_choose()) else {
+            return quorate_skip::say_skipped("short time slices", "they need Linux 6.12 or later");
+        };
         let (short, started, lowered, lowest) = thread::spawn(|| {
             take_short_turns();
             let (short, started) = (turn(), thread::spawn(turn).join().expect("it does not panic"));

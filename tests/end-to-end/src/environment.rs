@@ -1,11 +1,7 @@
 //! What `cargo xtask test` has built and names in the environment.
 
-use std::{
-    env, fs,
-    io::{self, Write},
-    path::PathBuf,
-    process::Command,
-};
+use quorate_skip::say_skipped;
+use std::{env, fs, path::PathBuf, process::Command};
 
 fn required(name: &str) -> PathBuf {
     let value = env::var_os(name).unwrap_or_else(|| {
@@ -34,7 +30,7 @@ fn plugins() -> PathBuf {
     required("QUORATE_PLUGINS")
 }
 
-/// Whether this machine cannot build plugins in this language, which is then said where everybody sees it.
+/// Whether this machine cannot build plugins in this language. If so, the test is reported as skipped.
 ///
 /// # Panics
 /// When `QUORATE_PLUGINS` does not name the folder that tells.
@@ -45,12 +41,6 @@ pub fn skipped(language: &str) -> bool {
         say_skipped(&format!("plugins in {language}"), why);
     }
     why.is_ok()
-}
-
-/// Says where everybody sees it what a test leaves out, and why.
-pub fn say_skipped(what: &str, why: &str) {
-    // Not by a macro: the output of those is kept back when a test passes.
-    let _ = writeln!(io::stderr(), "skipped: {what}: {}", why.trim().replace('\n', " "));
 }
 
 /// One of Prometheus' programs, `prometheus` or `promtool`: of the folder that `QUORATE_PROMETHEUS` names, or else

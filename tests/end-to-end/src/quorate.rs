@@ -44,7 +44,21 @@ pub fn quorate<A: AsRef<OsStr>>(servers: &str, arguments: &[A], input: &str) -> 
 /// # Panics
 /// When the binary cannot be started.
 pub fn quorate_in<A: AsRef<OsStr>>(folder: &Path, servers: &str, arguments: &[A], input: &str) -> Output {
-    let mut child = Command::new(binary())
+    run_in(&binary(), folder, servers, arguments, input)
+}
+
+/// Runs another build of `quorate`, as [`quorate_in`] does.
+///
+/// # Panics
+/// When the binary cannot be started.
+pub fn run_in<A: AsRef<OsStr>>(
+    program: &Path,
+    folder: &Path,
+    servers: &str,
+    arguments: &[A],
+    input: &str,
+) -> Output {
+    let mut child = Command::new(program)
         .args(arguments)
         .current_dir(folder)
         .env("QUORATE_SERVER", servers)

@@ -2,7 +2,7 @@ use quorate_cluster::wait::{self, PATIENCE};
 use quorate_cluster::{Cluster, Settings};
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -25,6 +25,7 @@ pub struct Running {
 struct Gateway {
     process: Child,
     port: u16,
+    _claim: UdpSocket,
     log: PathBuf,
     /// What it is told beside what all are.
     arguments: Vec<String>,
@@ -40,15 +41,19 @@ fn program() -> PathBuf {
     binary().with_file_name("quorate-nacos")
 }
 
-/// A port that is free, and so is the one for gRPC above it.
-fn free_port() -> u16 {
+/// A free port whose gRPC port, 1,000 above it, is free too. The UDP socket reserves it against concurrent tests, also while
+/// the gateway is down.
+fn claim_port() -> (u16, UdpSocket) {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let begin = u16::try_from(process::id() * 7 % u32::from(PORTS)).expect("it is less than a port");
     loop {
         let port = FIRST_PORT + (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS;
         let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if is_free(port) && is_free(port + 1000) {
-            return port;
+        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
+            && is_free(port)
+            && is_free(port + 1000)
+        {
+            return (port, claim);
         }
     }
 }
@@ -95,11 +100,11 @@ impl Running {
     pub async fn add_gateways(&mut self, all: &[&[&str]]) {
         let first = self.gateways.len();
         for arguments in all {
-            let port = free_port();
+            let (port, claim) = claim_port();
             let log = self.cluster.folder().join(format!("gateway-{port}.log"));
             let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
             let process = self.start_gateway(port, &log, &arguments);
-            self.gateways.push(Gateway { process, port, log, arguments });
+            self.gateways.push(Gateway { process, port, _claim: claim, log, arguments });
         }
         for gateway in &self.gateways[first..] {
             self.is_ready(gateway.port).await;

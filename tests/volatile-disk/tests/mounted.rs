@@ -3,7 +3,7 @@
 use quorate_volatile_disk::{Loss, Lost, VolatileDisk};
 use std::{
     fs::{self, File},
-    io::{self, Read, Seek, SeekFrom, Write},
+    io::{Read, Seek, SeekFrom, Write},
     os::unix::fs::FileExt,
 };
 
@@ -11,11 +11,7 @@ use std::{
 fn programs_find_after_a_cut_what_they_had_synced() {
     let mut disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
-        Err(error) => {
-            // Not by a macro: the output of those is kept back when a test passes.
-            let _ = writeln!(io::stderr(), "skipped: no file system can be mounted here: {error}");
-            return;
-        }
+        Err(error) => return quorate_skip::say_skipped("mounting a file system", &error.to_string()),
     };
     let folder = disk.path().join("folder");
     fs::create_dir(&folder).expect("room");

@@ -2,21 +2,24 @@
 
 use super::{
     Client, Language, Server,
-    availability::{download, require},
     workspace::{self, Workspace},
 };
-use crate::{cargo::run, place};
+use crate::{
+    availability::{download, require},
+    cargo::run,
+    place,
+};
 use anyhow::{Context, Result, ensure};
 use std::{
     env,
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "go", ready, check, install, test, generate: Some(generate) };
+    Language { name: "go", ready, check, install, surface, test, generate: Some(generate) };
 
 /// The `go` directive of the module.
 const VERSION_MIN: (u32, u32) = (1, 26);
@@ -50,6 +53,12 @@ fn ready() -> Result<()> {
 }
 
 fn check(workspace: &Workspace) -> Result<()> {
+    let checkout = place::checkout();
+    let inputs = [workspace.source.clone(), workspace::protos(), checkout.join(SDK), checkout.join(PROBE)];
+    workspace.if_changed("check", &inputs, || run_checks(workspace))
+}
+
+fn run_checks(workspace: &Workspace) -> Result<()> {
     let source = workspace.copy_sources()?;
     let directories = ["clients/go", SDK, PROBE];
     let format = program("gofmt", place::checkout())
@@ -137,6 +146,14 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     })?;
     let line = |name| vec![bin.join(name).into()];
     Ok(vec![Client { name: "go", driver: line("driver"), quickstart: line("quickstart") }])
+}
+
+fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+    let (source, program) = (workspace.copy_sources()?, workspace.cache.join("bin/surface"));
+    workspace.if_changed("surface", &["tools"], || {
+        run(go(&source.join("tools"), &["build", "-buildvcs=false", "-o"]).arg(&program).arg("./surface"))
+    })?;
+    Ok(vec![program.into(), place::checkout().into()])
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {

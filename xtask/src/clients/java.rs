@@ -2,10 +2,12 @@
 
 use super::{
     Client, Language, Server,
-    availability::{download, require},
     workspace::{self, Workspace},
 };
-use crate::cargo;
+use crate::{
+    availability::{download, require},
+    cargo,
+};
 use anyhow::Result;
 use std::{
     env,
@@ -14,7 +16,8 @@ use std::{
     process::Command,
 };
 
-pub(super) const LANGUAGE: Language = Language { name: "java", ready, check, install, test, generate: None };
+pub(super) const LANGUAGE: Language =
+    Language { name: "java", ready, check, install, surface, test, generate: None };
 
 /// Skips the optimizing compiler, which costs a short-lived JVM more than it saves.
 const SHORT_LIVED: &str = "-XX:TieredStopAtLevel=1";
@@ -63,6 +66,20 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
         driver: java("io.quorate.acceptance.Driver"),
         quickstart: java("Quickstart"),
     }])
+}
+
+fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+    let sources = workspace.copy_sources()?;
+    let mut line: Vec<OsString> = vec!["java".into(), SHORT_LIVED.into(), "-cp".into()];
+    line.extend([sources.join("acceptance/target/classes").into(), "io.quorate.acceptance.Surface".into()]);
+    // The messages in `io.quorate.v1` follow from the .proto files, which have their own list.
+    let listed = [
+        "client/target/classes/io/quorate/client",
+        "junit/target/classes",
+        "acceptance/target/test-classes/generated",
+    ];
+    line.extend(listed.map(|directory| sources.join(directory).into()));
+    Ok(line)
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {

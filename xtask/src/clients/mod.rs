@@ -1,18 +1,13 @@
 //! `cargo xtask clients`: checks, installs and tests the client libraries in `clients/`.
 
-pub(crate) mod availability;
 mod go;
 mod java;
 mod python;
 pub(crate) mod typescript;
 mod workspace;
 
-use crate::{
-    cargo::{self, say},
-    place, plugins, setup,
-};
+use crate::{availability::or_skip, cargo, place, plugins, setup};
 use anyhow::{Context, Result, ensure};
-use availability::Unavailable;
 use clap::{Args, ValueEnum};
 use std::{
     env,
@@ -24,7 +19,7 @@ use workspace::Workspace;
 
 const LANGUAGES: [Language; 4] = [python::LANGUAGE, typescript::LANGUAGE, go::LANGUAGE, java::LANGUAGE];
 
-/// The tasks of one client library. Each may return [`Unavailable`] to skip the language.
+/// The tasks of one client library. Each may return [`crate::availability::Unavailable`] to skip the language.
 struct Language {
     /// The directory in `clients/`, and the module that defines these tasks.
     name: &'static str,
@@ -34,6 +29,8 @@ struct Language {
     check: fn(&Workspace) -> Result<()>,
     /// Builds the package, and installs it outside the checkout.
     install: fn(&Workspace) -> Result<Vec<Client>>,
+    /// The command that lists the public API of the library, of a generated client and of the guest SDK, after `install`.
+    surface: fn(&Workspace) -> Result<Vec<OsString>>,
     /// Runs the library's own tests, after `install`.
     test: fn(&Workspace, &Server) -> Result<()>,
     /// Rewrites the generated code in the checkout, if there is any.
@@ -114,10 +111,8 @@ enum Task {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    let mut libraries = Libraries::all();
-    if !arguments.languages.is_empty() {
-        libraries.available.retain(|language| arguments.languages.iter().any(|name| name == language.name));
-    }
+    let mut libraries =
+        if arguments.languages.is_empty() { Libraries::all() } else { Libraries::only(&arguments.languages) };
     match arguments.task {
         None => libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)),
         Some(Task::Check) => libraries.check(),
@@ -138,31 +133,40 @@ fn print_exports(variables: &[(String, String)]) {
 /// The libraries that a command works on. Once skipped, a language is left out of later tasks.
 pub(crate) struct Libraries {
     available: Vec<Language>,
-    skipped: Vec<String>,
 }
 
 impl Libraries {
     pub(crate) fn all() -> Self {
-        Self { available: LANGUAGES.into(), skipped: Vec::new() }
+        Self { available: LANGUAGES.into() }
+    }
+
+    pub(crate) fn only(names: &[impl AsRef<str>]) -> Self {
+        let is_named = |language: &Language| names.iter().any(|name| name.as_ref() == language.name);
+        Self { available: LANGUAGES.into_iter().filter(is_named).collect() }
     }
 
     pub(crate) fn check(&mut self) -> Result<()> {
         self.for_each(|language, workspace| (language.check)(workspace))
     }
 
-    /// Installs the libraries, and returns the environment variables that `tests/clients/README.md` describes.
+    /// Installs the libraries, and returns the environment variables that the READMEs of `tests/clients` and
+    /// `tests/compatibility` describe.
     pub(crate) fn install(&mut self) -> Result<Vec<(String, String)>> {
         let mut variables = Vec::new();
         self.for_each(|language, workspace| {
+            let mut lines = Vec::new();
             for client in (language.install)(workspace)? {
-                let name = client.name.to_uppercase().replace('-', "_");
-                for (kind, line) in [("DRIVER", client.driver), ("QUICKSTART", client.quickstart)] {
-                    let words: Option<Vec<_>> = line.iter().map(|word| word.to_str()).collect();
-                    let words = words.context("the path of the cache directory is not valid UTF-8")?;
-                    if !words.is_empty() {
-                        variables.push((format!("QUORATE_{kind}_{name}"), serde_json::to_string(&words)?));
-                    }
-                }
+                lines.extend([
+                    ("DRIVER", client.name, client.driver),
+                    ("QUICKSTART", client.name, client.quickstart),
+                ]);
+            }
+            lines.push(("SURFACE", language.name, (language.surface)(workspace)?));
+            for (kind, name, line) in lines.into_iter().filter(|(.., line)| !line.is_empty()) {
+                let words: Option<Vec<_>> = line.iter().map(|word| word.to_str()).collect();
+                let words = words.context("the path of the cache directory is not valid UTF-8")?;
+                let name = name.to_uppercase().replace('-', "_");
+                variables.push((format!("QUORATE_{kind}_{name}"), serde_json::to_string(&words)?));
             }
             Ok(())
         })?;
@@ -176,28 +180,14 @@ impl Libraries {
         })
     }
 
-    /// Repeats the skipped languages, for the end of a long log.
-    pub(crate) fn report_skipped(&self) {
-        for line in &self.skipped {
-            say(line);
-        }
-    }
-
     /// Runs a task on every library, and then reports all failures together.
     fn for_each(&mut self, mut task: impl FnMut(&Language, &Workspace) -> Result<()>) -> Result<()> {
         let mut failures = Vec::new();
         self.available.retain(|language| {
             let result = (language.ready)().and_then(|()| task(language, &Workspace::new(language.name)?));
-            let Err(error) = result else { return true };
-            let line = format!("clients/{}: {error:#}", language.name);
-            if error.is::<Unavailable>() {
-                let line = format!("SKIPPED: {line}");
-                say(&line);
-                self.skipped.push(line);
-            } else {
-                failures.push(line);
-            }
-            false
+            let (name, succeeded) = (format!("clients/{}", language.name), result.is_ok());
+            failures.extend(or_skip(&name, result).err().map(|error| format!("{name}: {error:#}")));
+            succeeded
         });
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
         Ok(())

@@ -2,22 +2,23 @@
 
 use super::{
     Client, Language, Server,
-    availability::{download, require, unavailable},
     workspace::{self, Workspace},
 };
 use crate::{
+    availability::{download, require, unavailable},
     cargo::{run, succeeds},
     place,
 };
 use anyhow::{Context, Result};
 use std::{
+    ffi::OsString,
     fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "python", ready, check, install, test, generate: Some(generate) };
+    Language { name: "python", ready, check, install, surface, test, generate: Some(generate) };
 
 /// The environment with the linters, the code generator and the build backend.
 const TOOLS: &str = "dev";
@@ -46,6 +47,12 @@ fn ready() -> Result<()> {
 }
 
 fn check(workspace: &Workspace) -> Result<()> {
+    let others = ["guest-sdk/python", "tests/typed/python"].map(|path| place::checkout().join(path));
+    let inputs = [&[workspace.source.clone(), workspace::protos()], &others[..]].concat();
+    workspace.if_changed("check", &inputs, || run_checks(workspace))
+}
+
+fn run_checks(workspace: &Workspace) -> Result<()> {
     let (tools, copy) = (environment(workspace, TOOLS)?, workspace.copy_sources()?);
     run(python(&tools, &workspace.source).args(["tools/generate.py", "--check"]))?;
     run(python(&tools, &copy).args(["-m", "ruff", "format", "--check"]))?;
@@ -106,6 +113,11 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
         Client { name: "python", driver: driver("blocking"), quickstart: script("examples/quickstart.py") },
         Client { name: "python-asyncio", driver: driver("asyncio"), quickstart: Vec::new() },
     ])
+}
+
+fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+    let script = workspace.source.join("tools/surface.py");
+    Ok(vec![environment(workspace, INSTALLED)?.into(), "-IB".into(), script.into()])
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {

@@ -4,23 +4,24 @@ mod sdk;
 
 use super::{
     Client, Language, Server,
-    availability::{download, require},
     workspace::{self, Workspace},
 };
 use crate::{
-    cargo::{self, say},
-    place, setup,
+    availability::{download, require},
+    cargo, place, setup,
 };
 use anyhow::{Context, Result};
 use std::{
-    env, fs,
+    env,
+    ffi::OsString,
+    fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "typescript", ready, check, install, test, generate: None };
+    Language { name: "typescript", ready, check, install, surface, test, generate: None };
 
 /// The environment variable with the path of the browser.
 pub(crate) const CHROMIUM: &str = "QUORATE_CHROMIUM";
@@ -93,6 +94,16 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     }])
 }
 
+fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+    let source = build(workspace)?;
+    Ok(vec![
+        "node".into(),
+        source.join("build/tools/surface.js").into(),
+        source.into(),
+        sdk::prepare(workspace)?.into(),
+    ])
+}
+
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     sdk::test(workspace)?;
     let mut tests = Command::new("node");
@@ -104,7 +115,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
         Ok(path) => {
             tests.env(CHROMIUM, path);
         }
-        Err(why) => say(&format!("SKIPPED: the TypeScript client in a browser: {why:#}")),
+        Err(why) => quorate_skip::say_skipped("the TypeScript client in a browser", &format!("{why:#}")),
     }
     cargo::run(server.provide(&mut tests))
 }

@@ -1,26 +1,17 @@
 //! The directories in which a client library is built, so that the checkout stays free of build output.
 
-use crate::place;
+pub(super) use crate::stamp::write;
+
+use crate::{
+    place,
+    stamp::{self, read_tree},
+};
 use anyhow::{Context, Result, ensure};
-use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
-
-/// Output that tools leave among the sources when a developer runs them directly.
-const IGNORED: [&str; 9] = [
-    ".mypy_cache",
-    ".pytest_cache",
-    ".ruff_cache",
-    ".venv",
-    "__pycache__",
-    "build",
-    "dist",
-    "node_modules",
-    "target",
-];
 
 /// The directories of one language.
 pub(super) struct Workspace {
@@ -56,22 +47,8 @@ impl Workspace {
     ) -> Result<()> {
         let name = self.source.file_name().unwrap_or_default();
         let tasks = place::checkout().join("xtask/src/clients").join(name).with_extension("rs");
-        let mut digest = Sha256::new();
-        for input in inputs.iter().map(|input| self.source.join(input)).chain([tasks]) {
-            for (path, content) in read_tree(&input)? {
-                digest.update(format!("{}\0{}\0", path.display(), content.len()));
-                digest.update(content);
-            }
-        }
-        let digest = digest.finalize().to_vec();
-        let stamp = self.cache.join(format!("{step}.stamp"));
-        if fs::read(&stamp).is_ok_and(|stored| stored == digest) {
-            return Ok(());
-        }
-        // A step that fails halfway has invalidated its previous output.
-        write(&stamp, "")?;
-        work()?;
-        write(&stamp, digest)
+        let inputs = inputs.iter().map(|input| self.source.join(input)).chain([tasks]);
+        stamp::if_changed(&self.cache.join(format!("{step}.stamp")), inputs, work)
     }
 }
 
@@ -80,7 +57,7 @@ pub(super) fn protos() -> PathBuf {
     place::checkout().join("proto/proto")
 }
 
-/// Gives the directory `to` the same files as `from`. Unchanged files and [`IGNORED`] directories are left alone, so
+/// Gives the directory `to` the same files as `from`. Unchanged files and build output are left alone, so
 /// builds in `to` stay incremental.
 pub(super) fn mirror(from: &Path, to: &Path) -> Result<()> {
     let mut old = if to.exists() { read_tree(to)? } else { BTreeMap::new() };
@@ -110,34 +87,6 @@ pub(super) fn recreate(directory: &Path) -> Result<()> {
         fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
     }
     fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))
-}
-
-/// Writes a file, and creates its parent directories.
-pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
-    path.parent()
-        .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(path, content))
-        .with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// Reads the files at or below `root`, keyed by relative path.
-fn read_tree(root: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
-    let mut files = BTreeMap::new();
-    let mut pending = vec![root.to_owned()];
-    while let Some(path) = pending.pop() {
-        let failed = || format!("cannot read {}", path.display());
-        if !path.is_dir() {
-            files.insert(path.strip_prefix(root)?.to_owned(), fs::read(&path).with_context(failed)?);
-            continue;
-        }
-        for entry in fs::read_dir(&path).with_context(failed)? {
-            let entry = entry.with_context(failed)?;
-            if !IGNORED.iter().any(|name| entry.file_name() == *name) {
-                pending.push(entry.path());
-            }
-        }
-    }
-    Ok(files)
 }
 
 #[cfg(test)]

@@ -1,10 +1,7 @@
 //! Packages the binaries under test and inspects the results. `--verify` covers installation, which needs root.
 
 use super::*;
-use std::{
-    io::{self, Write},
-    os::unix::fs::PermissionsExt,
-};
+use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
 fn build() -> Build {
@@ -45,9 +42,7 @@ fn the_tarball_unpacks_to_usr_local() {
 #[test]
 fn the_debian_package_declares_its_version_libraries_and_configuration() {
     if !debian::has_tools() {
-        // Written directly, because the test harness hides the output of macros.
-        let _ = writeln!(io::stderr(), "skipped: the Debian package: dpkg-dev is not installed");
-        return;
+        return quorate_skip::say_skipped("the Debian package", "dpkg-dev is not installed");
     }
     let (build, out) = (build(), TempDir::new().unwrap());
     let (package, root) = (debian::build(&build, out.path()).unwrap(), out.path().join("root"));

@@ -1,61 +1,149 @@
-//! `cargo xtask test`: every test of the repository.
+//! `cargo xtask test`: builds the tests and their prerequisites, runs them with nextest, and prints a summary.
+//!
+//! Suites with other runners are wrapped as Rust tests in `suites.rs`, so that nextest schedules all work.
+
+mod changed;
+#[cfg(test)]
+mod suites;
+mod summary;
 
 use crate::{
+    availability::or_skip,
     cargo::{self, cargo, say},
     clients::{Libraries, Server},
-    console, failed_tests, place, plugins, released, seaweedfs, setup, sim, unpacked,
-    workspaces::{self, cargo_on},
+    place, plugins, released, seaweedfs, setup, tools, unpacked,
 };
-use anyhow::Result;
-use std::{env, thread::available_parallelism};
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use std::{env, fs, process::Command, thread::available_parallelism};
+use summary::Summary;
 
-/// How many tests run at a time, where nobody has said it.
-const THREADS_VARIABLE: &str = "RUST_TEST_THREADS";
-/// So many for each core: most of the time they wait for elections, disks and processes.
+const NEXTEST_VERSION: &str = "0.9.132";
+/// Where `.config/nextest.toml` has nextest write its results.
+const REPORT: &str = "target/nextest/default/junit.xml";
+
+/// Overrides the number of concurrent tests.
+const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
+/// More than one, because tests with clusters also wait for elections, disks and processes.
 const TESTS_PER_CORE: usize = 2;
 
-pub(crate) fn run() -> Result<()> {
-    setup::ready()?;
-    setup::languages();
-    let components = plugins::build()?;
-    // The logic of the plugins, natively.
-    for manifest in workspaces::OF_PLUGINS {
-        cargo::run(&mut cargo_on(manifest, "test", &["--locked", "--workspace"])?)?;
-    }
-    build()?;
-    // The end-to-end tests start real processes of this binary and upload these components.
-    let mut tests = cargo("test", &["--locked", "--workspace", "--no-fail-fast"])?;
-    let server = Server { binary: place::binary()?, plugins: components };
-    let mut libraries = Libraries::all();
-    server.provide(&mut tests).envs(libraries.install()?);
-    // Hundreds of nodes run the same few plugins.
-    tests.env("QUORATE_COMPILED", place::cache()?.join("compiled"));
-    if env::var_os(THREADS_VARIABLE).is_none() {
-        let cores = available_parallelism().map_or(1, usize::from);
-        tests.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
-    }
-    if let Err(why) = unpacked::PROMETHEUS.provide(&mut tests) {
-        say(&format!("SKIPPED: the promtool checks of metrics and alerts: {why:#}"));
-    }
-    if let Err(why) = unpacked::NGINX.provide(&mut tests) {
-        say(&format!("SKIPPED: the rolling restart behind nginx: {why:#}"));
-    }
-    seaweedfs::provide_or_skip(&mut tests);
-    released::give_if_built(&mut tests)?;
-    failed_tests::run(tests)?;
-    libraries.test(&server)?;
-    console::test(&server)?;
-    sim::test()?;
-    libraries.report_skipped();
-    plugins::say_what_was_skipped();
-    Ok(())
+/// The tests that need more than their own binary: the server, built plugins, client libraries or other tools.
+const SYSTEM: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
+                      nacos-clients)$/) | binary_id(=xtask::example/xtask))";
+/// The tests that run earlier releases. Those of releases before the previous one are ignored by default.
+const RELEASED: &str =
+    "(package(=quorate-compatibility) & test(/^(data::unfinalized|released_nodes|rolling_upgrade)::/))";
+
+#[derive(Args)]
+pub(crate) struct Arguments {
+    /// Run only the tests that the changes since REVISION can affect, including uncommitted ones [default: the
+    /// commit where this branch left its upstream, or else HEAD]
+    #[arg(long, value_name = "REVISION", require_equals = true, conflicts_with = "released")]
+    changed: Option<Option<String>>,
+    /// Run only the upgrades from all earlier releases; builds those releases first
+    #[arg(long)]
+    released: bool,
+    /// Run only the tests whose names contain one of these
+    names: Vec<String>,
 }
 
-/// Builds the server together with the tests: while all of the server waits for the compiler of plugins to be compiled,
-/// there are tests that need none of it.
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    let mut run = Run { names: &arguments.names, summary: Summary::default() };
+    if let Some(revision) = &arguments.changed {
+        let Some(affected) = changed::select(revision.as_deref())? else {
+            say("nothing has changed; to include commits, use --changed=REVISION");
+            return Ok(());
+        };
+        build()?;
+        // The quick tests go first, and a failure there ends the run.
+        let quick = format!("({}) - {SYSTEM}", affected.filter);
+        if run.nextest(&mut nextest()?, &quick, "default")? && affected.has_system_tests {
+            say("the affected unit tests have passed; continuing with the tests on real nodes and plugins");
+            let system = format!("({}) & {SYSTEM}", affected.filter);
+            run.nextest(&mut prepare(&[released::PREVIOUS])?, &system, "default")?;
+        }
+    } else if arguments.released {
+        build()?;
+        run.nextest(&mut prepare(&released::ALL)?, RELEASED, "all")?;
+    } else {
+        build()?;
+        run.nextest(&mut prepare(&[released::PREVIOUS])?, "all()", "default")?;
+    }
+    run.finish()
+}
+
+/// Runs the tests that are marked `#[ignore]` because they take too long for every run.
+pub(crate) fn endurance(names: &[String]) -> Result<()> {
+    let mut run = Run { names, summary: Summary::default() };
+    build()?;
+    run.nextest(&mut prepare(&[])?, &format!("not {RELEASED}"), "only")?;
+    run.finish()
+}
+
+struct Run<'a> {
+    names: &'a [String],
+    summary: Summary,
+}
+
+impl Run<'_> {
+    /// Runs the tests that match a filterset, and returns whether none has failed. `ignored` is nextest's `--run-ignored`.
+    fn nextest(&mut self, nextest: &mut Command, filter: &str, ignored: &str) -> Result<bool> {
+        let report = place::checkout().join(REPORT);
+        fs::remove_file(&report).ok();
+        nextest.args(["--filterset", filter, "--run-ignored", ignored]).args(self.names);
+        let status = nextest.status().context("cannot start nextest")?;
+        let report = fs::read_to_string(report).with_context(|| format!("nextest failed with {status}"))?;
+        self.summary.add(&report)?;
+        ensure!(status.success() || self.summary.has_failures(), "nextest failed with {status}");
+        Ok(status.success())
+    }
+
+    #[expect(clippy::print_stdout, reason = "the summary is the command's output")]
+    fn finish(self) -> Result<()> {
+        ensure!(self.names.is_empty() || !self.summary.is_empty(), "no test has such a name");
+        println!("{}", self.summary);
+        ensure!(!self.summary.has_failures(), "tests have failed; their output is above");
+        Ok(())
+    }
+}
+
+/// Builds the server and the tests in one command, so that neither waits for the other with an idle core.
 fn build() -> Result<()> {
+    setup::ready()?;
     let mut command = cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?;
-    say("building the server and the tests: the first build takes 8 to 20 minutes on 2 cores, later builds \
-         take seconds");
-    cargo::run(&mut command)
+    say("building the server and the tests: the first build takes 15 to 30 minutes on 2 cores");
+    cargo::run(command.args(["--example", "quorate-rust-driver", "--example", "quorate-rust-quickstart"]))
+}
+
+fn nextest() -> Result<Command> {
+    let mut command = cargo::tool(&tools::pinned("cargo-nextest", NEXTEST_VERSION)?)?;
+    command.args(["nextest", "run", "--locked", "--workspace", "--tests", "--no-tests=pass"]);
+    if env::var_os(THREADS_VARIABLE).is_none() {
+        let cores = available_parallelism().map_or(1, usize::from);
+        command.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
+    }
+    Ok(command)
+}
+
+/// Builds or installs what the [`SYSTEM`] tests need, and returns a nextest command that provides it. A test whose
+/// prerequisite is unavailable reports itself as skipped.
+fn prepare(releases: &[&str]) -> Result<Command> {
+    setup::languages();
+    let mut tests = nextest()?;
+    let server = Server { binary: place::binary()?, plugins: plugins::build()? };
+    server.provide(&mut tests).envs(Libraries::all().install()?);
+    // Hundreds of nodes run the same few plugins.
+    tests.env("QUORATE_COMPILED", place::cache()?.join("compiled"));
+    for package in [unpacked::PROMETHEUS, unpacked::NGINX] {
+        package.provide(&mut tests).unwrap_or_else(|why| say(&format!("{why:#}")));
+    }
+    seaweedfs::provide_or_skip(&mut tests);
+    for &commit in releases {
+        let mut provided = released::provide(commit, &mut tests);
+        if commit == released::PREVIOUS {
+            provided = provided.and_then(|()| released::build_probes());
+        }
+        or_skip(&format!("release {commit}"), provided)?;
+    }
+    Ok(tests)
 }

@@ -2,11 +2,11 @@
 
 use crate::failures::built_with;
 use crate::repository;
+use quorate_skip::say_skipped;
 use quorate_toolchain::{
     BuildError, ComponentError, ToolchainError, build_plugin, c, go, javascript, python,
 };
 use std::fs;
-use std::io::{self, Write as _};
 use std::os::unix::fs::symlink;
 
 /// The component of a plugin with this quorate.toml and these files, or why there is none; nothing where its
@@ -18,9 +18,7 @@ pub(crate) fn built(
     files: &[(&str, &str)],
 ) -> Option<Result<Vec<u8>, BuildError>> {
     if let Err(why) = ready() {
-        // Not by a macro: the output of those is kept back when a test passes.
-        let _ =
-            writeln!(io::stderr(), "skipped: plugins in {language}: {}", why.to_string().replace('\n', " "));
+        say_skipped(&format!("plugins in {language}"), &why.to_string());
         return None;
     }
     let folder = tempfile::tempdir().unwrap();

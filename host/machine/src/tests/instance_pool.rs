@@ -91,7 +91,9 @@ fn a_pool_that_is_short_of_memories_is_waited_for_as_well() {
 
 #[test]
 fn an_instance_takes_no_more_memory_maps_than_the_engine_counts_with() {
-    let Ok(before) = fs::read_to_string("/proc/self/maps") else { return };
+    let Ok(before) = fs::read_to_string("/proc/self/maps") else {
+        return quorate_skip::say_skipped("memory maps", "/proc/self/maps cannot be read");
+    };
     let engine = engine(256, LONG);
     let guest = Guest::memory().apply("(drop (memory.grow (i32.const 3))) (call $ok_u64 (i64.const 0))");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");

@@ -4,13 +4,9 @@ use futures::future::join_all;
 use quorate_client_conformance::Driver;
 use quorate_end_to_end::say_skipped;
 use std::{env, sync::Arc};
-use tokio::{process::Command, sync::RwLock};
+use tokio::process::Command;
 
 const DRIVERS: [&str; 6] = ["rust", "python", "python_asyncio", "typescript", "go", "java"];
-
-/// Tests with drivers share this lock. The quickstarts hold it exclusively, because they use the default timeout, which a
-/// cold JVM can exceed if it competes with the other tests.
-pub(crate) static CPU: RwLock<()> = RwLock::const_new(());
 
 /// The path of an example of this crate, relative to the test binary in `deps/`.
 fn rust_example(kind: &str) -> String {

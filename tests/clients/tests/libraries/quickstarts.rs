@@ -16,7 +16,6 @@ const QUICKSTARTS: [(&str, &str); 5] = [
 
 #[tokio::test]
 async fn each_prints_its_reply_event_and_query() {
-    let _cpu = languages::CPU.write().await;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let admin = cluster.client(Default::default()).expect("a client").with_deadline(PATIENCE);
     let (name, plugin) = ("demo/counter".to_owned(), "demo/counter@1".to_owned());

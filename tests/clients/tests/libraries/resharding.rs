@@ -147,7 +147,6 @@ impl Change {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_count_once_while_ranges_split_and_merge() {
     use Change::*;
-    let _cpu = languages::CPU.read().await;
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     let limits = GroupLimits { event_retention_ms: Some(3_600_000), ..GroupLimits::default() };

@@ -25,7 +25,6 @@ async fn token(admin: &Admin, name: &str, tenant: &str, role: TokenRole) -> (u64
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_works_with_tls_and_tokens() {
-    let _cpu = languages::CPU.read().await;
     let cluster = Cluster::start_with(Settings { nodes: 1, encrypted: true, ..Settings::default() }).await;
     let admin =
         cluster.client(ClientConfig { deadline: CALL_TIMEOUT, ..ClientConfig::default() }).expect("a client");

@@ -1,10 +1,10 @@
-//! The examples, built by `cargo xtask test` and compiled once for all tests of this run.
+//! The examples, built by `cargo xtask test` and compiled once for all tests.
 
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
 use quorate_script::{Script, Step, Subject};
+use quorate_skip::say_skipped;
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{env, fs};
@@ -34,8 +34,7 @@ pub(crate) fn subject(language: &str, name: &str) -> Option<Subject> {
 /// The component `NAME.wasm`, unless its language is skipped.
 pub(crate) fn unless_skipped(language: &str, name: &str) -> Option<Subject> {
     if let Ok(why) = fs::read_to_string(folder().join(format!("{language}.skipped"))) {
-        // Not by a macro: the output of those is kept back when a test passes.
-        let _ = writeln!(io::stderr(), "skipped: {name}: {}", why.trim().replace('\n', " "));
+        say_skipped(name, &why);
         return None;
     }
     Some(component(&format!("{name}.wasm")))
@@ -55,6 +54,10 @@ pub(crate) fn compiled(path: &Path) -> Subject {
     // Others may be compiled meanwhile.
     let plugin = compiled
         .get_or_init(|| {
+            // Concurrent tests wait for the first one's code in the cache, instead of all compiling it.
+            let lock = Path::new(env!("CARGO_TARGET_TMPDIR")).join(path.file_name().unwrap());
+            let lock = fs::File::create(lock.with_extension("lock")).unwrap();
+            lock.lock().unwrap();
             let bytes = fs::read(path)
                 .unwrap_or_else(|error| panic!("{}: {error}; run `cargo xtask test`", path.display()));
             engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{}: {refusal}", path.display()))

@@ -1,6 +1,6 @@
 //! Starts that are refused.
 
-use quorate_end_to_end::{Cluster, Node, Settings, wait};
+use quorate_end_to_end::{Cluster, Node, Settings, say_skipped, wait};
 use std::fs;
 
 fn settings() -> Settings {
@@ -90,11 +90,9 @@ async fn a_malformed_configuration_is_refused_with_its_line() {
 
 #[tokio::test]
 async fn more_instances_than_the_system_has_memory_maps_for_are_refused() {
-    let Ok(limit) = fs::read_to_string("/proc/sys/vm/max_map_count") else { return };
-    let limit: u64 = limit.trim().parse().expect("a number");
-    // The most that can be configured fits where the system was told to allow more.
-    if limit > 4 * 30_000 {
-        return;
+    let limit = fs::read_to_string("/proc/sys/vm/max_map_count").map(|limit| limit.trim().parse::<u64>());
+    if !matches!(limit, Ok(Ok(..=120_000))) {
+        return say_skipped("the limit on memory maps", "vm.max_map_count is unknown, or above 120,000");
     }
     let mut cluster = Cluster::prepare(&settings());
     let node = cluster.node_mut(1);

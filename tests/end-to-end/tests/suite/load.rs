@@ -16,8 +16,8 @@ use tokio::task::JoinHandle;
 const CLIENTS: usize = 3;
 /// Commands that are applied between one step and the next.
 const PHASE: u64 = 30;
-/// Before a group that is paused is asked again.
-const PAUSE: Duration = Duration::from_millis(10);
+/// Between the commands of a client, so that the load leaves CPU time for concurrent tests.
+const PAUSE: Duration = Duration::from_millis(25);
 
 /// Clients that add one until they are told to stop, in sessions: each command is applied once, or the test fails.
 pub(crate) struct Load {
@@ -87,5 +87,6 @@ async fn add(session: Session, applied: Arc<AtomicU64>, stop: Arc<AtomicBool>) {
             tokio::time::sleep(PAUSE).await;
         }
         applied.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(PAUSE).await;
     }
 }

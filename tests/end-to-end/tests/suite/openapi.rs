@@ -9,8 +9,6 @@ use std::{
 };
 
 const PACKAGE: &str = "schemathesis==4.32.5";
-/// How many requests are made of each kind and operation. With them all takes about a minute.
-const EXAMPLES: &str = "10";
 const SEED: &str = "15";
 /// The node that is gone for good when the requests begin.
 const GONE: u64 = 3;
@@ -43,6 +41,17 @@ fn install() -> Result<PathBuf, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_operation_does_what_the_document_says() {
+    check_operations(&["--phases", "examples,fuzzing", "--max-examples", "3"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "endurance"]
+async fn every_operation_does_what_the_document_says_in_a_long_search() {
+    check_operations(&["--max-examples", "10"]).await;
+}
+
+/// `search` has the options of schemathesis that decide how many requests it generates.
+async fn check_operations(search: &[&str]) {
     let programs_of_python = match install() {
         Ok(folder) => folder,
         Err(why) => return say_skipped("schemathesis", &why),
@@ -66,7 +75,7 @@ async fn every_operation_does_what_the_document_says() {
     let mut made_up = Command::new(programs_of_python.join("schemathesis"));
     made_up.arg("--config-file").arg(programs().join("schemathesis.toml"));
     made_up.args(["run", &format!("{address}/openapi.json"), "--checks", "all", "--continue-on-failure"]);
-    made_up.args(["--max-examples", EXAMPLES, "--seed", SEED, "--generation-database", "none"]);
+    made_up.args(search).args(["--seed", SEED, "--generation-database", "none"]);
     // They have no end.
     made_up.args(["--exclude-operation-id", "watch", "--exclude-operation-id", "watchAudit", "--no-color"]);
     made_up

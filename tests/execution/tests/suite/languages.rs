@@ -10,7 +10,7 @@ use quorate_types::ExecutionVersion;
 use std::{
     env,
     fs::{self, File},
-    io::{self, BufReader, Read, Write},
+    io::{BufReader, Read},
     path::{Path, PathBuf},
 };
 
@@ -85,8 +85,7 @@ fn javascript_behaves_as_recorded() {
 fn python_behaves_as_recorded() {
     let built = PathBuf::from(env::var_os("QUORATE_PLUGINS").expect("run `cargo xtask test`"));
     if let Ok(why) = fs::read_to_string(built.join("python.skipped")) {
-        // Not with a macro: the harness hides their output when a test passes.
-        return writeln!(io::stderr(), "skipped: the corpus in Python: {}", why.trim()).unwrap();
+        return quorate_skip::say_skipped("the corpus in Python", &why);
     }
     let component = fs::read(built.join("python-corpus.wasm")).unwrap();
     run(&component, |results, version| {

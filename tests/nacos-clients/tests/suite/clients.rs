@@ -4,6 +4,7 @@
 use super::programs::{Runtime, go, java, python, say};
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_nacos_clients::{Running, ask};
+use quorate_skip::say_skipped;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
@@ -22,7 +23,7 @@ impl Program {
         let mut command = match runtime {
             Ok(command) => command,
             Err(why) => {
-                say(&format!("skipped: the client in {name}: {why}"));
+                say_skipped(&format!("the client in {name}"), &why);
                 return None;
             }
         };

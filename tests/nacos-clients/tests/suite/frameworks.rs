@@ -10,7 +10,7 @@ async fn programs_with_spring_and_with_dubbo_find_each_other() {
     // First, since that may take long.
     let (spring, dubbo) = (java("spring", "clients.Shop"), java("dubbo", "clients.Greeting"));
     if let (Err(why), _) | (_, Err(why)) = (&spring, &dubbo) {
-        return super::programs::say(&format!("skipped: programs with Spring and with Dubbo: {why}"));
+        return quorate_skip::say_skipped("programs with Spring and with Dubbo", why);
     }
     let running = Running::start(2).await;
     let publish =

@@ -1,6 +1,5 @@
 //! The commands that the page on Nacos shows.
 
-use super::programs::say;
 use quorate_cluster::wait::{self, PATIENCE};
 use quorate_cluster::{Cluster, Settings};
 use quorate_nacos_clients::ask;
@@ -45,7 +44,7 @@ async fn the_calls_of_the_page_are_answered() {
     let calls: Vec<&str> = page.lines().filter(|line| line.starts_with("curl ")).collect();
     assert_eq!(calls.len(), ANSWERS.len(), "{calls:?}");
     if let Some(port) = PORTS.into_iter().find(|port| TcpListener::bind(("127.0.0.1", *port)).is_err()) {
-        return say(&format!("skipped: quorate dev --nacos: another program has the port {port}"));
+        return quorate_skip::say_skipped("quorate dev --nacos", &format!("port {port} is in use"));
     }
     let binary = PathBuf::from(env::var_os("QUORATE_BINARY").expect("`cargo xtask test` runs these tests"));
     let settings = Settings { nodes: 1, ..Settings::default() };

@@ -2,11 +2,10 @@
 //! or its packages cannot be had, that is said and the program is skipped.
 
 use std::ffi::{OsStr, OsString};
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 
 /// Programs in Java live for seconds here: the second compiler and a collector with threads of its own would take more
 /// processor time than they give back.
@@ -34,13 +33,14 @@ fn try_run(command: &mut Command) -> Result<(), String> {
     Err(format!("{command:?}: {}", String::from_utf8_lossy(&said)))
 }
 
-/// Installs something in a folder of its own, which is kept between runs. `one_at_a_time` is the lock of what installs it.
-fn install(
-    one_at_a_time: &Mutex<()>,
-    name: &str,
-    steps: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<PathBuf, String> {
-    let _turn = one_at_a_time.lock().unwrap_or_else(PoisonError::into_inner);
+/// Waits until no other test uses a build tool. The lock is a file, because each test is a process.
+fn lock(tool: &str) -> File {
+    let file = File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{tool}.lock")));
+    file.and_then(|file| file.lock().map(|()| file)).expect("the lock file can be created and locked")
+}
+
+/// Installs something in a directory of its own, which is kept between runs.
+fn install(name: &str, steps: impl FnOnce(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let done = folder.join("installed");
     if !done.exists() {
@@ -53,8 +53,8 @@ fn install(
 
 /// A program in Python with a package of this version.
 pub(crate) fn python(package: &str, program: &str) -> Runtime {
-    static PIP: Mutex<()> = Mutex::new(());
-    let folder = install(&PIP, &format!("python-{package}"), |folder| {
+    let _lock = lock("pip");
+    let folder = install(&format!("python-{package}"), |folder| {
         try_run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
         // Of thousands of modules a program compiles the few that it needs by itself.
         let arguments = ["install", "--quiet", "--no-compile", package];
@@ -70,8 +70,7 @@ pub(crate) fn go(package: &str) -> Runtime {
     /// Optimising the client takes longer than all that it does here.
     const BUILD: [&str; 4] = ["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-w", "-o"];
     // Two at a time would each compile all that they share.
-    static GO: Mutex<()> = Mutex::new(());
-    let _turn = GO.lock().unwrap_or_else(PoisonError::into_inner);
+    let _lock = lock("go");
     let source = source("go");
     try_run(Command::new("go").args(["mod", "download"]).current_dir(&source))?;
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("go-{package}"));
@@ -84,11 +83,11 @@ pub(crate) fn go(package: &str) -> Runtime {
 
 /// A class of a project in Java, with what its `pom.xml` names.
 pub(crate) fn java(project: &str, class: &str) -> Runtime {
-    static MAVEN: Mutex<()> = Mutex::new(());
+    let _lock = lock("maven");
     // Maven is content without a compiler.
     try_run(Command::new("javac").arg("-version"))?;
     let source = source(project);
-    let folder = install(&MAVEN, &format!("java-{project}"), |folder| {
+    let folder = install(&format!("java-{project}"), |folder| {
         let output = format!("-DoutputDirectory={}", folder.join("lib").display());
         let maven = ["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", &output];
         try_run(Command::new("mvn").args(maven).current_dir(&source))
@@ -131,7 +130,7 @@ pub(crate) fn rust() -> Runtime {
 pub(crate) fn accepts(name: &str, runtime: Runtime, arguments: &[&str], folder: &Path) {
     let mut program = match runtime {
         Ok(program) => program,
-        Err(why) => return say(&format!("skipped: {name}: {why}")),
+        Err(why) => return quorate_skip::say_skipped(name, &why),
     };
     fs::create_dir(folder).expect("a folder");
     let run = program.args(arguments).arg(folder).current_dir(folder).stdin(Stdio::null()).output();

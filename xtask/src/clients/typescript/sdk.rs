@@ -23,7 +23,7 @@ pub(super) fn test(workspace: &Workspace) -> Result<()> {
 }
 
 /// Copies the sources to the cache, installs their packages, and returns the root of the copy.
-fn prepare(workspace: &Workspace) -> Result<PathBuf> {
+pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     let (checkout, copy) = (place::checkout(), workspace.cache.join("sdk/checkout"));
     workspace::mirror(&checkout.join(ROOT), &copy)?;
     SOURCES.iter().try_for_each(|source| workspace::mirror(&checkout.join(source), &copy.join(source)))?;

@@ -14,7 +14,6 @@ mod watches;
 use crate::{languages, runner};
 
 async fn run(name: &'static str) {
-    let _cpu = languages::CPU.read().await;
     let Some(driver) = languages::driver(name).await else { return };
     // The scenarios that wait longest start first.
     let topics = [

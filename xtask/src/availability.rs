@@ -25,7 +25,7 @@ const NETWORK_ERRORS: [&str; 17] = [
     "unknown host",
 ];
 
-/// The only error that skips a language.
+/// The only error that skips a check or a test.
 #[derive(Debug)]
 pub(crate) struct Unavailable(String);
 
@@ -37,13 +37,24 @@ impl fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// An error that skips the language. `why` names what is missing.
+/// An error that skips a check or a test. `why` names what is missing.
 pub(crate) fn unavailable(why: impl Into<String>) -> Error {
     Unavailable(why.into()).into()
 }
 
+/// Reports `what` as skipped if it failed with [`Unavailable`], and returns any other error.
+pub(crate) fn or_skip(what: &str, result: Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.is::<Unavailable>() => {
+            quorate_skip::say_skipped(what, &format!("{error:#}"));
+            Ok(())
+        }
+        result => result,
+    }
+}
+
 /// Runs a command that prints the version of `tool`, and skips the language if it fails or is below `minimum`.
-pub(super) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) -> Result<()> {
+pub(crate) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) -> Result<()> {
     let needed = format!("{tool} {}.{} or later is required", minimum.0, minimum.1);
     let Some(output) = command.output().ok().filter(|output| output.status.success()) else {
         return Err(unavailable(format!("{needed}, but it is not installed")));

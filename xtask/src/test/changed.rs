@@ -1,0 +1,252 @@
+//! Selects the tests that a change can affect. A path that no rule covers selects all tests.
+
+use crate::{
+    cargo::{self, git, plain_cargo, say},
+    place,
+};
+use anyhow::{Context, Result};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+/// The tests that check the repository as a whole, such as its links, architecture and manifests.
+const REPOSITORY: &str = "binary_id(=xtask::suite)";
+/// The test that finds pages with commands that no other test runs.
+const PAGE_INDEX: &str = "test(=pages::no_page_shows_commands_that_nobody_runs)";
+/// The tests that start the server.
+const ON_NODES: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
+                        test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
+/// The tests of the client library `LANGUAGE`. Those of `quorate-schema` compare its generated clients.
+const OF_CLIENT: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
+                         (package(=quorate-compatibility) & test(/^libraries::/))";
+
+/// Packages that can affect any test, because they build the plugins or run the tests.
+const GLOBAL_PACKAGES: [&str; 4] = ["quorate-guest", "quorate-toolchain", "quorate-values", "xtask"];
+/// Files that are read only by tests that name them, or that list all pages.
+const DATA: [&str; 3] = ["docs/", "observability/", "packaging/"];
+/// Packages whose sources another package compiles with `#[path]`.
+const SHARED_SOURCES: [(&str, &str); 2] =
+    [("quorate-node", "quorate-node-planted"), ("quorate-replica-testing", "quorate-replica")];
+
+pub(super) struct Affected {
+    /// A filterset for nextest.
+    pub(super) filter: String,
+    /// False if the filterset is known to select none of [`super::SYSTEM`].
+    pub(super) has_system_tests: bool,
+}
+
+/// Returns `None` if nothing has changed.
+pub(super) fn select(revision: Option<&str>) -> Result<Option<Affected>> {
+    let upstream = || git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned());
+    let base = revision.map_or_else(upstream, str::to_owned);
+    let tracked = git(&["diff", "-z", "--name-only", "--no-renames", "--end-of-options", base.trim(), "--"])?;
+    let untracked = git(&["ls-files", "-z", "--others", "--exclude-standard"])?;
+    let paths: Vec<_> = tracked.split_terminator('\0').chain(untracked.split_terminator('\0')).collect();
+    if paths.is_empty() {
+        return Ok(None);
+    }
+    say(&format!("files that differ from {}: {}", base.trim(), paths.len()));
+    let workspace = Workspace::read()?;
+    let mut filters = BTreeSet::new();
+    for path in paths {
+        filters.extend(workspace.affected_by(path));
+    }
+    let has_system_tests = filters.iter().any(|filter| !workspace.selects_only_unit_tests(filter));
+    Ok(Some(Affected { filter: Vec::from_iter(filters).join(" | "), has_system_tests }))
+}
+
+struct Package {
+    /// Relative to the checkout, with a trailing slash.
+    directory: String,
+    /// The names of its dependencies, including those of its tests.
+    dependencies: BTreeSet<String>,
+}
+
+/// The packages of the main workspace, by name.
+struct Workspace(BTreeMap<String, Package>);
+
+impl Workspace {
+    fn read() -> Result<Self> {
+        let metadata = cargo::output(&mut plain_cargo("metadata", &["--no-deps", "--format-version=1"])?)?;
+        let metadata: Value = serde_json::from_str(&metadata)?;
+        let package = |package: &Value| {
+            let directory = Path::new(package["manifest_path"].as_str()?).parent()?;
+            let directory = format!("{}/", directory.strip_prefix(place::checkout()).ok()?.display());
+            let names = package["dependencies"].as_array()?.iter().filter_map(|one| one["name"].as_str());
+            let dependencies = names.map(str::to_owned).collect();
+            Some((package["name"].as_str()?.to_owned(), Package { directory, dependencies }))
+        };
+        let packages = metadata["packages"].as_array().and_then(|all| all.iter().map(package).collect());
+        packages.map(Self).context("cargo metadata printed an unexpected format")
+    }
+
+    /// The innermost package that contains a path, and the path within it.
+    fn owner<'a>(&self, path: &'a str) -> Option<(&str, &'a str)> {
+        let owners = self
+            .0
+            .iter()
+            .filter_map(|(name, package)| Some((&**name, path.strip_prefix(&package.directory)?)));
+        owners.min_by_key(|(_, within)| within.len())
+    }
+
+    /// A package, and all that depend on it.
+    fn dependents<'a>(&'a self, name: &'a str) -> BTreeSet<&'a str> {
+        let (mut found, mut pending) = (BTreeSet::new(), vec![name]);
+        while let Some(name) = pending.pop() {
+            if found.insert(name) {
+                let direct = self.0.iter().filter(|(_, package)| package.dependencies.contains(name));
+                pending.extend(direct.map(|(name, _)| &**name));
+                pending.extend(
+                    SHARED_SOURCES.iter().filter(|(source, _)| *source == name).map(|(_, user)| user),
+                );
+            }
+        }
+        found
+    }
+
+    fn affected_by(&self, path: &str) -> BTreeSet<String> {
+        let is_data = path.ends_with(".md") || DATA.iter().any(|directory| path.starts_with(directory));
+        let mut filters = BTreeSet::from([REPOSITORY.to_owned()]);
+        if is_data {
+            filters.insert(PAGE_INDEX.to_owned());
+        }
+        // Templates have pages too, which are embedded in the server.
+        if !is_data || path.contains("/template/") {
+            filters.extend(self.depending_on(path));
+        }
+        for reader in readers(path) {
+            filters.extend(
+                self.owner(&reader)
+                    .map_or_else(|| self.depending_on(&reader), |_| vec![self.tests_in(&reader)]),
+            );
+        }
+        filters
+    }
+
+    /// The tests whose code or programs include a source file.
+    fn depending_on(&self, path: &str) -> Vec<String> {
+        let client = path.strip_prefix("clients/").and_then(|rest| rest.split_once('/'));
+        match (self.owner(path), client) {
+            (_, Some((language, _))) => vec![OF_CLIENT.replace("LANGUAGE", language)],
+            (None, _) if path.starts_with("console/") => {
+                vec!["test(=test::suites::console)".to_owned(), package("quorate-api")]
+            }
+            (Some((_, within)), _) if is_test(within) => vec![self.tests_in(path)],
+            (Some((name, _)), _) if !GLOBAL_PACKAGES.contains(&name) => {
+                let dependents = self.dependents(name);
+                let suites = [
+                    ("quorate-server", ON_NODES),
+                    ("quorate-client", "test(=test::suites::documentation_examples)"),
+                ];
+                let suites = suites.into_iter().filter(|(needed, _)| dependents.contains(needed));
+                dependents
+                    .iter()
+                    .map(|name| package(name))
+                    .chain(suites.map(|(_, filter)| filter.to_owned()))
+                    .collect()
+            }
+            _ => vec!["all()".to_owned()],
+        }
+    }
+
+    /// The tests of the file's package, or only of its module if it is part of a suite and no other module uses it.
+    fn tests_in(&self, path: &str) -> String {
+        let Some((name, within)) = self.owner(path) else { return "all()".to_owned() };
+        let module = within.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
+        let is_self_contained = |module: &&str| {
+            let (suite, own) =
+                (format!("{}tests/suite/", self.0[name].directory), format!("/suite/{module}"));
+            let users = grep(
+                &["-E", &format!(r"\b{module}::|use (crate|super)::.*\b{module}\b|^ +{module},")],
+                &[&suite],
+            );
+            *module != "main"
+                && users
+                    .iter()
+                    .all(|user| user.contains(&format!("{own}/")) || user.ends_with(&format!("{own}.rs")))
+        };
+        match module.filter(is_self_contained) {
+            Some(module) => format!("({} & test(/^{module}::/))", package(name)),
+            None => package(name),
+        }
+    }
+
+    /// Whether a filter selects only a package that needs no server or plugins.
+    fn selects_only_unit_tests(&self, filter: &str) -> bool {
+        let is_product =
+            |package: &Package| !["tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
+        filter == REPOSITORY
+            || self.0.iter().any(|(name, found)| is_product(found) && filter == package(name))
+    }
+}
+
+fn package(name: &str) -> String {
+    format!("package(={name})")
+}
+
+/// Whether a path within a package is compiled only into that package's tests.
+fn is_test(within: &str) -> bool {
+    within.split('/').any(|part| part == "tests" || part == "tests.rs")
+}
+
+/// The source files that name a path in a string, or any path that ends with its last two parts.
+fn readers(path: &str) -> Vec<String> {
+    let start = path.rmatch_indices('/').nth(1).map_or(0, |(slash, _)| slash + 1);
+    grep(
+        &["-F", &format!("{}\"", &path[start..])],
+        &["*.rs", "*.ts", "*.py", "*.go", "*.java", ":!xtask/src/test"],
+    )
+}
+
+/// The files that match; git fails if there are none.
+fn grep(pattern: &[&str], paths: &[&str]) -> Vec<String> {
+    let found = git(&[
+        &["grep", "--untracked", "--files-with-matches"],
+        &pattern[..1],
+        &["-e"],
+        &pattern[1..],
+        &["--"],
+        paths,
+    ]
+    .concat());
+    found.unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_selects_the_tests_that_it_can_affect_and_not_others() {
+        let workspace = Workspace::read().unwrap();
+        let cases: [(&str, &[&str], &[&str]); 11] = [
+            (
+                "host/node/src/lib.rs",
+                &["=quorate-node)", "=quorate-runtime)", "=quorate-simulation)", ON_NODES],
+                &["=quorate-consensus)"],
+            ),
+            (
+                "host/api/src/lib.rs",
+                &["=quorate-server)", ON_NODES],
+                &["=quorate-runtime)", "=quorate-simulation)"],
+            ),
+            ("host/consensus/src/tests/node.rs", &["=quorate-consensus)"], &["=quorate-node)", ON_NODES]),
+            ("tests/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
+            ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[ON_NODES]),
+            ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
+            ("docs/reference/errors.md", &["=quorate-proto)", PAGE_INDEX, REPOSITORY], &[ON_NODES]),
+            ("docs/tutorial.md", &["typescript_client"], &["go_client"]),
+            ("clients/go/client.go", &["go_client", "client-conformance"], &["java_client", ON_NODES]),
+            ("plugins/kv/src/lib.rs", &["all()"], &[]),
+            ("an/unknown/file", &["all()"], &[]),
+        ];
+        for (path, selected, left_out) in cases {
+            let filter = Vec::from_iter(workspace.affected_by(path)).join(" | ");
+            assert!(selected.iter().all(|part| filter.contains(part)), "{path}: {filter}");
+            assert!(!left_out.iter().any(|part| filter.contains(part)), "{path}: {filter}");
+            assert_eq!(filter.contains("all()"), selected == ["all()"], "{path}: {filter}");
+        }
+    }
+}

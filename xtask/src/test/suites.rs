@@ -1,0 +1,69 @@
+//! The suites that have their own runners, as one test each.
+
+use crate::{
+    cargo::{self, cargo},
+    clients::{Libraries, Server},
+    console, sim,
+    workspaces::{self, cargo_on},
+};
+use anyhow::{Result, ensure};
+use std::env;
+
+/// The server that `cargo xtask test` has built.
+fn server() -> Result<Server> {
+    ensure!(env::var_os("QUORATE_BINARY").is_some(), "run these tests with `cargo xtask test`");
+    Server::find_or_build()
+}
+
+fn client(language: &str) -> Result<()> {
+    Libraries::only(&[language]).test(&server()?)
+}
+
+#[test]
+fn go_client() -> Result<()> {
+    client("go")
+}
+
+#[test]
+fn java_client() -> Result<()> {
+    client("java")
+}
+
+#[test]
+fn python_client() -> Result<()> {
+    client("python")
+}
+
+#[test]
+fn typescript_client() -> Result<()> {
+    client("typescript")
+}
+
+#[test]
+fn console() -> Result<()> {
+    console::test(&server()?)
+}
+
+/// The logic of the plugins and of the typed Rust SDK, natively.
+#[test]
+fn plugin_workspaces() -> Result<()> {
+    let test = |manifest| cargo::run(&mut cargo_on(manifest, "test", &["--locked", "--workspace"])?);
+    workspaces::OF_PLUGINS.into_iter().try_for_each(test)
+}
+
+/// nextest does not run these.
+#[test]
+fn documentation_examples() -> Result<()> {
+    cargo::run(&mut cargo("test", &["--locked", "--workspace", "--doc"])?)
+}
+
+/// The optimized simulator. `tests/simulation` has short runs of each scenario, and plants some of the bugs.
+#[test]
+#[ignore = "endurance"]
+fn simulator() -> Result<()> {
+    let run = |line: &str| sim::run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+    run("--seeds 500 --everywhere")?;
+    run("--scenario placement --seeds 30 --everywhere")?;
+    run("--scenario ranges --seeds 20 --everywhere")?;
+    run("--planted")
+}
