@@ -2,7 +2,7 @@
 //!
 //! Each file `released/NAME.txt` is such a list, with a fact a line. A test finds the facts of this version
 //! and gives them to [`still_offers`], which fails when one of the list is missing and names it. What is new
-//! needs no change here until it is released: then `QUORATE_RECORD=1 cargo test -p quorate-compatibility`
+//! needs no change here until it is released: then `QUORATE_RECORD=1 cargo xtask test`
 //! adds it to the lists, and removes nothing.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf};

@@ -1,6 +1,7 @@
 //! The keys of the configuration file, which `released/configuration.toml` lists with their defaults.
 
 use crate::data::archive;
+use quorate_compatibility::still_offers;
 use quorate_server::config::Config;
 use std::path::Path;
 use toml::{Table, Value};
@@ -9,7 +10,8 @@ use toml::{Table, Value};
 const FOLLOWS_ANOTHER: &str = "lease_margin_ms";
 
 /// Keys of sections that have no default.
-const WITHOUT_DEFAULT: [&str; 4] = ["advertise", "certificate", "key", "authorities"];
+const WITHOUT_DEFAULT: [&str; 6] =
+    ["advertise", "certificate", "key", "authorities", "public_certificate", "public_certificate_key"];
 
 fn released() -> Table {
     archive::text("configuration.toml").parse().expect("the list is TOML")
@@ -37,6 +39,9 @@ fn other_text(key: &str) -> &'static str {
         "advertise" => "other.example:7300",
         "origins" | "collector" => "http://other.example:4317",
         "plain" => "clients",
+        "initial_mode" => "advise",
+        "local" => "always",
+        "trusted_proxies" => "127.0.0.0/8",
         _ => "other",
     }
 }
@@ -51,12 +56,17 @@ fn every_released_key_is_read() {
     for (name, key) in keys(&whole) {
         let mut changed = whole.clone();
         match section(&mut changed, &name).get_mut(&key) {
-            // The smallest limit that is not 0.
-            Some(Value::Integer(number)) if key == "plugin_memory_bytes_max" => *number = 64 * 1024 * 1024,
+            // Small values other than 0 are invalid.
+            Some(Value::Integer(number))
+                if ["plugin_memory_bytes_max", "disk_capacity_bytes"].contains(&&*key) =>
+            {
+                *number = 64 * 1024 * 1024
+            }
             Some(Value::Integer(number)) => *number += 1,
             Some(Value::Boolean(choice)) => *choice = !*choice,
             Some(Value::String(text)) => *text = other_text(&key).to_owned(),
             Some(Value::Array(texts)) => texts.push(other_text(&key).into()),
+            Some(Value::Table(labels)) => drop(labels.insert("zone".to_owned(), "a".into())),
             other => panic!("{name}.{key} is {other:?}"),
         }
         let changed = told(&changed).unwrap_or_else(|error| panic!("{name}.{key}: {error}"));
@@ -73,4 +83,17 @@ fn every_released_key_keeps_its_default() {
         let default = section(&mut without, &name).remove(&key);
         assert_eq!(told(&without), told(&whole), "{name}.{key} was {default:?} when it was left out");
     }
+}
+
+#[test]
+fn every_key_keeps_its_environment_variable() {
+    let page = include_str!("../../../../docs/reference/configuration.md");
+    // Another test holds this page to the code.
+    let rows = page.lines().filter(|line| line.contains("| `QUORATE_CONFIG_"));
+    let facts = rows.flat_map(|row| {
+        let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
+        let reloads = (cells[3] == "reload").then(|| format!("{} can be reloaded", cells[1]));
+        reloads.into_iter().chain([format!("{} is set by {}", cells[1], cells[2])])
+    });
+    still_offers("configuration", &facts.collect());
 }

@@ -68,6 +68,13 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
     }
 }
 
+#[test]
+fn backups_read_the_name_of_the_key_file_from_the_environment() {
+    let variables = [("QUORATE_BACKUP_KEY_FILE", Path::new("/no/backup.key"))];
+    let output = quorate(&["backup", "list", "/no/archive"], &variables).output().expect("it starts");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("/no/backup.key"), "{output:?}");
+}
+
 #[tokio::test]
 async fn quorate_compiled_names_the_directory_for_compiled_plugins() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });

@@ -20,7 +20,8 @@ const GROUP: &str = "/v1/groups/test/faulty";
 /// Response headers that belong to the transport.
 const IGNORED: [&str; 4] = ["connection", "content-length", "date", "transfer-encoding"];
 /// Response headers whose values differ from run to run.
-const VARYING: [&str; 2] = ["location", "quorate-index"];
+const VARYING: [&str; 5] =
+    ["content-security-policy", "etag", "location", "quorate-index", "quorate-time-ms"];
 
 /// Requests to the group's leader: a name, the method and path, the headers, and the body. `GROUP` stands for the
 /// group's path and `SESSION` for the ID of an open session.
@@ -41,6 +42,11 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
         "set rice",
     ),
     ("repeated ticket", "POST GROUP/commands", "Quorate-Ticket: SESSION.1", "set tea"),
+    ("idempotency key", "POST GROUP/commands", "Idempotency-Key: first", "set milk"),
+    ("repeated idempotency key", "POST GROUP/commands", "Idempotency-Key: first", "set milk"),
+    ("reused idempotency key", "POST GROUP/commands", "Idempotency-Key: first", "set tea"),
+    ("routing key", "POST GROUP/queries?key=ada", "", "get"),
+    ("console", "GET /console/", "", ""),
     ("close session", "DELETE GROUP/sessions/SESSION", "", ""),
     ("method", "POST /quorate.v1.Groups/List", "Content-Type: application/json", "{}"),
     ("unknown group", "POST /v1/groups/test/none/commands", "", "get"),

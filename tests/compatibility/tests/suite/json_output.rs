@@ -3,10 +3,11 @@
 
 use crate::data::{ADDRESSES, Expected, Release, Released};
 use quorate_compatibility::still_offers;
-use quorate_end_to_end::{Cluster, Output, Settings, binary, quorate_in, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, binary, component, quorate_in, wait};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
+    fs,
     io::{BufRead, BufReader},
     process::{Child, Command, Stdio},
     time::Duration,
@@ -124,6 +125,78 @@ const SINCE_0_2: &[(i32, &str)] = &[
     (0, "audit list --token-file admin.token"),
     (0, "cluster open --token-file admin.token"),
     (0, "token recover --folder node-1/data"),
+];
+
+/// The commands that 0.3.0 added, and earlier ones on groups with its features, for a new cluster of three nodes. `CURSOR`
+/// stands for that of the last watched event.
+const SINCE_0_3: &[(i32, &str)] = &[
+    (0, "tenant create shop-1"),
+    (0, "plugin example kv --out kv.wasm"),
+    (0, "plugin new my-shop --typed --lang ts"),
+    (0, "plugin check probe.wasm"),
+    (0, "plugin upload shop-1/kv@1 kv.wasm"),
+    (0, "plugin upload shop-1/kv@2 kv.wasm"),
+    (0, "plugin upload shop-1/probe@1 probe.wasm"),
+    (0, "plugin list"),
+    (0, "plugin remove shop-1/kv@2"),
+    (0, "node label 1 zone=a"),
+    (0, "node wait 1"),
+    (0, "node reload 1"),
+    (0, "group create shop-1/users --plugin shop-1/kv@1 --ordered --split-at m"),
+    (0, "group create shop-1/typed --plugin shop-1/probe@1"),
+    (0, "group create shop-1/plain --plugin shop-1/kv@1"),
+    (0, "group set shop-1/typed --limit fuel_per_command=400000000"),
+    (0, "group keep-events shop-1/typed --for 1h"),
+    (0, "consumer create shop-1/typed billing"),
+    (0, "call shop-1/typed"),
+    (0, "call shop-1/typed add name=n amount=3 --idempotency-key k-1"),
+    (0, "call shop-1/typed add name=n amount=1"),
+    (3, "call shop-1/typed add name=n amount=-9"),
+    (5, "call shop-1/typed crash"),
+    (0, "client generate probe.wasm --out probe.py"),
+    (0, "watch shop-1/typed --consumer billing --count 1"),
+    (0, "consumer ack shop-1/typed billing CURSOR"),
+    (0, "consumer list shop-1/typed"),
+    (0, "consumer skip shop-1/typed billing"),
+    (0, "group logs shop-1/typed"),
+    (0, "group describe shop-1/typed"),
+    (0, "group history shop-1/typed"),
+    (0, "consumer delete shop-1/typed billing"),
+    (0, "submit shop-1/users --key ada --lines -"),
+    (0, "group split shop-1/users --at g"),
+    (0, "group merge shop-1/users --at m"),
+    (0, "group stop-resharding shop-1/users"),
+    (0, "group ranges shop-1/users"),
+    (0, "group describe shop-1/users"),
+    (0, "group snapshot shop-1/users"),
+    (0, "group placement shop-1/plain --lead zone=a"),
+    (0, "placement set --moves-max 16"),
+    (0, "placement pause --for 1h"),
+    (0, "placement plan"),
+    (0, "placement resume"),
+    (0, "placement explain shop-1/plain"),
+    (0, "placement history"),
+    (0, "backup key create root.key"),
+    (0, "backup key derive shop.key --key root.key --tenant shop-1"),
+    (0, "backup create archive-1 --cluster --key root.key"),
+    (0, "backup list archive-1 --key root.key"),
+    (0, "backup verify archive-1 --key root.key --replay"),
+    (0, "backup restore archive-1 shop-1/typed --key root.key --as shop-1/restored"),
+    (0, "replay archive-1 shop-1/typed --key root.key --query {\"method\":\"whoami\"}"),
+    (0, "backup status"),
+    (0, "backup forget --cluster"),
+    (0, "group fork shop-1/plain shop-1/copy"),
+    (0, "cluster delete-retention 1d"),
+    (0, "group delete shop-1/copy"),
+    (0, "group list --all"),
+    (0, "group undelete shop-1/copy"),
+    (0, "group shard shop-1/plain"),
+    (0, "tenant describe shop-1"),
+    (0, "node list"),
+    (0, "node status"),
+    (0, "cluster problems"),
+    (0, "cluster version"),
+    (0, "cluster finalize"),
 ];
 
 /// Fields that are null until the cluster has measured them. Only their names are recorded.
@@ -249,6 +322,24 @@ async fn commands_added_in_0_2_keep_their_fields() {
     }
     facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
     still_offers("json-output-of-tenants", &facts);
+}
+
+#[tokio::test]
+async fn commands_added_in_0_3_keep_their_fields() {
+    let cluster = Cluster::start().await;
+    fs::copy(component("probe-rust"), cluster.folder().join("probe.wasm")).expect("a built plugin");
+    let (mut facts, mut cursor) = (BTreeSet::new(), String::new());
+    for (code, command) in SINCE_0_3 {
+        let (line, servers) = (command.replace("CURSOR", &cursor), cluster.addresses().join(","));
+        let quorate = || quorate_in(cluster.folder(), &servers, &arguments(&line), "put ada 1\n");
+        let output = until_exit_code(*code, command, quorate).await;
+        if command.starts_with("watch") {
+            cursor = output.json()["cursor"].as_str().expect("a cursor").to_owned();
+        }
+        add_printed(command, &printed(&output), &mut facts);
+    }
+    facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
+    still_offers("json-output-of-0.3", &facts);
 }
 
 /// Starts a command that runs nodes of its own, which keeps its temporary files in the folder of the archive.

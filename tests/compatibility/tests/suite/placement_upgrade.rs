@@ -16,7 +16,7 @@ async fn until(released: &Released, line: &str, holds: impl Fn(&Value) -> bool) 
 
 #[tokio::test]
 async fn drain_and_rebalance_work_before_finalization_and_the_driver_then_only_advises() {
-    let [.., release] = Release::ALL;
+    let release = Release::V0_2;
     let mut released = Released::unpack(release).await;
     released.start("three", Expected::of(release, "three").after(Duration::from_secs(60))).await;
     let run = async |line: &str| until(&released, line, |_| true).await;

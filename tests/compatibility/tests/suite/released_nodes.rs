@@ -1,13 +1,12 @@
 //! Nodes of the first release beside those of this one, on real processes: a cluster is upgraded one node after
 //! the other under load, and can be taken back until the last of them is new.
 
-use crate::data::cluster_id;
+use crate::data::{Release, cluster_id};
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::{Cluster, Settings, binary, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, wait};
 use quorate_proto::v1::ReplicaState;
 use std::{
-    env,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -16,26 +15,11 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Names the `quorate` of the first release, which `cargo xtask test --released` builds.
-const VARIABLE: &str = "QUORATE_RELEASED";
 /// How long a client tries one command.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(30);
 /// Commands that are acknowledged between one restart and the next.
 const COMMANDS_BETWEEN: u64 = 20;
 const CLIENTS: usize = 2;
-
-/// The released binary that this environment variable names. Without the variable, reports the test as skipped.
-pub(crate) fn released(variable: &str) -> Option<PathBuf> {
-    let Some(path) = env::var_os(variable).map(PathBuf::from) else {
-        say_skipped(
-            &format!("nodes of an earlier release ({variable})"),
-            "run `cargo xtask test --released`",
-        );
-        return None;
-    };
-    assert!(path.exists(), "{variable} names {}, which is not there", path.display());
-    Some(path)
-}
 
 /// What clients were told who count without end.
 #[derive(Default)]
@@ -105,8 +89,9 @@ async fn catalogs_are_equal(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by `cargo xtask test --released`"]
 async fn a_released_cluster_is_upgraded_under_load_and_can_go_back_until_all_nodes_are_new() {
-    let Some(released) = released(VARIABLE) else { return };
+    let Some(released) = Release::V0_1.built("quorate") else { return };
     let new = binary();
     let mut cluster = Cluster::prepare(&Settings { nodes: 4, founders: Some(3), ..Settings::default() });
     (1..=4).for_each(|node| cluster.node_mut(node).set_binary(&released));

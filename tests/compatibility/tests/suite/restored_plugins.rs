@@ -6,7 +6,7 @@ use std::time::Duration;
 
 #[tokio::test]
 async fn restoring_a_released_lock_or_queue_warns_and_an_upgrade_raises_the_tokens() {
-    for release in Release::ALL {
+    for release in [Release::V0_1, Release::V0_2] {
         let mut released = Released::unpack(release).await;
         released.start("one", Expected::of(release, "one").after(Duration::from_secs(60))).await;
         let run = |arguments: &[&str]| {

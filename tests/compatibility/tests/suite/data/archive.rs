@@ -3,6 +3,7 @@
 
 use lzma_rust2::LzmaReader;
 use std::{
+    env,
     fs::{self, File},
     io::{self, BufReader},
     path::{Path, PathBuf},
@@ -18,17 +19,31 @@ const UNPACKING_KIB_MAX: u32 = 128 * 1024;
 pub(crate) enum Release {
     V0_1,
     V0_2,
+    V0_3,
 }
 
 impl Release {
-    pub(crate) const ALL: [Self; 2] = [Self::V0_1, Self::V0_2];
+    pub(crate) const ALL: [Self; 3] = [Self::V0_1, Self::V0_2, Self::V0_3];
 
     /// The commit, which names the release's files.
     pub(crate) fn commit(self) -> &'static str {
         match self {
             Self::V0_1 => "b854ea1",
             Self::V0_2 => "68d249b4",
+            Self::V0_3 => "650fa76b",
         }
+    }
+
+    /// A file that `cargo xtask test` has built from the release's commit, such as `quorate`. If there is none, the test
+    /// is reported as skipped.
+    pub(crate) fn built(self, file: &str) -> Option<PathBuf> {
+        let path = env::var_os("QUORATE_RELEASES").map(|all| Path::new(&all).join(self.commit()).join(file));
+        let path = path.filter(|path| path.exists());
+        if path.is_none() {
+            let why = "it is not built; `cargo xtask test` needs the git history and the toolchain for that";
+            quorate_skip::say_skipped(&format!("{file} of release {}", self.commit()), why);
+        }
+        path
     }
 }
 

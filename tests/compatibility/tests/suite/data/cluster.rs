@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 /// Where the nodes of the released folders listen, as their configurations say.
 pub(crate) const ADDRESSES: [&str; 3] = ["127.0.0.1:27311", "127.0.0.1:27312", "127.0.0.1:27313"];
-/// Held by the test that uses the addresses.
+/// Held by the test that uses the addresses under `cargo test`. With nextest, a test group does the same.
 static ADDRESSES_IN_USE: Mutex<()> = Mutex::const_new(());
 
 /// The index of the newest snapshot of each replica, by the numbers of its node and its group.
@@ -25,6 +25,8 @@ pub(crate) type Snapshots = BTreeMap<(u64, u64), u64>;
 pub(crate) struct Released {
     folder: TempDir,
     clock: ShiftedClock,
+    /// The binary that nodes are started with.
+    pub(crate) binary: PathBuf,
     nodes: Vec<Child>,
     _addresses: MutexGuard<'static, ()>,
 }
@@ -57,7 +59,7 @@ impl Released {
         }
         let folder = archive::unpack(release);
         let clock = ShiftedClock::compile(folder.path());
-        Self { folder, clock, nodes: Vec::new(), _addresses: addresses }
+        Self { folder, clock, binary: binary(), nodes: Vec::new(), _addresses: addresses }
     }
 
     /// The folder with what the archive held.
@@ -95,7 +97,7 @@ impl Released {
     fn spawn(&self, cluster: &str, number: usize, time_ms: u64) -> Child {
         let folder = self.node(cluster, number);
         let log = File::options().create(true).append(true).open(folder.join("log")).expect("a file");
-        let mut node = Command::new(binary());
+        let mut node = Command::new(&self.binary);
         // Its standard input ends with this process, however that ends.
         node.args(["serve", "--stop-with-input", "--config"]).arg(folder.join("node.toml"));
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
@@ -113,7 +115,7 @@ impl Released {
                 return Err(listed.stderr);
             }
             let groups = listed.json()["groups"].as_array().cloned().unwrap_or_default();
-            let led = |group: &Value| group["leader_node"].is_u64();
+            let led = |group: &Value| group["leader_node"].is_u64() || group["sharding"].is_object();
             if !groups.is_empty() && groups.iter().all(led) { Ok(()) } else { Err(listed.stdout) }
         })
         .await;
@@ -132,6 +134,11 @@ impl Released {
     /// Runs `quorate` as [`quorate`](Self::quorate) does, with this on its standard input.
     pub(crate) fn quorate_with_input(&self, arguments: &[&str], input: &str) -> Output {
         quorate_in(self.folder.path(), &self.addresses().join(","), arguments, input)
+    }
+
+    /// Runs `quorate` in the directory of the first node of `one` or `three`.
+    pub(crate) fn quorate_in_node(&self, cluster: &str, arguments: &[String]) -> Output {
+        quorate_in(&self.node(cluster, 1), &self.addresses().join(","), arguments, "")
     }
 
     /// Runs `quorate` against one node.

@@ -4,6 +4,7 @@
 pub(crate) mod archive;
 mod cluster;
 mod tenants;
+mod unfinalized;
 
 pub(crate) use archive::Release;
 pub(crate) use cluster::{ADDRESSES, Released, cluster_id};
@@ -30,6 +31,9 @@ pub(crate) struct Expected {
     stopped_ms: u64,
     session: Session,
     queries: Vec<Query>,
+    /// Commands to run in the directory of the first node, in order.
+    #[serde(default)]
+    calls: Vec<Call>,
     /// What `group list` must tell of each group.
     groups: Value,
     /// What `group history` must tell, by group.
@@ -51,6 +55,12 @@ struct Query {
     group: String,
     query: String,
     reply: String,
+}
+
+#[derive(Deserialize)]
+struct Call {
+    arguments: Vec<String>,
+    output: Option<String>,
 }
 
 impl Expected {
@@ -184,6 +194,31 @@ async fn assert_gets_id(released: &Released, cluster: &str) {
     .await;
 }
 
+/// Idempotency keys, ranges, consumers and the archive give the recorded results.
+fn assert_calls(released: &Released, cluster: &str, expected: &Expected) {
+    for Call { arguments, output } in &expected.calls {
+        let found =
+            released.quorate_in_node(cluster, &[arguments, &["--timeout=2min".to_owned()][..]].concat());
+        assert_eq!(found.code, 0, "{arguments:?}: {found:?}");
+        assert!(output.as_ref().is_none_or(|output| *output == found.stdout), "{arguments:?}: {found:?}");
+    }
+}
+
+/// One finalization takes a cluster from any earlier release to the newest level and format.
+async fn assert_finalizes(released: &Released) {
+    assert_eq!(released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"], false);
+    let version = wait::until("the upgrade is finalized", async || {
+        let output = released.quorate(&["--output=json", "cluster", "finalize", "--timeout=2min"]);
+        if output.code == 0 { Ok(output.json()) } else { Err(output.stderr) }
+    })
+    .await;
+    assert_eq!(
+        (&version["level"], &version["nodes"][0]["data_format"]),
+        (&17.into(), &12.into()),
+        "{version}"
+    );
+}
+
 async fn opens(release: Release, cluster: &str) {
     let expected = Expected::of(release, cluster);
     let mut released = Released::unpack(release).await;
@@ -215,6 +250,8 @@ async fn opens(release: Release, cluster: &str) {
         if fired(&released) == 1 { Ok(()) } else { Err("it has not".to_owned()) }
     })
     .await;
+    assert_calls(&released, cluster, &expected);
+    assert_finalizes(&released).await;
     released.stop_behind(0);
 
     released.start(cluster, expected.after(31 * DAY)).await;
@@ -248,4 +285,14 @@ async fn the_data_directory_of_a_stopped_0_2_node_opens() {
 #[tokio::test]
 async fn the_data_directories_of_three_killed_0_2_nodes_open() {
     opens(Release::V0_2, "three").await;
+}
+
+#[tokio::test]
+async fn the_data_directory_and_archive_of_a_stopped_0_3_node_open() {
+    opens(Release::V0_3, "one").await;
+}
+
+#[tokio::test]
+async fn the_data_directories_and_archive_of_three_killed_0_3_nodes_open() {
+    opens(Release::V0_3, "three").await;
 }

@@ -1,4 +1,4 @@
-//! The tenant, tokens and paused group in the data directories of 0.2.0.
+//! The tenant, tokens and paused group in the data directories of 0.2.0 and later.
 
 use super::Released;
 use quorate_end_to_end::wait;

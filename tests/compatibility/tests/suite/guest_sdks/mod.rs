@@ -1,9 +1,7 @@
-//! The SDKs for plugins. Rust and C are held by programs that must compile, as their compilers are wherever
-//! Quorate is built; the others by what their sources declare.
+//! The raw guest SDKs. Rust and C are checked by programs that must compile, and JavaScript by its implementation.
+//! `libraries` lists the declarations of the SDKs in all languages but C.
 
 mod c;
 mod declarations;
-mod go;
 mod javascript;
-mod python;
 mod rust;

@@ -1,5 +1,6 @@
-/* A plugin that names every function and type of quorate.h, each with the type that it was released with. */
+/* A plugin that names every function and type of the SDK, each with the type that it was released with. */
 #include "quorate.h"
+#include "ranges.h"
 
 void *(*allocate)(size_t) = quorate_allocate;
 quorate_bytes (*text)(const char *) = quorate_text;
@@ -42,6 +43,16 @@ void (*write_state)(quorate_bytes) = quorate_write;
 quorate_bytes (*read_all)(void) = quorate_read_all;
 quorate_bytes (*read_some)(uint32_t) = quorate_read;
 
+bool (*caller)(quorate_identity *) = quorate_caller;
+bool (*routing_key)(quorate_bytes *) = quorate_routing_key;
+quorate_bytes (*position_of)(quorate_bytes) = quorate_position_of;
+quorate_bounds (*range_bounds)(void) = quorate_range_bounds;
+bool (*owns)(quorate_bytes) = quorate_owns;
+quorate_bytes (*space_key)(quorate_key_space, quorate_bytes) = quorate_space_key;
+quorate_answer (*release_pairs)(const quorate_key_space *, size_t, quorate_release, quorate_pair_function *) =
+    quorate_release_pairs;
+quorate_answer (*adopt_pairs)(quorate_bytes, quorate_pair_function *) = quorate_adopt_pairs;
+
 quorate_level levels[] = {QUORATE_TRACE, QUORATE_DEBUG, QUORATE_INFO, QUORATE_WARN, QUORATE_ERROR};
 
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
@@ -57,6 +68,13 @@ static quorate_answer query(quorate_bytes request) { return quorate_reply(reques
 static quorate_answer save(void) { return quorate_replyf("%d", 1); }
 static quorate_answer fired(quorate_position position, uint64_t id) { return quorate_replyf("%d", (int)id); }
 static quorate_answer migrate(uint32_t from_version) { return quorate_rejectf("%d", (int)from_version); }
+static quorate_answer release(quorate_release request) {
+    quorate_identity identity = {.tenant = request.floor, .name = request.floor, .role = request.floor};
+    quorate_bounds bounds = {.start = identity.name, .has_end = request.bytes > request.time_ms, .end = identity.role};
+    quorate_key_space space = {.prefix = "k", .nested = bounds.has_end};
+    return quorate_release_pairs(&space, 1, request, NULL);
+}
+static quorate_answer adopt(uint64_t time_ms, quorate_bytes slice) { return quorate_adopt_pairs(slice, NULL); }
 static void leads(uint64_t term) {}
 static void follows(uint64_t leader, uint64_t term) {}
 static void members(uint64_t index, const uint64_t *voters, size_t voter_count, const uint64_t *learners,
@@ -70,6 +88,7 @@ QUORATE_STORE_MACHINE(apply, query)
 QUORATE_MEMORY_MACHINE(apply, query, save, save)
 #endif
 QUORATE_TIMERS(fired)
+QUORATE_RESHARDING(release, adopt)
 QUORATE_UPGRADE(2, migrate)
 QUORATE_LIFECYCLE(.leader_start = leads, .leader_stop = leads, .start_following = follows, .stop_following = follows,
                   .configuration_committed = members, .error = failed, .shutdown = ends)

@@ -1,6 +1,6 @@
-//! The stored states of the `naming` and `config` plugins.
+//! The stored states of the `naming` and `config` plugins, and of typed plugins in every language.
 //!
-//! The released plugin writes a state by running the first case of `released/NAME.toml`. The second case then runs
+//! The released plugin writes a state by running the first case of a script in `released/`. The second case then runs
 //! on that state twice: with the released plugin, and with the plugin built from today's source. Today's plugin must
 //! give exactly the same replies and events. Fields with default values are omitted from replies, so an additional
 //! field may mean a misread state.
@@ -18,8 +18,13 @@ use std::{env, fs, path::Path};
 
 /// The reply of a call, followed by its events.
 fn observed(step: &Step, call: &Call) -> String {
-    let Outcome::Reply(reply) = &call.outcome else { panic!("{step:?}: {:?}", call.outcome) };
-    format!("{reply:?} {:?}", call.events)
+    // A timer may reject, and is then retried.
+    assert!(
+        matches!((step, &call.outcome), (_, Outcome::Reply(_)) | (Step::Pass(_), Outcome::Rejection(_))),
+        "{step:?}: {:?}",
+        call.outcome
+    );
+    format!("{:?} {:?}", call.outcome, call.events)
 }
 
 /// Runs the steps of a case and returns the result of each.
@@ -43,15 +48,16 @@ fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Vec
     results
 }
 
-fn assert_reads_released_state(name: &str) {
-    let script = Script::parse(&archive::text(&format!("{name}.toml"))).expect("a script");
-    let [write, read] = &script.cases[..] else { panic!("{name}.toml must have two cases") };
+/// Returns what today's plugin `name` replied to the second case of the script `released/FILE`.
+fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
+    let script = Script::parse(&archive::text(file)).expect("a script");
+    let [write, read] = &script.cases[..] else { panic!("{file} must have two cases") };
     let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
     let config = EngineConfig { instances_max: 16, code_cache, ..EngineConfig::default() };
     let engine = Engine::new(&config).expect("an engine");
     let compile =
         |path: &Path| engine.compile(&fs::read(path).expect("a built plugin")).expect("it compiles");
-    let released = compile(&archive::unpack(Release::V0_2).path().join(format!("plugins/{name}.wasm")));
+    let released = compile(released);
 
     let [then, now] = [released.clone(), compile(&component(name))].map(|reader| {
         let opened =
@@ -63,17 +69,57 @@ fn assert_reads_released_state(name: &str) {
         replica.reopen().expect("the replica opens with the other plugin");
         run(&mut replica, &mut time_ms, read)
     });
-    for (((step, _), then), now) in read.steps.iter().zip(then).zip(now) {
+    for (((step, _), then), now) in read.steps.iter().zip(&then).zip(&now) {
         assert_eq!(now, then, "today (left) and released (right) differ at {step:?}");
+    }
+    now.concat().concat()
+}
+
+fn assert_reads_nacos_state(name: &str) {
+    for release in [Release::V0_2, Release::V0_3] {
+        let released = archive::unpack(release);
+        assert_reads_state(
+            &released.path().join(format!("plugins/{name}.wasm")),
+            name,
+            &format!("{name}.toml"),
+        );
     }
 }
 
 #[test]
-fn naming_reads_the_state_of_the_released_plugin() {
-    assert_reads_released_state("naming");
+fn naming_reads_the_state_of_the_released_plugins() {
+    assert_reads_nacos_state("naming");
 }
 
 #[test]
-fn config_reads_the_state_of_the_released_plugin() {
-    assert_reads_released_state("config");
+fn config_reads_the_state_of_the_released_plugins() {
+    assert_reads_nacos_state("config");
+}
+
+/// This also shows that a typed plugin that the release built runs on today's host.
+fn assert_reads_typed_state(language: &str) {
+    let name = format!("probe-{language}");
+    let Some(released) = Release::V0_3.built(&format!("{name}.wasm")) else { return };
+    let replies = assert_reads_state(&released, &name, "typed.toml");
+    assert!(replies.contains(r#"[\"soon\",1]"#) && replies.contains(r#"[\"retried\",3]"#), "{replies}");
+}
+
+#[test]
+fn the_go_sdk_reads_the_typed_state_of_0_3() {
+    assert_reads_typed_state("go");
+}
+
+#[test]
+fn the_python_sdk_reads_the_typed_state_of_0_3() {
+    assert_reads_typed_state("python");
+}
+
+#[test]
+fn the_rust_sdk_reads_the_typed_state_of_0_3() {
+    assert_reads_typed_state("rust");
+}
+
+#[test]
+fn the_typescript_sdk_reads_the_typed_state_of_0_3() {
+    assert_reads_typed_state("typescript");
 }

@@ -1,0 +1,29 @@
+//! A cluster that came from 0.2.0, and runs 0.3.0 without having finalized that upgrade.
+
+use super::{Expected, Release, Released, assert_answers, assert_finalizes};
+use quorate_end_to_end::binary;
+use std::time::Duration;
+
+#[tokio::test]
+async fn it_upgrades_rolls_back_and_finalizes_in_one_step() {
+    let Some(previous) = Release::V0_3.built("quorate") else { return };
+    let expected = Expected::of(Release::V0_2, "three");
+    let mut released = Released::unpack(Release::V0_2).await;
+    let phases = [previous.clone(), binary(), previous, binary()];
+    for (phase, binary) in (0..).zip(phases) {
+        released.stop_behind(0);
+        released.binary = binary;
+        released.start("three", expected.after(Duration::from_secs(120 * phase))).await;
+        assert_answers(&released, &expected).await;
+        // Each release reads the snapshot and the later log entry that the other has written.
+        let run = |arguments: &[&str]| {
+            released.quorate(&[arguments, &["--output=json", "--timeout=2min"]].concat()).json()
+        };
+        run(&["group", "snapshot", "demo/unused"]);
+        run(&["submit", "demo/unused", "allocate phases 1", "--once"]);
+        assert_eq!(run(&["query", "demo/unused", "sequence phases"])["reply"], (phase + 1).to_string());
+        assert_eq!(run(&["cluster", "version"])["level"], 8);
+    }
+    assert_finalizes(&released).await;
+    assert_answers(&released, &expected).await;
+}

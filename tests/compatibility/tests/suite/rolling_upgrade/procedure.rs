@@ -1,0 +1,114 @@
+//! The procedure of docs/operate/upgrade.md: forward, back, forward again, and finalize.
+
+use super::{MACHINES, NODES, Upgrade, features};
+use crate::data::Release;
+use quorate_end_to_end::{binary, wait};
+use serde_json::json;
+use std::{fs, sync::atomic::Ordering::Relaxed};
+
+pub(super) async fn follow(release: Release) {
+    let Some(previous) = release.built("quorate") else { return };
+    let new = binary();
+    println!("\n== Three nodes run the previous release; two clients count in sessions");
+    let mut upgrade = Upgrade::start(&previous).await;
+    let replicas = upgrade.replicas().await;
+    // 0.2.0 lacks most of the features.
+    let mut tenants: &[&str] = &[];
+    if release != Release::V0_2 {
+        let Some(probe) = release.built("probe-rust.wasm") else { return };
+        fs::copy(probe, upgrade.cluster.folder().join("probe.wasm")).unwrap();
+        tenants = &["mixed", "upgraded"];
+    }
+    upgrade.end_phase().await;
+
+    println!("\n== Upgrade, one node at a time");
+    upgrade.restart_with(1, &new).await;
+    upgrade.restart_with(2, &new).await;
+    upgrade.run("cluster version");
+    assert!(
+        upgrade.refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 3 runs an older release")
+    );
+    if let [mixed, _] = tenants {
+        features::write(&upgrade, &previous, mixed).await;
+    }
+    upgrade.restart_with(3, &new).await;
+    // Everything that the new release writes now must be readable after the rollback.
+    if let [_, upgraded] = tenants {
+        features::write(&upgrade, &new, upgraded).await;
+    } else {
+        upgrade.refused("group set test/counter --execution 2", "NOT_FINALIZED");
+        upgrade.refused(
+            "group create test/retries --plugin test/counter@1 --limit timer_retry_ms_max=1000",
+            "NOT_FINALIZED",
+        );
+    }
+    upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
+    upgrade.cluster.submit("later", "add 7").await;
+    upgrade.run("group snapshot test/counter --timeout 2min");
+    upgrade.run("group snapshot test/kv --timeout 2min");
+    upgrade.end_phase().await;
+
+    println!("\n== Roll back in a hurry: kill each node, and start the previous release");
+    for node in NODES {
+        upgrade.cluster.node_mut(node).kill();
+        upgrade.start_with(node, &previous).await;
+    }
+    assert_eq!(upgrade.cluster.answer("later", "get").await, "7");
+    tenants.iter().for_each(|tenant| features::check(&upgrade, &previous, tenant));
+    upgrade.end_phase().await;
+
+    println!("\n== Upgrade again, and finalize");
+    upgrade.restart_with(3, &new).await;
+    upgrade.restart_with(2, &new).await;
+    assert!(upgrade.cluster.node_mut(1).terminate().success());
+    assert!(upgrade.refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 1"));
+    upgrade.start_with(1, &new).await;
+    assert_eq!(upgrade.json("cluster version")["finalized"], false);
+    upgrade.run("cluster finalize --timeout 2min");
+    // The command line of the previous release also works with a finalized cluster.
+    tenants
+        .iter()
+        .zip([&previous, &new])
+        .for_each(|(tenant, program)| features::check(&upgrade, program, tenant));
+    upgrade.end_phase().await;
+
+    if release == Release::V0_2 {
+        println!("\n== Move all groups to execution version 2");
+        assert_eq!(upgrade.json("cluster version")["groups_by_execution"], json!({ "1": 3 }));
+        upgrade.run("group set --all --execution 2");
+        wait::until("all groups are on version 2", async || {
+            let groups = upgrade.json("cluster version")["groups_by_execution"].clone();
+            if groups == json!({ "2": 3 }) { Ok(()) } else { Err(groups.to_string()) }
+        })
+        .await;
+        upgrade.end_phase().await;
+    }
+
+    println!("\n== The previous release now refuses the data directory");
+    let node = upgrade.cluster.node_mut(2);
+    assert!(node.terminate().success());
+    node.set_binary(&previous);
+    node.start();
+    let (status, log) = node.ended();
+    assert!(!status.success() && log.contains("FOLDER_OF_OTHER_VERSION"), "{status}: {log}");
+    println!("{}", log.trim_end());
+    upgrade.start_with(2, &new).await;
+    upgrade.end_phase().await;
+
+    upgrade.progress.iter().for_each(|progress| progress.stop.store(true, Relaxed));
+    while let Some(ended) = upgrade.clients.join_next().await {
+        ended.unwrap();
+    }
+    println!();
+    for ((group, _, query), progress) in MACHINES.into_iter().zip(&upgrade.progress) {
+        let acknowledged = progress.acknowledged.load(Relaxed).to_string();
+        assert_eq!(upgrade.cluster.answer(group, query).await, acknowledged);
+        upgrade.cluster.replicas_are_equal(group).await;
+        println!(
+            "test/{group}: {acknowledged} commands acknowledged, each applied once; its three replicas are equal"
+        );
+    }
+    assert_eq!(upgrade.replicas().await, replicas);
+    upgrade.assert_replicas_agree("").await;
+    println!("No replica was replaced, and no client saw an error.");
+}
