@@ -37,8 +37,16 @@ pub(crate) const TYPED: [(&str, &str, &str); 4] = [
 ];
 
 /// The sources of the toolchain, which every build depends on.
-const TOOLCHAIN_INPUTS: [&str; 5] =
-    ["guest-sdk/toolchain/src", "guest-sdk/js/toolchain", "guest-sdk/python/toolchain", "wit", "Cargo.lock"];
+const TOOLCHAIN_INPUTS: [&str; 8] = [
+    "guest-sdk/toolchain/src",
+    "guest-sdk/toolchain/Cargo.toml",
+    "guest-sdk/go/toolchain",
+    "guest-sdk/js/toolchain",
+    "guest-sdk/python/toolchain",
+    "wit",
+    "Cargo.lock",
+    "Cargo.toml",
+];
 /// The workspaces and SDKs that plugins in Rust share.
 const RUST_INPUTS: [&str; 6] = [
     "plugins",
@@ -109,7 +117,9 @@ pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
 
 fn build_if_changed(source: &str, component: &Path) -> Result<()> {
     let stamp = component.with_extension("stamp");
-    if !component.exists() {
+    // The component is missing, or something else has replaced it.
+    let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
+    if modified(component).is_none_or(|built| Some(built) > modified(&stamp)) {
         fs::remove_file(&stamp).ok();
     }
     // A plugin in another language has a link to its SDK.

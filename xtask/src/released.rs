@@ -2,8 +2,8 @@
 
 use crate::{
     availability::unavailable,
-    cargo::{self, git, plain_cargo, say, succeeds},
-    languages, place, plugins, rocksdb,
+    cargo::{self, git, say, succeeds},
+    languages, place, plugins,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -33,19 +33,21 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     if !directory.join("quorate").exists() {
         build_server(commit, &directory)?;
     }
+    if commit == PREVIOUS {
+        build_probes(&directory)?;
+    }
     tests.env(VARIABLE, releases);
     Ok(())
 }
 
-/// Builds the typed probes of the previous release with that release's own toolchain and SDKs, after [`provide`].
-pub(crate) fn build_probes() -> Result<()> {
-    let directory = place::cache()?.join("released").join(PREVIOUS);
+/// Builds the typed probes of the previous release with that release's own toolchain and SDKs.
+fn build_probes(directory: &Path) -> Result<()> {
     for (language, source, name) in plugins::TYPED {
         let component = directory.join(format!("{name}.wasm"));
         let is_ready = || languages::ALL.iter().any(|known| known.name == language && known.ready().is_ok());
         if !component.exists() && is_ready() {
             let mut build = Command::new(directory.join("quorate"));
-            let source = unpack(PREVIOUS, &directory)?.join(source);
+            let source = unpack(PREVIOUS, directory)?.join(source);
             cargo::run(build.args(["plugin", "build"]).arg(source).arg("--out").arg(component))?;
         }
     }
@@ -54,17 +56,19 @@ pub(crate) fn build_probes() -> Result<()> {
 
 /// An interrupted build resumes, because its source and target directories stay until the binary is installed.
 fn build_server(commit: &str, directory: &Path) -> Result<()> {
+    let hash = resolve(commit)?;
     let target = directory.join("target");
+    // Before unpacking, so that the sources are newer than every copied file.
     create_atomically(&target, copy_dependencies)?;
     let source = unpack(commit, directory)?;
     say(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
-    let mut build = plain_cargo("build", &["--locked", "--package", "quorate-server", "--bin", "quorate"])?;
-    build.current_dir(&source).env("CARGO_TARGET_DIR", &target).env("CARGO_INCREMENTAL", "0");
-    build.env("QUORATE_COMMIT", git(&["rev-parse", commit]).context("cannot resolve the commit")?.trim());
-    if rocksdb_of(&source)? == rocksdb_of(place::checkout())? {
-        build.env("ROCKSDB_LIB_DIR", rocksdb::library()?).env("ROCKSDB_STATIC", "1");
+    let arguments = ["--locked", "--package", "quorate-server", "--bin", "quorate"];
+    let mut build = cargo::cargo("build", &arguments)?;
+    if rocksdb_of(&source)? != rocksdb_of(place::checkout())? {
+        build.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     }
-    cargo::run(&mut build)?;
+    build.current_dir(&source).env("CARGO_TARGET_DIR", &target).env("CARGO_INCREMENTAL", "0");
+    cargo::run(build.env("QUORATE_COMMIT", hash))?;
     fs::rename(target.join("debug/quorate"), directory.join("quorate"))
         .and_then(|()| fs::remove_dir_all(&target))
         .with_context(|| format!("cannot install the binary in {}", directory.display()))
@@ -91,15 +95,21 @@ fn copy_dependencies(target: &Path) -> Result<()> {
     Ok(())
 }
 
+/// The full hash of a commit.
+fn resolve(commit: &str) -> Result<String> {
+    let Ok(hash) = git(&["rev-parse", "--verify", &format!("{commit}^{{commit}}")]) else {
+        let why = format!("commit {commit} was not found; fetch the full git history");
+        ensure!(env::var_os("CI").is_none(), why);
+        return Err(unavailable(why));
+    };
+    Ok(hash.trim().to_owned())
+}
+
 /// Unpacks the commit's source unless it is cached, and returns its directory.
 fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
     let source = directory.join("source");
     create_atomically(&source, |source| {
-        if git(&["cat-file", "-e", commit]).is_err() {
-            let why = format!("commit {commit} was not found; fetch the full git history");
-            ensure!(env::var_os("CI").is_none(), why);
-            return Err(unavailable(why));
-        }
+        resolve(commit)?;
         let mut archive = Command::new("git");
         archive.args(["archive", "--format=tar", commit]).current_dir(place::checkout());
         let mut archive = archive.stdout(Stdio::piped()).spawn().context("cannot start git")?;

@@ -1,4 +1,4 @@
-//! A few seeds. `cargo xtask test` also runs many, and plants every bug, with the optimised simulator.
+//! A few seeds. `cargo xtask endurance tests simulator` runs many, and plants every bug, with the optimized simulator.
 
 use quorate_simulation::{
     Bug, Scenario, Settings, catch,

@@ -13,8 +13,9 @@ use std::{
 
 /// The tests that check the repository as a whole, such as its links, architecture and manifests.
 const REPOSITORY: &str = "binary_id(=xtask::suite)";
-/// The test that finds pages with commands that no other test runs.
-const PAGE_INDEX: &str = "test(=pages::no_page_shows_commands_that_nobody_runs)";
+/// The tests that read all pages, or all packaging files.
+const OF_ALL_DATA: &str =
+    "test(=pages::no_page_shows_commands_that_nobody_runs) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
 const ON_NODES: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
                         test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
@@ -24,7 +25,7 @@ const OF_CLIENT: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorat
 
 /// Packages that can affect any test, because they build the plugins or run the tests.
 const GLOBAL_PACKAGES: [&str; 4] = ["quorate-guest", "quorate-toolchain", "quorate-values", "xtask"];
-/// Files that are read only by tests that name them, or that list all pages.
+/// Files that are read only by tests that name them, and by [`OF_ALL_DATA`].
 const DATA: [&str; 3] = ["docs/", "observability/", "packaging/"];
 /// Packages whose sources another package compiles with `#[path]`.
 const SHARED_SOURCES: [(&str, &str); 2] =
@@ -110,7 +111,7 @@ impl Workspace {
         let is_data = path.ends_with(".md") || DATA.iter().any(|directory| path.starts_with(directory));
         let mut filters = BTreeSet::from([REPOSITORY.to_owned()]);
         if is_data {
-            filters.insert(PAGE_INDEX.to_owned());
+            filters.insert(OF_ALL_DATA.to_owned());
         }
         // Templates have pages too, which are embedded in the server.
         if !is_data || path.contains("/template/") {
@@ -159,7 +160,8 @@ impl Workspace {
             let (suite, own) =
                 (format!("{}tests/suite/", self.0[name].directory), format!("/suite/{module}"));
             let users = grep(
-                &["-E", &format!(r"\b{module}::|use (crate|super)::.*\b{module}\b|^ +{module},")],
+                "-E",
+                &format!(r"\b{module}::|use (crate|super)::.*\b{module}\b|^ +{module},"),
                 &[&suite],
             );
             *module != "main"
@@ -193,24 +195,22 @@ fn is_test(within: &str) -> bool {
 
 /// The source files that name a path in a string, or any path that ends with its last two parts.
 fn readers(path: &str) -> Vec<String> {
+    // Names such as `src/lib.rs` are too common, and the dependencies of packages cover Rust sources.
+    if path.ends_with(".rs") {
+        return Vec::new();
+    }
     let start = path.rmatch_indices('/').nth(1).map_or(0, |(slash, _)| slash + 1);
     grep(
-        &["-F", &format!("{}\"", &path[start..])],
+        "-F",
+        &format!("{}\"", &path[start..]),
         &["*.rs", "*.ts", "*.py", "*.go", "*.java", ":!xtask/src/test"],
     )
 }
 
 /// The files that match; git fails if there are none.
-fn grep(pattern: &[&str], paths: &[&str]) -> Vec<String> {
-    let found = git(&[
-        &["grep", "--untracked", "--files-with-matches"],
-        &pattern[..1],
-        &["-e"],
-        &pattern[1..],
-        &["--"],
-        paths,
-    ]
-    .concat());
+fn grep(syntax: &str, pattern: &str, paths: &[&str]) -> Vec<String> {
+    let found =
+        git(&[&["grep", "--untracked", "--files-with-matches", syntax, "-e", pattern, "--"], paths].concat());
     found.unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
@@ -236,7 +236,7 @@ mod tests {
             ("tests/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
             ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[ON_NODES]),
             ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
-            ("docs/reference/errors.md", &["=quorate-proto)", PAGE_INDEX, REPOSITORY], &[ON_NODES]),
+            ("docs/reference/errors.md", &["=quorate-proto)", OF_ALL_DATA, REPOSITORY], &[ON_NODES]),
             ("docs/tutorial.md", &["typescript_client"], &["go_client"]),
             ("clients/go/client.go", &["go_client", "client-conformance"], &["java_client", ON_NODES]),
             ("plugins/kv/src/lib.rs", &["all()"], &[]),

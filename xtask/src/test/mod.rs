@@ -10,7 +10,7 @@ mod summary;
 use crate::{
     availability::or_skip,
     cargo::{self, cargo, say},
-    clients::{Libraries, Server},
+    clients::{Libraries, Server, typescript},
     place, plugins, released, seaweedfs, setup, tools, unpacked,
 };
 use anyhow::{Context, Result, ensure};
@@ -29,7 +29,7 @@ const TESTS_PER_CORE: usize = 2;
 
 /// The tests that need more than their own binary: the server, built plugins, client libraries or other tools.
 const SYSTEM: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
-                      nacos-clients)$/) | binary_id(=xtask::example/xtask))";
+                      nacos-clients)$/) | binary_id(=xtask::example/xtask) | binary_id(=quorate-toolchain::plugins))";
 /// The tests that run earlier releases. Those of releases before the previous one are ignored by default.
 const RELEASED: &str =
     "(package(=quorate-compatibility) & test(/^(data::unfinalized|released_nodes|rolling_upgrade)::/))";
@@ -138,12 +138,12 @@ fn prepare(releases: &[&str]) -> Result<Command> {
         package.provide(&mut tests).unwrap_or_else(|why| say(&format!("{why:#}")));
     }
     seaweedfs::provide_or_skip(&mut tests);
+    // Two suites need it, and would otherwise install it concurrently.
+    if let Err(why) = typescript::ready().and_then(|()| typescript::chromium()) {
+        say(&format!("cannot test in a browser: {why:#}"));
+    }
     for &commit in releases {
-        let mut provided = released::provide(commit, &mut tests);
-        if commit == released::PREVIOUS {
-            provided = provided.and_then(|()| released::build_probes());
-        }
-        or_skip(&format!("release {commit}"), provided)?;
+        or_skip(&format!("release {commit}"), released::provide(commit, &mut tests))?;
     }
     Ok(tests)
 }

@@ -11,10 +11,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_types::{MachineKind, PluginDigest};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 const ENTRIES: u64 = 150;
 const SEEDS: u64 = 20;
@@ -79,15 +76,8 @@ fn reports(kind: MachineKind) -> Vec<FuzzReport> {
     (0..SEEDS).map(report).collect()
 }
 
-/// The reports of memory machines, which two tests look at.
-fn reports_of_memory() -> &'static [FuzzReport] {
-    static REPORTS: OnceLock<Vec<FuzzReport>> = OnceLock::new();
-    REPORTS.get_or_init(|| reports(MachineKind::Memory))
-}
-
 #[test]
-fn replicas_with_different_histories_come_to_the_same() {
-    reports_of_memory();
+fn store_replicas_with_different_histories_agree() {
     reports(MachineKind::Store);
 }
 
@@ -102,9 +92,9 @@ fn a_query_on_the_apply_instance_would_be_noticed() {
 }
 
 #[test]
-fn the_histories_of_the_test_meet_everything_they_should() {
+fn memory_replicas_with_different_histories_agree_and_meet_every_case() {
     let mut seen = BTreeMap::new();
-    for report in reports_of_memory() {
+    for report in reports(MachineKind::Memory) {
         for result in report.results.values() {
             match &result.checkpoint {
                 Some(CheckpointResult::Taken(_)) => {

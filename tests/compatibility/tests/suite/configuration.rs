@@ -60,7 +60,7 @@ fn every_released_key_is_read() {
             Some(Value::Integer(number))
                 if ["plugin_memory_bytes_max", "disk_capacity_bytes"].contains(&&*key) =>
             {
-                *number = 64 * 1024 * 1024
+                *number = 64 * 1024 * 1024;
             }
             Some(Value::Integer(number)) => *number += 1,
             Some(Value::Boolean(choice)) => *choice = !*choice,

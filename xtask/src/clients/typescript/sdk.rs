@@ -1,7 +1,7 @@
 //! The typed guest SDK and the plugins that use it, which share the client's compiler and linters.
 
 use super::{Workspace, build, download, npm, workspace};
-use crate::{cargo, clients::VECTORS, place};
+use crate::{cargo, clients::VECTORS, place, stamp};
 use anyhow::{Context, Result};
 use std::{fs, os::unix::fs::symlink, path::PathBuf};
 
@@ -25,7 +25,12 @@ pub(super) fn test(workspace: &Workspace) -> Result<()> {
 /// Copies the sources to the cache, installs their packages, and returns the root of the copy.
 pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     let (checkout, copy) = (place::checkout(), workspace.cache.join("sdk/checkout"));
-    workspace::mirror(&checkout.join(ROOT), &copy)?;
+    // Not `mirror`, which would remove the sources while another test reads them.
+    for (path, content) in stamp::read_tree(&checkout.join(ROOT))? {
+        if !fs::read(copy.join(&path)).is_ok_and(|copied| copied == content) {
+            workspace::write(&copy.join(path), content)?;
+        }
+    }
     SOURCES.iter().try_for_each(|source| workspace::mirror(&checkout.join(source), &copy.join(source)))?;
     workspace::mirror(&checkout.join(SDK), &copy.join(TEMPLATE).join("quorate"))?;
     let vectors = fs::read(checkout.join(VECTORS)).with_context(|| format!("cannot read {VECTORS}"))?;
