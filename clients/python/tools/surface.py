@@ -69,7 +69,9 @@ def class_facts(path: str, cls: type) -> Iterator[str]:
 
 def module_facts(module_name: str) -> Iterator[str]:
     module = importlib.import_module(module_name)
-    defined = [name for name, value in vars(module).items() if getattr(value, "__module__", "") == module_name]
+    defined = [
+        name for name, value in vars(module).items() if getattr(value, "__module__", "") == module_name
+    ]
     for name in filter(is_public, getattr(module, "__all__", defined)):
         path, value = f"{module_name}.{name}", getattr(module, name)
         yield path

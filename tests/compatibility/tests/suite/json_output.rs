@@ -324,6 +324,15 @@ async fn commands_added_in_0_2_keep_their_fields() {
     still_offers("json-output-of-tenants", &facts);
 }
 
+/// Whether a fact holds only before or after the placement driver has its first measurements.
+fn depends_on_timing(fact: &str) -> bool {
+    let is_of_driver = ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
+    (is_of_driver && fact.contains(" is "))
+        || [".waits[]", "explain:.nodes[]", ".millicores is ", ".size_bytes is "]
+            .iter()
+            .any(|part| fact.contains(part))
+}
+
 #[tokio::test]
 async fn commands_added_in_0_3_keep_their_fields() {
     let cluster = Cluster::start().await;
@@ -339,6 +348,7 @@ async fn commands_added_in_0_3_keep_their_fields() {
         add_printed(command, &printed(&output), &mut facts);
     }
     facts.retain(|fact| !MEASURED.iter().any(|field| fact.contains(&format!(".{field} is "))));
+    facts.retain(|fact| !depends_on_timing(fact));
     still_offers("json-output-of-0.3", &facts);
 }
 
