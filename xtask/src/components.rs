@@ -3,7 +3,10 @@
 //! Compilers of different versions produce different bytes, so a component cannot be checked by rebuilding it. Instead,
 //! `NAME.stamp` beside it holds a digest of the component and of the sources that it was built from.
 
-use crate::{cargo::plain_cargo, place, plugins};
+use crate::{
+    cargo::{self, plain_cargo},
+    place, plugins,
+};
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 use std::{
@@ -62,13 +65,11 @@ fn stale() -> Result<Vec<(&'static str, &'static str)>> {
 
 /// A package and its dependencies, one per line: `NAME vVERSION`, followed by `(DIRECTORY)` for a local package.
 fn dependencies(package: &str) -> Result<String> {
-    let output = plain_cargo("tree", &["--locked", "--manifest-path", WORKSPACE, "--package", package])?
-        .args(["--edges", "no-dev", "--prefix", "none", "--no-dedupe", "--color", "never"])
-        .args(["--target", quorate_toolchain::TARGET])
-        .output()
-        .context("cannot run cargo tree")?;
-    ensure!(output.status.success(), "cargo tree failed: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8(output.stdout)?)
+    cargo::output(
+        plain_cargo("tree", &["--locked", "--manifest-path", WORKSPACE, "--package", package])?
+            .args(["--edges", "no-dev", "--prefix", "none", "--no-dedupe", "--color", "never"])
+            .args(["--target", quorate_toolchain::TARGET]),
+    )
 }
 
 /// The digest of a component, its local sources and its dependencies' versions. It does not depend on where `root` is.
