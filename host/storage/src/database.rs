@@ -36,6 +36,9 @@ const DATABASE_MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// A scan that passes over so many removed keys has the writes in memory written out: only a compaction
 /// clears away what was removed, and it sees only what is in table files.
 const SCANNED_REMOVALS_MAX: &str = "10000";
+/// A memtable is flushed when it has this many range tombstones. After each new one, the next read of any group sorts
+/// all of them again.
+pub(crate) const MEMTABLE_RANGE_TOMBSTONES_MAX: u64 = 500;
 const BACKGROUND_JOBS_MAX: i32 = 2;
 /// Written bytes are handed to the disk in pieces of this size rather than all at the end of a file.
 const BYTES_PER_SYNC: u64 = 1 << 20;
@@ -91,7 +94,10 @@ pub(crate) fn open(
         torn_write::cut_from_manifest(path)?;
         match recovery {
             Recovery::Strict => torn_write::cut_from_log(path)?,
-            Recovery::Prefix => torn_write::mark_missing(path)?,
+            Recovery::Prefix => {
+                torn_write::mark_missing(path)?;
+                torn_write::ensure_log_file(path)?;
+            }
         }
     } else if !may_create {
         return Err(StorageError::Missing { path: path.to_owned() });
@@ -99,7 +105,8 @@ pub(crate) fn open(
     let families = families
         .iter()
         .map(|(name, content)| ColumnFamilyDescriptor::new(*name, family_options(*content, &budget.cache)));
-    let options = database_options(may_create, recovery, budget.table_files_max);
+    let options = database_options(may_create, recovery, budget.table_files_max)
+        .map_err(StorageError::database("be set up", path))?;
     DB::open_cf_descriptors(&options, path, families).map_err(|error| match error.kind() {
         ErrorKind::Corruption => {
             StorageError::DamagedDatabase { path: path.to_owned(), message: error.into_string() }
@@ -108,8 +115,17 @@ pub(crate) fn open(
     })
 }
 
-fn database_options(may_create: bool, recovery: Recovery, table_files_max: i32) -> Options {
+fn database_options(
+    may_create: bool,
+    recovery: Recovery,
+    table_files_max: i32,
+) -> Result<Options, rocksdb::Error> {
     let mut options = Options::default();
+    if matches!(recovery, Recovery::Prefix) {
+        // A power failure can keep a newer write-ahead file, and drop whole records from the end of the unsynced older
+        // one. With this option, each file records the length of its predecessor, so recovery stops at such a hole.
+        options = options.get_options_from_string("track_and_verify_wals=true")?;
+    }
     options.create_if_missing(may_create);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
@@ -127,7 +143,7 @@ fn database_options(may_create: bool, recovery: Recovery, table_files_max: i32) 
     options.set_max_open_files(table_files_max);
     options.set_max_background_jobs(BACKGROUND_JOBS_MAX);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
-    options
+    Ok(options)
 }
 
 /// Has what was removed from a database cleared away soon where scans meet it.
@@ -162,7 +178,10 @@ pub(crate) fn family_options(content: Content, cache: &Cache) -> Options {
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
 
-    let mut options = Options::default();
+    // The crate has no setter for this option.
+    let mut options = Options::default()
+        .get_options_from_string(format!("memtable_max_range_deletions={MEMTABLE_RANGE_TOMBSTONES_MAX}"))
+        .expect("RocksDB has this option");
     let buffer_bytes =
         if matches!(content, Content::Store) { STATE_BUFFER_BYTES } else { OTHER_BUFFER_BYTES };
     let buffers = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("a few dozen");

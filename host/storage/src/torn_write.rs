@@ -19,6 +19,8 @@ use std::{
 
 /// The file that names the manifest.
 const CURRENT: &str = "CURRENT";
+/// A name that sorts before every write-ahead file of RocksDB, which deletes this one as obsolete.
+const FIRST_LOG: &str = "000001.log";
 
 /// Cuts an unfinished last write off the write-ahead files of a database all of whose writes are synced, each
 /// before the next begins: so at most the very last one can be unfinished, and nobody was promised anything
@@ -62,6 +64,15 @@ pub(crate) fn mark_missing(database: &Path) -> Result<(), StorageError> {
         if let Some(broken) = log.broken {
             mark(&path, broken.offset)?;
         }
+    }
+    Ok(())
+}
+
+/// Creates an empty write-ahead file if a power failure has left none, which RocksDB would report as corruption.
+pub(crate) fn ensure_log_file(database: &Path) -> Result<(), StorageError> {
+    if log_files(database)?.is_empty() {
+        let path = database.join(FIRST_LOG);
+        File::create(&path).map_err(StorageError::io("create", &path))?;
     }
     Ok(())
 }

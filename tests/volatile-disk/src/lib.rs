@@ -13,6 +13,7 @@
 //! to everybody whose system lets users have namespaces.
 
 mod content;
+mod files;
 mod random;
 mod requests;
 mod tree;
@@ -20,6 +21,7 @@ mod wire;
 
 pub use tree::Lost;
 
+use files::Files;
 use random::Random;
 use requests::Disk;
 use std::{
@@ -40,6 +42,15 @@ pub enum Loss {
     Everything,
     /// Any part of it, which follows from this seed.
     Seeded(u64),
+}
+
+/// The reason why a sync fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncFault {
+    /// This sync returns an I/O error, and later requests succeed.
+    Error,
+    /// The power is cut.
+    PowerCut,
 }
 
 /// A disk that is mounted as long as this lives.
@@ -83,6 +94,39 @@ impl VolatileDisk {
     /// From now on every request fails, and nothing changes on the disk.
     pub fn cut_power(&self) {
         self.disk().has_power = false;
+    }
+
+    /// Makes the next sync of a file with this extension fail. `directory` is relative to [`Self::path`].
+    ///
+    /// # Errors
+    /// If the directory does not exist.
+    pub fn fail_next_sync(
+        &self,
+        directory: &Path,
+        extension: &'static str,
+        fault: SyncFault,
+    ) -> io::Result<()> {
+        let mut disk = self.disk();
+        disk.sync_fault = Some((Files::new(&disk.tree, directory, extension)?, fault));
+        Ok(())
+    }
+
+    /// Whether the fault of [`Self::fail_next_sync`] is still to come.
+    #[must_use]
+    pub fn has_pending_fault(&self) -> bool {
+        self.disk().sync_fault.is_some()
+    }
+
+    /// Makes only the last file with this extension durable, as a kernel that reorders writes may do. It also works
+    /// without power. `directory` is relative to [`Self::path`].
+    ///
+    /// # Errors
+    /// If there is no such file.
+    pub fn write_back_last(&self, directory: &Path, extension: &'static str) -> io::Result<()> {
+        let tree = &mut self.disk().tree;
+        let files = Files::new(tree, directory, extension)?;
+        let last = files.list(tree).last().ok_or(io::ErrorKind::NotFound)?;
+        Ok(tree.sync(last).and_then(|()| tree.sync(files.directory))?)
     }
 
     /// Until this is dropped nobody who asks the disk for anything gets an answer. What systems keep in memory

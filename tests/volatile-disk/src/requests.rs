@@ -1,7 +1,9 @@
 //! What the kernel asks the disk for, and what becomes of it.
 
 use crate::{
+    SyncFault,
     content::Content,
+    files::Files,
     tree::{Inode, Kind, Tree},
     wire::{Fields, Reply, VERSION, operation},
 };
@@ -47,6 +49,8 @@ pub(crate) struct Disk {
     pub(crate) has_power: bool,
     /// Syncs succeed and do nothing.
     pub(crate) ignores_syncs: bool,
+    /// The fault of the next sync of one of these files.
+    pub(crate) sync_fault: Option<(Files, SyncFault)>,
     /// Folders that are being read, as they were when that began.
     reading: BTreeMap<u64, Vec<(OsString, u64)>>,
     last_reading: u64,
@@ -75,7 +79,15 @@ pub(crate) fn answer_all(mut device: &File, disk: &Mutex<Disk>) {
 impl Disk {
     pub(crate) fn new(owner: [u32; 2]) -> Self {
         let tree = Tree::new();
-        Self { tree, has_power: true, ignores_syncs: false, reading: BTreeMap::new(), last_reading: 0, owner }
+        Self {
+            tree,
+            has_power: true,
+            ignores_syncs: false,
+            sync_fault: None,
+            reading: BTreeMap::new(),
+            last_reading: 0,
+            owner,
+        }
     }
 
     /// The reply to a request. None when there is to be none.
@@ -145,7 +157,7 @@ impl Disk {
                 Ok(nothing)
             }
             operation::FSYNC | operation::FSYNCDIR if self.ignores_syncs => Ok(nothing),
-            operation::FSYNC | operation::FSYNCDIR => self.tree.sync(inode).map(|()| nothing),
+            operation::FSYNC | operation::FSYNCDIR => self.sync(inode).map(|()| nothing),
             operation::FLUSH | operation::DESTROY => Ok(nothing),
             operation::INIT => Ok(nothing
                 .u32s(VERSION)
@@ -187,6 +199,13 @@ impl Disk {
             }
             _ => Err(Errno::NOSYS),
         }
+    }
+
+    fn sync(&mut self, inode: u64) -> Result<(), Errno> {
+        let fault = self.sync_fault.take_if(|(files, _)| files.list(&self.tree).any(|file| file == inode));
+        let Some((_, fault)) = fault else { return self.tree.sync(inode) };
+        self.has_power = fault != SyncFault::PowerCut;
+        Err(Errno::IO)
     }
 
     fn rename(&mut self, from: u64, to: u64, how: u32, mut fields: Fields<'_>) -> Result<Reply, Errno> {

@@ -116,22 +116,27 @@ impl OpenDatabase {
         self.db.write(writes).map_err(|error| self.failed("be written", error))
     }
 
-    /// Adds the deletion of a range of a group's keys, to which nobody may write meanwhile.
+    /// Writes a batch together with the deletion of a range of a group's keys, which must have no concurrent writer.
     ///
     /// Few keys are deleted singly: after every new range tombstone, the next read of any group sorts all those in the
     /// memtable again.
-    pub(super) fn delete_keys(
+    pub(super) fn write_and_delete(
         &self,
-        writes: &mut WriteBatch,
+        mut writes: WriteBatch,
         group: GroupId,
         (first, end): (Vec<u8>, Vec<u8>),
-    ) {
+    ) -> Result<(), StorageError> {
         // A crash can bring back a key that an unlogged commit has deleted, and that a scan does not find.
         let is_logged = !self.unlogged().contains(&group);
         match is_logged.then(|| self.few_keys(&first, &end)).flatten() {
             Some(keys) => keys.iter().for_each(|key| writes.delete(key)),
-            None => writes.delete_range(first, end),
+            None => writes.delete_range(&first, &end),
         }
+        self.write(writes)?;
+        if let Err(error) = self.tombstones.reclaim(&self.db, &first, &end) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to free the disk space of a deleted state");
+        }
+        Ok(())
     }
 
     /// All keys of a range, unless there are many or they cannot be read.
@@ -322,8 +327,7 @@ impl StateDatabase {
         }
         let mut writes = WriteBatch::default();
         writes.delete(keys::group(group));
-        self.database.delete_keys(&mut writes, group, keys::incarnations(group));
-        self.database.write(writes)?;
+        self.database.write_and_delete(writes, group, keys::incarnations(group))?;
         self.database.unlogged().remove(&group);
         Ok(())
     }

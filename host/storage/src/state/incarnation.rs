@@ -65,10 +65,11 @@ impl Incarnation {
         let next = Self { number, loading };
         let mut writes = WriteBatch::default();
         next.put(&mut writes, group, replica);
-        if self != Self::NONE {
-            database.delete_keys(&mut writes, group, keys::incarnations_before(group, number));
+        if self == Self::NONE {
+            database.write(writes)?;
+        } else {
+            database.write_and_delete(writes, group, keys::incarnations_before(group, number))?;
         }
-        database.write(writes)?;
         Ok(next)
     }
 

@@ -5,7 +5,7 @@
 
 use crate::database::{STATE_BUFFER_BYTES, UNMERGED_BYTES};
 use rocksdb::{
-    AsRawPtr, DB,
+    AsRawPtr, DB, Range,
     perf::{PerfContext, PerfMetric},
     properties,
 };
@@ -22,6 +22,8 @@ const SKIPPED_PER_COMPACTION: u64 = 1_000_000;
 const STORED_MIN: u64 = 2_048;
 /// A compaction that only frees disk space may rewrite this many bytes for each tombstone.
 const REWRITTEN_BYTES_PER_TOMBSTONE_MAX: u64 = 256;
+/// A deleted state that is smaller on disk waits for the regular flushes and compactions.
+const RECLAIMED_BYTES_MIN: u64 = 16 << 20;
 /// The level that RocksDB fills first.
 const LAST_LEVEL: usize = 6;
 
@@ -70,6 +72,17 @@ impl Tombstones {
         }
         // A suggestion skips the lowest level that has files, which in a new database is level 0.
         self.set_eager(db, !has_last_level(db)?)
+    }
+
+    /// Starts to free the disk space of a large range that was just deleted. Blocks during a memtable flush.
+    ///
+    /// Compactions see only the tombstones in table files, and a quiet node may not flush for days.
+    pub(super) fn reclaim(&self, db: &DB, first: &[u8], end: &[u8]) -> Result<(), rocksdb::Error> {
+        if db.get_approximate_sizes(&[Range::new(first, end)]).iter().sum::<u64>() < RECLAIMED_BYTES_MIN {
+            return Ok(());
+        }
+        db.flush()?;
+        self.compact(db, first, end)
     }
 
     /// Compacts all files if that is cheap for their number of tombstones, and restores the usual compaction of level 0

@@ -38,12 +38,14 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
         };
         line(&format!(
             "{nodes} nodes, {cuts} power cuts in {} s: lost {} unsynced pages, {} unsynced directory \
-             entries, and none of {} acknowledged commands; {} cuts followed a log compaction without a snapshot",
+             entries, and none of {} acknowledged commands; {} cuts followed a log compaction without a snapshot; \
+             {} more cuts reordered the write-ahead files during a flush",
             begun.elapsed().as_secs(),
             done.lost.pages,
             done.lost.names,
             done.acknowledged,
-            done.after_state_sync
+            done.after_state_sync,
+            done.during_flush
         ));
     }
     true

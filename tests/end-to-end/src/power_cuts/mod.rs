@@ -39,6 +39,8 @@ const STARTING_MS_MAX: u64 = 400;
 const STEPS_BETWEEN_MAX: u64 = 30;
 /// Once in this many cuts, the state database first fills a memtable, so that it switches and deletes files.
 const CUTS_PER_CHURN: u64 = 15;
+/// Once in this many cuts, an additional one interrupts a memtable flush.
+const CUTS_PER_FLUSH_CUT: u64 = 6;
 const CHURN_BYTES_MIN: u64 = 8 << 20;
 
 /// What came of many cuts.
@@ -50,6 +52,8 @@ pub struct PowerCuts {
     pub lost: Lost,
     /// Cuts that waited until a node had recent commands in neither its log nor a snapshot, only in its state database.
     pub after_state_sync: u64,
+    /// Additional cuts that interrupted a memtable flush, and reordered the write-ahead files.
+    pub during_flush: u64,
 }
 
 /// A client that submits numbered commands, each once it knows what became of the one before.
@@ -268,6 +272,11 @@ pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut heard: impl FnMut(u64)
                 .unwrap_or_else(|why| panic!("seed {seed}, before cut {cut}: {why}"));
             if cut.is_multiple_of(CUTS_PER_CHURN) {
                 cluster.churn(CHURN_BYTES_MIN + drawn % CHURN_BYTES_MIN).await;
+            }
+            if cut % CUTS_PER_FLUSH_CUT == 2 && cluster.cut_during_flush().await {
+                done.during_flush += 1;
+                let checked = cluster.check_replicas().await;
+                checked.unwrap_or_else(|why| panic!("seed {seed}, before cut {cut}: {why}"));
             }
             if cut % 2 == 1 {
                 done.after_state_sync += u64::from(cluster.compact_behind_state().await);

@@ -1,12 +1,16 @@
 //! Makes the store machine depend on its state database when the power fails, and checks that the database survived.
 
 use super::{COUNT, PAIRS, PoweredCluster};
-use crate::{snapshot_indexes, wait};
-use quorate_proto::v1::ReplicaState;
+use crate::{ask::reply, snapshot_indexes, wait};
+use quorate_proto::v1::{Consistency, ReplicaState};
+use quorate_volatile_disk::{Loss, SyncFault};
+use std::{path::PathBuf, time::Duration};
 
 /// Each node alternates between keeping local snapshots and keeping none, for this many cuts each.
 const CUTS_PER_PHASE: u64 = 4;
 const FILLER_BYTES: usize = 256 << 10;
+/// Many more fillers than a memtable holds.
+const FILLERS_MAX: u64 = 400;
 
 /// Whether a node runs without local snapshots after this many cuts. Neighboring nodes are in opposite phases.
 fn is_without_snapshots(node: u64, cuts: u64) -> bool {
@@ -50,6 +54,53 @@ impl PoweredCluster {
             self.cluster.reply(PAIRS, &command).await;
         }
         self.cluster.reply(PAIRS, "put filler x").await;
+    }
+
+    /// Cuts the power during a memtable flush, so that the newer write-ahead file survives and the older one loses its
+    /// unsynced records. Does nothing and returns false if all nodes bypass the write-ahead log in their current mode.
+    ///
+    /// # Panics
+    /// If the state then lacks an acknowledged key.
+    pub async fn cut_during_flush(&mut self) -> bool {
+        let mut nodes = self.cluster.nodes().iter().map(crate::Node::id);
+        let Some(node) = nodes.find(|node| !is_without_snapshots(*node, self.cuts)) else { return false };
+        let directory = PathBuf::from(format!("node-{node}/state"));
+        self.disk.fail_next_sync(&directory, "sst", SyncFault::PowerCut).expect("the node has a state");
+        let (filler, mut acknowledged) = ("x".repeat(FILLER_BYTES), 0);
+        let fill = async {
+            for number in 0..FILLERS_MAX {
+                // The marker outlives the filler, which keeps the state small.
+                self.cluster.reply(PAIRS, &format!("put marker-{number} {}", self.cuts)).await;
+                acknowledged = number + 1;
+                self.cluster.reply(PAIRS, &format!("put filler {filler}")).await;
+            }
+        };
+        let cut = async {
+            while self.disk.has_pending_fault() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = cut => {}
+            () = fill => panic!("node {node} never flushed its memtable"),
+        }
+        self.disk.write_back_last(&directory, "log").expect("the state has a write-ahead file");
+        let expected = self.cuts.to_string();
+        self.cut(Loss::Everything);
+        self.ready().await;
+        let index = self.cluster.submit(PAIRS, "put filler x").await.position.unwrap_or_default().index;
+        for number in 0..acknowledged {
+            let found = wait::until("the replica has caught up", async || {
+                let query = format!("get marker-{number}");
+                let answer = self.cluster.query_at(node, PAIRS, &query, Consistency::Local).await;
+                let answer = answer.map_err(|status| status.to_string())?;
+                (answer.applied >= index).then_some(answer.outcome).ok_or_else(|| "it is behind".to_owned())
+            })
+            .await;
+            assert_eq!(reply(found.as_ref()), expected, "marker {number} of {acknowledged} on node {node}");
+        }
+        true
     }
 
     /// Waits until all replicas run. Fails if one cannot, which a majority would hide from the clients.

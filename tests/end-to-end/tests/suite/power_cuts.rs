@@ -24,6 +24,7 @@ async fn one_node_keeps_what_it_acknowledged_when_the_power_is_cut() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_keep_what_they_acknowledged_when_the_power_of_all_is_cut() {
     let Some(done) = mounted(power_cuts::rounds(3, CUTS / 2, 1, |_| {}).await) else { return };
+    assert!(done.during_flush > 0, "{done:?}");
     assert!(done.lost.pages > 0 && done.acknowledged > 0 && done.after_state_sync > 0, "{done:?}");
 }
 

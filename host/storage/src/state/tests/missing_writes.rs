@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::files;
-use std::fs;
+use std::fs::{self, File};
 
 #[test]
 fn a_state_ends_where_writes_are_missing_amid_others() {
@@ -24,4 +24,39 @@ fn a_state_ends_where_writes_are_missing_amid_others() {
     let again = state(&after);
     assert_eq!(again.applied().unwrap(), Some(point(19)));
     assert_eq!(again.view().unwrap().scan(&ScanRange::everything()).unwrap().len(), 18);
+}
+
+#[test]
+fn a_state_ends_where_an_older_write_ahead_file_lacks_its_last_records() {
+    let disk = Disk::new();
+    let first = state(&disk);
+    let write = |index: u64| first.commit(puts(&[&format!("{index:03}")]), &point(index)).unwrap();
+    let logs = |disk: &Disk| files(&disk.path().join("state"), ".log");
+    (2..20).for_each(write);
+    let older = logs(&disk).pop().unwrap();
+    let survived = fs::metadata(&older).unwrap().len();
+    (20..40).for_each(write);
+    let (whole, torn) = (disk.crash(), disk.crash());
+    first.database().db.flush().unwrap();
+    (40..60).for_each(write);
+    // The power fails before the flush is durable, but after the newer file has reached the disk.
+    let newer = logs(&disk).pop().unwrap();
+    File::options().write(true).open(logs(&torn).pop().unwrap()).unwrap().set_len(survived).unwrap();
+    for (after, applied) in [(whole, 59), (torn, 19)] {
+        fs::copy(&newer, after.path().join("state").join(newer.file_name().unwrap())).unwrap();
+        let again = state(&after);
+        assert_eq!(again.applied().unwrap(), Some(point(applied)));
+        assert_eq!(all_keys(&again), Vec::from_iter((2..=applied).map(|index| format!("{index:03}"))));
+    }
+}
+
+#[test]
+fn a_database_without_write_ahead_files_opens_with_its_flushed_writes() {
+    let disk = Disk::new();
+    let first = state(&disk);
+    first.commit(puts(&["a"]), &point(2)).unwrap();
+    first.database().db.flush().unwrap();
+    let after = disk.crash();
+    files(&after.path().join("state"), ".log").into_iter().for_each(|log| fs::remove_file(log).unwrap());
+    assert_eq!(all_keys(&state(&after)), ["a"]);
 }

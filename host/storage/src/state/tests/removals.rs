@@ -1,7 +1,7 @@
 //! Keys that are added at one end and removed at the other.
 
 use super::*;
-use crate::DataFolder;
+use crate::{DataFolder, database::MEMTABLE_RANGE_TOMBSTONES_MAX};
 use quorate_replica::{
     Command, EntryBody, Overlay, Replica, ReplicaStart, Ticket,
     in_memory::MemoryDisk,
@@ -10,8 +10,11 @@ use quorate_replica::{
         Plugin, SESSION_TIMEOUT_MS_MIN,
     },
 };
-use quorate_types::{MachineKind, PluginDigest, Position, SessionId};
-use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+use quorate_types::{GroupId, MachineKind, PluginDigest, Position, SessionId};
+use rocksdb::{
+    perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats},
+    properties,
+};
 use std::{
     io::{Read, Write},
     thread,
@@ -292,4 +295,45 @@ fn a_sync_compacts_tombstones_unless_that_would_rewrite_much_live_data() {
         db.wait_for_compact(&Default::default()).unwrap();
         assert_eq!(db.live_files().unwrap().iter().map(|file| file.num_deletions).sum::<u64>(), remaining);
     }
+}
+
+#[test]
+fn the_disk_space_of_a_destroyed_or_replaced_state_is_freed_without_further_writes() {
+    for (is_compacted, is_replaced) in [(false, false), (true, false), (true, true)] {
+        let disk = Disk::new();
+        let folder = disk.open();
+        let (state, other) = (folder.state(G, R).unwrap(), folder.state(GroupId(8), R).unwrap());
+        let db = &other.database().db;
+        db.set_options(&[("compression", "kNoCompression")]).unwrap();
+        other.commit(puts(&["kept"]), &point(1)).unwrap();
+        let keys =
+            (0..200_u64).map(|number| (key(number.to_be_bytes()), Some(key(vec![7; 100_000])))).collect();
+        flush(&state, StoreChanges { keys, ..StoreChanges::default() }, 1);
+        if is_compacted {
+            db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        }
+        let stored = || db.live_files().unwrap().iter().map(|file| file.size).sum::<usize>();
+        assert!(stored() > 20_000_000);
+        if is_replaced {
+            state.begin_load().unwrap().finish(&point(9)).unwrap();
+        } else {
+            folder.destroy(G).unwrap();
+        }
+        db.wait_for_compact(&Default::default()).unwrap();
+        assert!(stored() < 100_000, "{} bytes, compacted: {is_compacted}, replaced: {is_replaced}", stored());
+        assert_eq!(all_keys(&other), ["kept"]);
+    }
+}
+
+#[test]
+fn range_tombstones_do_not_accumulate_in_the_memtable() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    for index in 1..=4 * MEMTABLE_RANGE_TOMBSTONES_MAX {
+        let range = range(&format!("{index}a"), Some(&format!("{index}b")));
+        state.commit(removes(&[range]), &point(index)).unwrap();
+    }
+    // Each commit has written a tombstone and its applied point.
+    let entries = state.database().db.property_int_value(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE).unwrap();
+    assert!(entries <= Some(2 * MEMTABLE_RANGE_TOMBSTONES_MAX), "{entries:?}");
 }
