@@ -310,6 +310,11 @@ fn command(
             running.events.push(Event { topic: (*topic).into(), payload: bytes_of(bytes)? });
             Ok(Bytes::new())
         }
+        ["emit-times", name] => {
+            let event = Event { topic: (*name).into(), payload: Bytes::new() };
+            running.events.extend((0..numbers.get(name)?).map(|_| event.clone()));
+            Ok(Bytes::new())
+        }
         ["log", text] => {
             running.logs.push(LogLine { level: LogLevel::Info, message: (*text).to_owned() });
             Ok(Bytes::new())

@@ -3,7 +3,7 @@
 use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
 use crate::{
     Command, CommittedEntry, ConsumerChange, ConsumerCommand, EntryBody, Order,
-    ports::{Call, EventStream, Outcome, RetentionAnswer},
+    ports::{AppliedPoint, Call, Outcome, RetentionAnswer},
 };
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
@@ -53,17 +53,16 @@ impl ReplayedEntry {
             }
             body => body.clone(),
         };
-        if let (EntryBody::Commands { commands, .. }, Some(events)) =
-            (&mut body, &candidate.applied().tables.events)
-        {
-            self.adapt_acknowledgements(commands, events);
-        }
+        self.adapt_acknowledgements(&mut body, candidate.applied());
         CommittedEntry { body, ..self.entry }
     }
 
     /// A candidate that emits other events has other cursors. Its consumers must still advance, or its stream would
     /// fill up and every later command would differ.
-    fn adapt_acknowledgements(&self, commands: &mut [Command], events: &EventStream) {
+    pub(crate) fn adapt_acknowledgements(&self, body: &mut EntryBody, candidate: &AppliedPoint) {
+        let (EntryBody::Commands { commands, .. }, Some(events)) = (body, &candidate.tables.events) else {
+            return;
+        };
         for (command, recorded) in commands.iter_mut().zip(&self.calls) {
             if let Command::Consumer(ConsumerCommand { change: ConsumerChange::Acknowledge(cursor), .. }) =
                 command

@@ -75,7 +75,7 @@ impl ReplayedEntry {
     }
 
     /// `timers` are those that were pending before the entry.
-    pub(super) fn new(
+    pub(crate) fn new(
         entry: CommittedEntry,
         time_ms: u64,
         timers: &PendingTimers,

@@ -10,7 +10,8 @@ use crate::{
     CommittedEntry, ReplicaFault, ReplicaStart,
     execution::PAGE_BYTES_MAX,
     in_memory::{InMemoryReplica, MemoryDisk},
-    ports::{Call, HostFault, Outcome, Plugin, SnapshotInfo},
+    ports::{HostFault, Outcome, Plugin, SnapshotInfo},
+    replayer::{CallInput, Difference, ReplayedEntry, is_same_outcome},
 };
 use bytes::Bytes;
 use quorate_proto::entry::{EntryBody, Order};
@@ -125,14 +126,13 @@ impl ShadowRun {
                 if report.stopped.is_some() {
                     return Ok(report);
                 }
-                let index = entry.index;
-                let entry = self.shadow_of(entry)?;
-                let calls = (before.apply(&entry)?.commands, after.apply(&entry)?.commands);
-                let burnt = calls.0.iter().chain(&calls.1).map(|call| call.fuel);
+                let recorded = apply(&mut before, self.shadow_of(entry)?)?;
+                let mut entry = recorded.entry.clone();
+                recorded.adapt_acknowledgements(&mut entry.body, after.replica.applied());
+                let candidate = apply(&mut after, entry)?;
+                let burnt = recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
                 fuel = burnt.fold(fuel, u64::saturating_add);
-                report.through = index;
-                report.entries += 1;
-                report.compare(index, &entry.body, &calls.0, &calls.1, limits.differences_max);
+                report.compare(&recorded, &candidate, limits.differences_max);
             }
         }
         Ok(report)
@@ -190,33 +190,42 @@ impl ShadowRun {
     }
 }
 
-impl ShadowReport {
-    fn compare(&mut self, index: u64, body: &EntryBody, before: &[Call], after: &[Call], told_max: usize) {
-        let command = |place: usize| match body {
-            EntryBody::Commands { commands, .. } => commands.get(place)?.bytes().cloned(),
-            _ => None,
-        };
-        for place in 0..before.len().max(after.len()) {
-            self.commands += 1;
-            let outcomes = [before, after].map(|calls| calls.get(place).map(|call| &call.outcome));
-            if is_same(outcomes[0], outcomes[1]) {
-                continue;
-            }
-            self.differing += 1;
-            if self.differences.len() < told_max {
-                let [before, after] = outcomes.map(Option::<&Outcome>::cloned);
-                let ordinal = u32::try_from(place).unwrap_or(u32::MAX);
-                let command = command(place);
-                self.differences.push(ShadowDifference { index, ordinal, command, before, after });
-            }
-        }
-    }
+fn apply(copy: &mut InMemoryReplica, entry: CommittedEntry) -> Result<ReplayedEntry, ReplicaFault> {
+    let before = copy.replica.applied_point();
+    let result = copy.apply(&entry)?;
+    Ok(ReplayedEntry::new(entry, copy.replica.applied().time_ms, &before.timers, result, Vec::new()))
 }
 
-/// Whether a client would have been told the same. The words of a trap are for people.
-fn is_same(before: Option<&Outcome>, after: Option<&Outcome>) -> bool {
-    match (before, after) {
-        (Some(Outcome::Trapped(before)), Some(Outcome::Trapped(after))) => before.kind == after.kind,
-        (before, after) => before == after,
+impl ShadowReport {
+    /// Adds an entry. Only outcomes count: a new version may emit other events and set other timers.
+    fn compare(&mut self, recorded: &ReplayedEntry, candidate: &ReplayedEntry, listed_max: usize) {
+        self.through = recorded.entry.index;
+        self.entries += 1;
+        self.commands += recorded.plugin_calls().count() as u64;
+        for Difference { ordinal, input, recorded, candidate } in recorded.differences(candidate) {
+            let [before, after] = [recorded, candidate].map(|call| call.map(|call| call.outcome));
+            if before
+                .as_ref()
+                .zip(after.as_ref())
+                .is_some_and(|(before, after)| is_same_outcome(before, after))
+            {
+                continue;
+            }
+            self.commands += u64::from(before.is_none());
+            self.differing += 1;
+            if self.differences.len() < listed_max {
+                let command = match input {
+                    CallInput::Command(command) => command.bytes().cloned(),
+                    CallInput::Timer(_) => None,
+                };
+                self.differences.push(ShadowDifference {
+                    index: self.through,
+                    ordinal,
+                    command,
+                    before,
+                    after,
+                });
+            }
+        }
     }
 }

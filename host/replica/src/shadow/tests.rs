@@ -1,12 +1,12 @@
 use super::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun};
 use crate::{
-    Command, EntryBody, Order, Ticket,
+    Command, ConsumerChange, ConsumerCommand, EntryBody, Order, Ticket,
     in_memory::InMemoryReplica,
     ports::{GroupLimits, Outcome, Plugin, Snapshots},
     testing::NativePlugin,
 };
 use quorate_proto::entry::Activation;
-use quorate_types::{MachineKind, PluginDigest, SessionId};
+use quorate_types::{MachineKind, PluginDigest, SessionId, SettingsEdit};
 use std::sync::Arc;
 
 const LIMITS: ShadowLimits =
@@ -92,7 +92,7 @@ fn commands_of_sessions_are_done_once_in_a_copy_as_well() {
         append(&mut group, vec![once(session, 1), open(), once(later, 1)]);
         append(&mut group, vec![once(later, 1), once(session, 2)]);
         let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("it runs");
-        assert_eq!((report.commands, report.differing), (5, 0), "{report:?}");
+        assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
         // The other one begins with ten times as much: the repeat of what the snapshot holds is the same, and
         // all else is not.
         let report = group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("it runs");
@@ -170,4 +170,27 @@ fn what_is_too_long_is_stopped_and_another_activation_refused() {
     let index = group.append(EntryBody::Order { time_ms: 5, order });
     let failure = group.shadow(next(), LIMITS).expect_err("it would compare another plugin");
     assert!(matches!(failure, ShadowFailure::Activated { index: at } if at == index), "{failure}");
+}
+
+#[test]
+fn a_version_that_only_emits_more_events_passes_in_a_group_with_a_consumer() {
+    let consumer = |change| {
+        EntryBody::commands(
+            5,
+            [Command::Consumer(ConsumerCommand { name: "billing".parse().unwrap(), change })],
+        )
+    };
+    let mut group = Group::new(MachineKind::Store);
+    let edit = SettingsEdit::new(None, [("event_retention_ms", 60_000)]).unwrap();
+    group.append(EntryBody::Order { time_ms: 5, order: Order::Reconfigure { number: 1, edit } });
+    group.append(consumer(ConsumerChange::Create { from_oldest: true }));
+    group.apply(&["add a 1"]);
+    group.snapshot();
+    // The migration multiplies `a` by ten.
+    (0..2).for_each(|_| _ = group.apply(&["emit-times a"]));
+    let cursor = group.0.replica.applied().tables.events.as_ref().unwrap().newest();
+    group.append(consumer(ConsumerChange::Acknowledge(cursor)));
+    let report =
+        group.shadow(NativePlugin::with_state_version(MachineKind::Store, 1), LIMITS).expect("it runs");
+    assert_eq!((report.entries, report.commands, report.differences), (3, 2, Vec::new()));
 }
