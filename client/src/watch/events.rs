@@ -2,6 +2,7 @@
 
 use super::reader::{Reader, Resume, Step};
 use crate::{Client, ClientError, Event, items::Items};
+use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::{WatchRequest, watch_request::Start};
 use std::{
@@ -35,6 +36,7 @@ pub enum WatchStart {
 #[must_use]
 pub struct WatchOptions {
     topics: Vec<String>,
+    key: Option<Bytes>,
     pub(crate) start: WatchStart,
     pub(crate) progress: bool,
     idle_timeout: Option<Duration>,
@@ -45,6 +47,11 @@ impl WatchOptions {
     /// Selects up to 64 topics. An empty list selects all topics.
     pub fn topics(self, topics: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { topics: topics.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Selects the events of commands with this routing key. Events without a known key are delivered too.
+    pub fn key(self, key: impl Into<Bytes>) -> Self {
+        Self { key: Some(key.into()), ..self }
     }
 
     /// Sets the starting point.
@@ -110,7 +117,13 @@ impl EventStream {
             WatchStart::Oldest => Some(Start::FromOldest(true)),
             WatchStart::Consumer(name) => Some(Start::Consumer(name)),
         };
-        let request = WatchRequest { group: group.to_owned(), topics: options.topics, start, progress: true };
+        let request = WatchRequest {
+            group: group.to_owned(),
+            topics: options.topics,
+            key: options.key,
+            start,
+            progress: true,
+        };
         let resume = Resume::Anywhere {
             idle_timeout: options.idle_timeout.unwrap_or(IDLE_TIMEOUT_DEFAULT),
             gives_up: options.gives_up,

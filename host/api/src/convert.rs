@@ -136,9 +136,10 @@ pub(super) fn watch_message(message: WatchMessage) -> v1::WatchResponse {
     use v1::watch_response::Message;
     let message = match message {
         WatchMessage::Started { cursor, retained } => Message::Started(v1::WatchStarted { cursor, retained }),
-        WatchMessage::Event { event: GroupEvent { position: at, topic, payload }, cursor, range } => {
-            let range = range.map(|range| range.0);
-            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor, range })
+        WatchMessage::Event { event, cursor, range } => {
+            let (id, range) = (event.public_id(range), range.map(|range| range.0));
+            let GroupEvent { position: at, key, topic, payload, .. } = event;
+            Message::Event(v1::Event { position: Some(position(at)), topic, payload, cursor, range, id, key })
         }
         WatchMessage::Missed { count } => Message::Missed(v1::EventsMissed { count }),
         WatchMessage::Progress { cursor } => Message::Progress(v1::WatchProgress { cursor }),

@@ -7,6 +7,7 @@ use futures::{
 };
 use quorate_proto::v1::{self, watch_request::Start};
 use quorate_runtime::{ConnectionTasks, EventId, Topics, Watch, WatchCursor, WatchSpec, WatchStart};
+use quorate_types::ROUTING_KEY_BYTES_MAX;
 use std::{fmt::Display, str::FromStr};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -73,7 +74,19 @@ pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Resul
     if last.is_some_and(|last| start != last) {
         return Err(validate::invalid(LAST_EVENT_ID, "the request has a different starting point"));
     }
-    Ok(WatchSpec { start, topics: topics(request.topics)?, progress: request.progress, is_strict })
+    if request.key.as_ref().is_some_and(|key| key.len() > ROUTING_KEY_BYTES_MAX) {
+        return Err(validate::invalid(
+            "key",
+            format!("a routing key has at most {ROUTING_KEY_BYTES_MAX} bytes"),
+        ));
+    }
+    Ok(WatchSpec {
+        start,
+        topics: topics(request.topics)?,
+        key: request.key,
+        progress: request.progress,
+        is_strict,
+    })
 }
 
 /// Streams a watch on one of `tasks`, until it ends, the client leaves or the gate closes. `held` is dropped then.

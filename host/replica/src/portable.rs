@@ -86,9 +86,12 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
     let largest_event = events.map(|event| (event.topic.len() + event.payload.len()) as u64).max();
     let events_bytes = tables.events.as_ref().map_or(0, EventStream::bytes);
     let route_bytes = if tables.keys.has_routes() { ROUTE_BYTES_MAX } else { 0 };
+    let has_keys = tables.events.as_ref().is_some_and(EventStream::has_keys);
+    // Each page of the last command repeats its routing key.
+    let key_bytes = if has_keys { limits.events_per_command_max * ROUTE_BYTES_MAX } else { 0 };
     let mut needed = vec![
         ("event_bytes_max", largest_event.unwrap_or(0)),
-        ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits))),
+        ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits) + key_bytes)),
         ("idempotency_keys_max", tables.keys.count()),
         (
             "idempotency_bytes_max",

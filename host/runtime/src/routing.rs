@@ -239,15 +239,18 @@ impl Routing {
         gathering: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
+        let named = |watch: Watch| watch.named(name.get(), &self.catalog.cluster);
         let destination = self.resolve(name, deadline).await?;
         if let Destination::Group(group) = destination {
             let watch = self.watches.open(group, spec, gathering, deadline).await;
             // The replica may learn before this node's catalog that the group has been sharded.
             if name.get().range_id().is_some() || self.local_state(group).is_none() {
-                return watch;
+                return watch.map(named);
             }
         }
-        Box::pin(self.watches.open_sharded(destination.id(), name.get(), spec, gathering, deadline)).await
+        Box::pin(self.watches.open_sharded(destination.id(), name.get(), spec, gathering, deadline))
+            .await
+            .map(named)
     }
 }
 

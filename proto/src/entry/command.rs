@@ -145,6 +145,15 @@ impl Command {
         }
     }
 
+    /// Makes the group store the routing key, if there is one, with the command's retained events.
+    ///
+    /// Such a command must not enter the log before [`Level::RELEASE_0_4`].
+    pub fn retain_key(&mut self) {
+        if let Routing::Key(route) = self.routing() {
+            self.set_routing(Routing::RetainedKey(route.clone()));
+        }
+    }
+
     /// The command with this route, or without any.
     #[must_use]
     pub fn with_route(mut self, route: Option<Route>) -> Self {
@@ -156,6 +165,7 @@ impl Command {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            _ if matches!(self.routing(), Routing::RetainedKey(_)) => Level::RELEASE_0_4,
             _ if !matches!(self.routing(), Routing::Unrouted) => Level::RANGES,
             Self::ApplyKeyed(_) | Self::Consumer(_) => Level::RETENTION,
             _ => Level::FIRST,

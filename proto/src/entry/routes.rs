@@ -2,10 +2,13 @@
 
 use super::{Command, EntryError, command::damaged};
 use crate::log::v1 as wire;
+use bytes::Bytes;
 use quorate_types::Route;
 
 /// The most that protobuf adds to a routing key: three tags with their lengths, and the key's shape.
 pub(super) const ROUTE_FRAME_BYTES_MAX: usize = 20;
+/// The most that marking a key as retained adds: a tag, a length and the mark.
+const RETAINED_FRAME_BYTES_MAX: usize = 8;
 
 const SHAPE_UNROUTED: u64 = 0;
 const SHAPE_LOCAL: u64 = 1;
@@ -21,6 +24,9 @@ pub enum Routing {
     Local,
     /// Only the range that the route selects applies it.
     Key(Route),
+    /// The same, and the group stores the key with the command's retained events. The log states this, because nodes
+    /// before level 17 store no keys.
+    RetainedKey(Route),
 }
 
 impl Routing {
@@ -28,9 +34,21 @@ impl Routing {
     #[must_use]
     pub fn route(&self) -> Option<&Route> {
         match self {
-            Self::Key(route) => Some(route),
+            Self::Key(route) | Self::RetainedKey(route) => Some(route),
             Self::Unrouted | Self::Local => None,
         }
+    }
+
+    /// The key that the command's events carry. A route to the range before a key names no key of that range.
+    #[must_use]
+    pub fn event_key(&self) -> Option<&Bytes> {
+        self.route().filter(|route| !route.before).map(|route| &route.key)
+    }
+
+    /// The key that the group stores with the command's retained events.
+    #[must_use]
+    pub fn retained_key(&self) -> Option<&Bytes> {
+        self.event_key().filter(|_| matches!(self, Self::RetainedKey(_)))
     }
 
     pub(super) fn stored_size(&self) -> usize {
@@ -38,6 +56,7 @@ impl Routing {
             Self::Unrouted => 0,
             Self::Local => ROUTE_FRAME_BYTES_MAX,
             Self::Key(route) => ROUTE_FRAME_BYTES_MAX + route.key.len(),
+            Self::RetainedKey(route) => ROUTE_FRAME_BYTES_MAX + RETAINED_FRAME_BYTES_MAX + route.key.len(),
         }
     }
 }
@@ -56,12 +75,18 @@ pub(super) fn encode(commands: &[Command]) -> Option<wire::Routes> {
     let shapes = commands.iter().map(|command| match command.routing() {
         Routing::Unrouted => SHAPE_UNROUTED,
         Routing::Local => SHAPE_LOCAL,
-        Routing::Key(Route { key, before }) => {
+        Routing::Key(Route { key, before }) | Routing::RetainedKey(Route { key, before }) => {
             keys.extend_from_slice(key);
             SHAPE_FIRST_KEY + 2 * key.len() as u64 + u64::from(*before)
         }
     });
-    Some(wire::Routes { shapes: shapes.collect(), keys: keys.into() })
+    let is_retained = |command: &Command| matches!(command.routing(), Routing::RetainedKey(_));
+    let retained = if commands.iter().any(is_retained) {
+        commands.iter().map(is_retained).collect()
+    } else {
+        Vec::new()
+    };
+    Some(wire::Routes { shapes: shapes.collect(), keys: keys.into(), retained })
 }
 
 /// Gives decoded commands their routing.
@@ -69,11 +94,11 @@ pub(super) fn decode(
     mut commands: Vec<Command>,
     routes: Option<wire::Routes>,
 ) -> Result<Vec<Command>, EntryError> {
-    let Some(wire::Routes { shapes, mut keys }) = routes else { return Ok(commands) };
-    if shapes.len() != commands.len() {
+    let Some(wire::Routes { shapes, mut keys, retained }) = routes else { return Ok(commands) };
+    if shapes.len() != commands.len() || ![0, commands.len()].contains(&retained.len()) {
         return Err(damaged("the numbers of routes and commands differ"));
     }
-    for (command, shape) in commands.iter_mut().zip(shapes) {
+    for (ordinal, (command, shape)) in commands.iter_mut().zip(shapes).enumerate() {
         command.set_routing(match shape {
             SHAPE_UNROUTED => continue,
             SHAPE_LOCAL => Routing::Local,
@@ -82,7 +107,12 @@ pub(super) fn decode(
                     .ok()
                     .filter(|length| *length <= keys.len());
                 let key = keys.split_to(length.ok_or_else(|| damaged("a routing key is truncated"))?);
-                Routing::Key(Route { key, before: shape % 2 == 1 })
+                let route = Route { key, before: shape % 2 == 1 };
+                if retained.get(ordinal) == Some(&true) {
+                    Routing::RetainedKey(route)
+                } else {
+                    Routing::Key(route)
+                }
             }
         });
     }
@@ -105,7 +135,11 @@ mod tests {
             EntryBody::commands_bytes_max(plain.len(), plain.iter().map(Command::stored_size).sum());
         assert!(EntryBody::commands(u64::MAX, plain.clone()).encode().len() <= bytes_max);
         let keyed = Command::keyed("z", "key".parse().unwrap()).with_route(Some(Route::to("ada")));
-        let mixed = [vec![Command::OpenSession { timeout_ms: 1, scope: 0 }, keyed], plain.clone()].concat();
+        let mut retained = routed("bob", false);
+        retained.retain_key();
+        assert_eq!(retained.routing().retained_key(), Some(&"bob".into()));
+        let open = Command::OpenSession { timeout_ms: 1, scope: 0 };
+        let mixed = [vec![open, keyed, retained], plain.clone()].concat();
         for body in [plain, mixed].map(|commands| EntryBody::commands(5, commands)) {
             assert_eq!(EntryBody::decode(&body.encode()), Ok(body));
         }
@@ -114,7 +148,10 @@ mod tests {
     #[test]
     fn inconsistent_shapes_are_damage() {
         for shapes in [vec![], vec![4, 0], vec![2], vec![6], vec![u64::MAX]] {
-            let decoded = decode(vec![Command::new("x")], Some(wire::Routes { shapes, keys: "k".into() }));
+            let decoded = decode(
+                vec![Command::new("x")],
+                Some(wire::Routes { shapes, keys: "k".into(), retained: Vec::new() }),
+            );
             assert!(matches!(decoded, Err(EntryError::Damaged { .. })));
         }
     }

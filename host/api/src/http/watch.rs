@@ -10,6 +10,7 @@ use super::{
     query_string,
     raw::Callee,
     refused::Refused,
+    route::route,
 };
 use crate::{ApiError, validate, watch::LAST_EVENT_ID};
 use bytes::Bytes;
@@ -31,6 +32,7 @@ pub(super) fn request(group: String, parts: &Parts) -> Result<v1::WatchRequest, 
     for (name, value) in query_string(parts) {
         match name.as_str() {
             "topic" => request.topics.push(value),
+            "key" | "key_hex" => request.key = route(parts)?.map(|route| route.key),
             "progress" => request.progress = validate::parse("progress", &value)?,
             "after" => starts.push(Start::After(value)),
             "after_index" => starts.push(Start::AfterIndex(validate::parse("after_index", &value)?)),
@@ -38,7 +40,7 @@ pub(super) fn request(group: String, parts: &Parts) -> Result<v1::WatchRequest, 
                 .extend(validate::parse::<bool>("from_oldest", &value)?.then_some(Start::FromOldest(true))),
             "consumer" => starts.push(Start::Consumer(value)),
             _ => {
-                let why = "the supported parameters are `topic`, which can be repeated, `after`, `after_index`, \
+                let why = "the supported parameters are `topic`, which can be repeated, `key`, `key_hex`, `after`, `after_index`, \
                     `from_oldest`, `consumer` and `progress`";
                 return Err(validate::invalid("the query string", why));
             }

@@ -31,7 +31,7 @@ struct Watcher {
 
 impl Watcher {
     async fn open(served: &Served, start: Option<Start>, progress: bool) -> Result<Self, String> {
-        let request = v1::WatchRequest { group: GROUP.into(), topics: Vec::new(), start, progress };
+        let request = v1::WatchRequest { group: GROUP.into(), start, progress, ..Default::default() };
         let opened = CommandsClient::new(served.channel.clone()).watch(request).await;
         let mut messages = opened.map_err(|status| reason_of(&status))?.into_inner();
         let first = messages.message().await.unwrap().unwrap().message;

@@ -32,6 +32,11 @@ fn start(events: EventReceiver, topics: Topics, gate: Gate, held: impl Send + 's
         .expect("open")
 }
 
+fn event(position: Position, topic: &str) -> GroupEvent {
+    let emitted = quorate_replica::ports::Event { topic: topic.into(), payload: Bytes::from_static(b"x") };
+    GroupEvent::of_command(position, None, &[emitted]).remove(0)
+}
+
 #[tokio::test]
 async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     let (events, receiver) = channel(4);
@@ -42,7 +47,7 @@ async fn a_watcher_gets_the_events_of_its_topics_and_is_told_what_it_missed() {
     assert_eq!(next().await, Some(started()));
     let emit = |topic: &str, index: u64| {
         let position = Position { index, ordinal: 0, time_ms: 0 };
-        let event = GroupEvent { position, topic: topic.to_owned(), payload: Bytes::from_static(b"x") };
+        let event = event(position, topic);
         events.send(WatchItem::Event(event)).expect("somebody watches");
     };
     emit("unwanted", 1);
@@ -64,7 +69,7 @@ async fn what_has_come_meanwhile_goes_on_together_and_in_order() {
     let messages = start(receiver, Topics::default(), Gate::default(), ());
     for index in 1..=EVENTS {
         let position = Position { index, ..Position::default() };
-        let event = GroupEvent { position, topic: "x".to_owned(), payload: Bytes::new() };
+        let event = event(position, "x");
         events.send(WatchItem::Event(event)).expect("somebody watches");
     }
     drop(events);
@@ -97,8 +102,7 @@ async fn who_reads_nothing_keeps_no_watch_that_has_to_end() {
     });
     let _unread = start(receiver, Topics::default(), gate, held);
     for _ in 0..EVENTS {
-        let event =
-            GroupEvent { position: Position::default(), topic: "x".to_owned(), payload: Bytes::new() };
+        let event = event(Position::default(), "x");
         events.send(WatchItem::Event(event)).expect("somebody watches");
     }
     // The watch waits for room.

@@ -1,7 +1,8 @@
 //! What came of an entry, for those who wait for it and those who watch the plugin.
 
 use crate::planted::planted;
-use quorate_consensus::RequestId;
+use bytes::Bytes;
+use quorate_consensus::{EntryBody, RequestId};
 use quorate_replica::{
     CommittedEntry, Configuration, EntryResult,
     ports::{
@@ -51,6 +52,8 @@ pub enum Answer {
 pub struct PluginOutput {
     /// The place of the command.
     pub position: Position,
+    /// The routing key that the events carry.
+    pub key: Option<Bytes>,
     /// Events for those who watch the group.
     pub events: Vec<Event>,
     /// Lines for the log.
@@ -80,14 +83,17 @@ impl AppliedEntry {
             return all(requests, &Answer::Ordered);
         }
         let time_ms = entry.body.time_ms().unwrap_or_default();
+        let submitted =
+            if let EntryBody::Commands { commands, .. } = &entry.body { &commands[..] } else { &[] };
         let mut requests = requests.into_iter();
         let mut answers = Vec::with_capacity(requests.len());
-        for (ordinal, call) in (0..).zip(commands) {
+        for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
             let Call { outcome, fuel, events, logs, repeats, timers: _ } = call;
             let repeats = repeats.filter(|_| !planted!(RepeatIsNew));
             if !events.is_empty() || !logs.is_empty() {
-                output(PluginOutput { position, events, logs });
+                let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());
+                output(PluginOutput { position, key: key.cloned(), events, logs });
             }
             let Some(request) = requests.next() else { continue };
             let answer = match outcome {

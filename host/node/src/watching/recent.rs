@@ -1,8 +1,9 @@
 //! Event IDs and the buffer of recent events, with which a watch resumes in a group without retention.
 
+use super::WatchCursor;
 use bytes::Bytes;
 use quorate_replica::ports::Event;
-use quorate_types::Position;
+use quorate_types::{GroupId, Position};
 use std::{collections::VecDeque, fmt, str::FromStr};
 
 /// The most events that a replica keeps for watchers that reconnect.
@@ -12,21 +13,51 @@ const RECENT_BYTES_MAX: usize = 1024 * 1024;
 /// An event that a plugin emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupEvent {
+    /// The cursor of the event in an unfiltered watch of its log, which is the same for every watcher.
+    pub id: WatchCursor,
     /// The position of the command that emitted it.
     pub position: Position,
+    /// The routing key of that command, if it is known.
+    pub key: Option<Bytes>,
     pub topic: String,
     pub payload: Bytes,
 }
 
 impl GroupEvent {
-    /// Copies the event, whose payload may share a large buffer with the rest of its entry.
+    /// Copies all events of a command, whose bytes may share a large buffer with the rest of its entry.
     #[must_use]
-    pub fn new(position: Position, event: &Event) -> Self {
-        Self { position, topic: event.topic.to_string(), payload: Bytes::copy_from_slice(&event.payload) }
+    pub fn of_command(position: Position, key: Option<&Bytes>, events: &[Event]) -> Vec<Self> {
+        let key = key.map(|key| Bytes::copy_from_slice(key));
+        let copy = |(count, event): (u32, &Event)| Self {
+            id: WatchCursor::Live(EventId { count, ..EventId::next(None, position) }),
+            position,
+            key: key.clone(),
+            topic: event.topic.to_string(),
+            payload: Bytes::copy_from_slice(&event.payload),
+        };
+        (1..).zip(events).map(copy).collect()
     }
 
-    fn bytes(&self) -> usize {
-        self.topic.len() + self.payload.len()
+    /// The ID that clients see. `range` is the range that emitted the event, in a watch of a sharded group.
+    #[must_use]
+    pub fn public_id(&self, range: Option<GroupId>) -> String {
+        match (self.id, range) {
+            // Log positions repeat in other ranges. The cursors of retained events do not.
+            (WatchCursor::Live(id), Some(range)) => format!("{}-{id}", range.0),
+            (id, _) => id.to_string(),
+        }
+    }
+
+    /// Whether a watch of this routing key delivers the event.
+    #[must_use]
+    pub fn may_concern(&self, key: &[u8]) -> bool {
+        self.key.as_ref().is_none_or(|own| own == key)
+    }
+
+    /// The size of its variable-length fields, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.key.as_ref().map_or(0, Bytes::len) + self.topic.len() + self.payload.len()
     }
 }
 
@@ -132,7 +163,8 @@ mod tests {
         let mut recent = RecentEvents::default();
         for (index, count) in (1..).zip(counts) {
             let position = Position { index, ordinal: 0, time_ms: 50 };
-            recent.push(&vec![GroupEvent { position, topic: String::new(), payload: Bytes::new() }; *count]);
+            let events = vec![Event { topic: "".into(), payload: Bytes::new() }; *count];
+            recent.push(&GroupEvent::of_command(position, None, &events));
         }
         recent
     }

@@ -1,6 +1,6 @@
 //! Reads retained events in bounded pages. Catching up and following are the same loop.
 
-use super::{GroupEvent, Topics, WatchMessage, WatchSpec};
+use super::{GroupEvent, Topics, WatchCursor, WatchMessage, WatchSpec};
 use quorate_replica::ports::{AppliedPoint, EventStream, RetainedEvent, RetentionRefusal};
 use quorate_types::Cursor;
 use std::{mem, time::Duration};
@@ -84,13 +84,13 @@ impl RetainedReader {
             };
         };
         let (mut messages, mut scanned, mut bytes, mut ends_with_skip) = (Vec::new(), 0, 0, false);
-        for RetainedEvent { cursor, position, topic, payload } in events {
+        for RetainedEvent { cursor, position, key, topic, payload } in events {
             self.cursor = cursor;
             scanned += 1;
             ends_with_skip = !self.topics.matches(&topic);
             if !ends_with_skip {
-                bytes += topic.len() + payload.len();
-                let event = GroupEvent { position, topic, payload };
+                let event = GroupEvent { id: WatchCursor::Retained(cursor), position, key, topic, payload };
+                bytes += event.bytes();
                 messages.push(WatchMessage::Event { event, cursor: cursor.to_string(), range: None });
             }
             if scanned == PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX {

@@ -2,6 +2,7 @@
 
 use super::{EventId, RetainedReader, ShardedCursor, Topics, WatchMessage};
 use crate::planted::planted;
+use bytes::Bytes;
 use quorate_replica::ports::{AppliedPoint, EventStream, RetentionRefusal};
 use quorate_types::{ConsumerName, Cursor};
 use std::{fmt, str::FromStr};
@@ -79,6 +80,8 @@ impl WatchStart {
 pub struct WatchSpec {
     pub start: WatchStart,
     pub topics: Topics,
+    /// The routing key to filter by. See [`GroupEvent::may_concern`](super::GroupEvent::may_concern).
+    pub key: Option<Bytes>,
     /// Whether the watcher accepts [`WatchMessage::Progress`].
     pub progress: bool,
     /// Whether a lagging replica must catch up first, and a gap in retained events is an error. Clients of earlier

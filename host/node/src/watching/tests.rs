@@ -130,6 +130,8 @@ fn a_backlog_is_paced_only_while_commands_run_and_never_grows() {
 #[test]
 fn resuming_after_an_overflow_within_a_command_repeats_nothing() {
     let event = |index| GroupEvent {
+        id: WatchCursor::Live(EventId::default()),
+        key: None,
         position: Position { index, ordinal: 0, time_ms: 1 },
         topic: String::new(),
         payload: Bytes::new(),

@@ -7,7 +7,7 @@ use crate::ports::{
 };
 use crate::{ReplicaStart, range::RangeGate};
 use bytes::Bytes;
-use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand};
+use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand, Routing};
 use quorate_types::{GroupId, Position};
 
 /// Applies one entry to the tables of its point, and collects the changed rows.
@@ -171,8 +171,9 @@ impl EntryTables {
             Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }
         let Some(events) = &mut tables.events else { return };
+        let key = task.routing().and_then(Routing::retained_key);
         for event in &call.events {
-            self.page.push(position.ordinal, event);
+            self.page.push(position.ordinal, key, event);
             if self.page.is_complete(limits) {
                 events.append(self.entry, &mut self.page, &mut self.rows);
                 self.free_bytes = events.free_bytes(limits);

@@ -195,10 +195,10 @@ impl ApplyWorker {
             span.note("quorate.index", applied.result.index);
         }
         let mut deliveries = 0;
-        let answers = applied.into_answers(|PluginOutput { position, events, logs }| {
+        let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {
             let span = usize::try_from(position.ordinal).ok().and_then(|place| spans.get(place)?.as_ref());
             self.shared.log.lines(position.index, &logs, span.map(Span::context));
-            deliveries += self.shared.events.publish(position, &events);
+            deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
         self.shared.meter.load().note_work(EVENT_DELIVERY * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);

@@ -122,6 +122,10 @@ impl Imports {
         let retained_bytes = header.point.tables.retained_bytes();
         quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
         let deadline = Deadline::after(STEP_TIMEOUT);
+        if header.point.tables.events.as_ref().is_some_and(quorate_replica::ports::EventStream::has_keys) {
+            let feature = "restoring retained events that have a routing key";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
+        }
         if header.point.tables.keys.has_routes() {
             self.catalog
                 .require_finalized(

@@ -1,5 +1,6 @@
 //! The events of one group, for those who watch it on this node.
 
+use bytes::Bytes;
 use quorate_node::watching::{EventId, GroupEvent, RecentEvents};
 use quorate_replica::ports::{Event, EventStream};
 use quorate_types::{Cursor, Position};
@@ -235,14 +236,20 @@ impl Events {
     }
 
     /// Sends all events of a command at once, so that no watch begins between them. Returns the number of deliveries.
-    pub(crate) fn publish(&self, position: Position, events: &[Event]) -> usize {
-        self.publish_at(Instant::now, position, events)
+    pub(crate) fn publish(&self, position: Position, key: Option<&Bytes>, events: &[Event]) -> usize {
+        self.publish_at(Instant::now, position, key, events)
     }
 
-    fn publish_at(&self, now: impl FnOnce() -> Instant, position: Position, events: &[Event]) -> usize {
+    fn publish_at(
+        &self,
+        now: impl FnOnce() -> Instant,
+        position: Position,
+        key: Option<&Bytes>,
+        events: &[Event],
+    ) -> usize {
         let mut watched = self.watched();
         let Some(here) = watched.as_mut().filter(|_| !events.is_empty()) else { return 0 };
-        let events: Vec<GroupEvent> = events.iter().map(|event| GroupEvent::new(position, event)).collect();
+        let events = GroupEvent::of_command(position, key, events);
         here.recent.push(&events);
         let deliveries = events.into_iter().map(|event| here.send(WatchItem::Event(event))).sum();
         if deliveries > 0 {
@@ -261,7 +268,6 @@ impl Events {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::Bytes;
     use futures::poll;
     use std::pin::pin;
 
@@ -274,25 +280,25 @@ mod tests {
     }
 
     fn item(index: u64, topic: &str) -> WatchItem {
-        WatchItem::Event(GroupEvent::new(at(index), &one(topic)[0]))
+        WatchItem::Event(GroupEvent::of_command(at(index), None, &one(topic)).remove(0))
     }
 
     #[test]
     fn the_channel_is_there_while_somebody_watches_and_a_little_longer() {
         let events = Events::default();
-        events.publish(at(1), &one("unseen"));
+        events.publish(at(1), None, &one("unseen"));
         assert!(events.watched().is_none());
         let (mut first, mut other) =
             (events.subscribe().expect("not stalled"), events.subscribe().expect("not stalled"));
-        events.publish(at(2), &one("seen"));
+        events.publish(at(2), None, &one("seen"));
         for watcher in [&mut first, &mut other] {
             assert_eq!(watcher.try_recv().expect("an event"), item(2, "seen"));
         }
         drop((first, other));
         let left = Instant::now();
-        events.publish_at(|| left, at(3), &one("late"));
+        events.publish_at(|| left, at(3), None, &one("late"));
         assert!(events.watched().is_some());
-        events.publish_at(|| left + ABSENCE_MAX, at(4), &one("later"));
+        events.publish_at(|| left + ABSENCE_MAX, at(4), None, &one("later"));
         assert!(events.watched().is_none());
     }
 
@@ -300,19 +306,19 @@ mod tests {
     async fn who_lets_events_gather_is_woken_for_many_or_after_the_pause() {
         let events = Events::default();
         let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_secs(3_600));
-        events.publish(at(1), &one("there already"));
+        events.publish(at(1), None, &one("there already"));
         assert_eq!(watcher.recv().await.expect("an event"), item(1, "there already"));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(at(2), &one("one"));
+        events.publish(at(2), None, &one("one"));
         assert!(poll!(&mut next).is_pending(), "it gathers");
-        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(at(index), &one("many")));
+        (3..=GATHERED_MAX as u64).for_each(|index| _ = events.publish(at(index), None, &one("many")));
         assert_eq!(next.await.expect("none is lost"), item(2, "one"));
 
         let mut watcher = events.subscribe().expect("not stalled").gathering(Duration::from_millis(1));
         let mut next = pin!(watcher.recv());
         assert!(poll!(&mut next).is_pending());
-        events.publish(at(1_000), &one("alone"));
+        events.publish(at(1_000), None, &one("alone"));
         assert_eq!(next.await.expect("an event"), item(1_000, "alone"));
     }
 
@@ -321,12 +327,12 @@ mod tests {
         let events = Events::default();
         drop(events.subscribe().expect("not stalled"));
         let left = Instant::now();
-        events.publish_at(|| left, at(1), &one("late"));
+        events.publish_at(|| left, at(1), None, &one("late"));
         drop(events.since(EventId::default(), |_| true));
-        events.publish_at(|| left + ABSENCE_MAX, at(2), &one("late"));
+        events.publish_at(|| left + ABSENCE_MAX, at(2), None, &one("late"));
         assert!(events.watched().is_some());
         drop(events.subscribe().expect("not stalled"));
-        events.publish_at(|| left + 2 * ABSENCE_MAX, at(3), &one("late"));
+        events.publish_at(|| left + 2 * ABSENCE_MAX, at(3), None, &one("late"));
         assert!(events.watched().is_some());
     }
 
@@ -335,10 +341,10 @@ mod tests {
         let events = Events::default();
         let mut watcher = events.subscribe().expect("not stalled");
         let missed = || events.since(EventId::next(None, at(1)), |_| true).expect("not stalled").recent;
-        events.publish(at(1), &one("before"));
+        events.publish(at(1), None, &one("before"));
         assert_eq!(missed(), Some(Vec::new()));
         events.skip();
-        events.publish(at(9), &one("after"));
+        events.publish(at(9), None, &one("after"));
         let items: Vec<_> = std::iter::from_fn(|| watcher.try_recv().ok()).collect();
         assert_eq!(items, [item(1, "before"), WatchItem::Gap, item(9, "after")]);
         assert_eq!(missed(), None);

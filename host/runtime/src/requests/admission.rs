@@ -92,7 +92,11 @@ impl Requests {
         if taken.is_empty() {
             return (None, refused);
         }
-        if router.cluster.catalog_state().level() < Level::CALLERS {
+        let level = router.cluster.catalog_state().level();
+        if level >= Level::RELEASE_0_4 {
+            taken.iter_mut().for_each(Command::retain_key);
+        }
+        if level < Level::CALLERS {
             // Nodes of an earlier release would drop the callers. No plugin can read them yet.
             taken.iter_mut().for_each(|command| command.set_caller(None));
         }

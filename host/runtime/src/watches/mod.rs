@@ -6,13 +6,14 @@ mod sharded;
 
 pub use sharded::{ShardedConsumer, ShardedConsumers};
 
-use crate::{Deadline, RequestError, replicas::EventReceiver, requests::Requests};
+use crate::{Deadline, RequestError, cluster::Cluster, replicas::EventReceiver, requests::Requests};
+use bytes::Bytes;
 use live::LiveSource;
 use quorate_node::watching::{
     EventId, GroupEvent, LiveReader, Opening, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
 use quorate_transport::Background;
-use quorate_types::{GroupId, Level};
+use quorate_types::{GroupId, GroupName, Level};
 use retained::RetainedSource;
 use sharded::MergedSource;
 use std::{mem, sync::Arc, time::Duration};
@@ -36,6 +37,10 @@ pub struct Watch {
     /// Messages that precede those of the source, such as the opening ones.
     first: Vec<WatchMessage>,
     has_progress: bool,
+    /// The routing key to filter by. The filter comes after the source, so that cursors do not depend on it.
+    key: Option<Bytes>,
+    /// The watched name, for reporting its deletion.
+    name: Option<(GroupName, Arc<Cluster>)>,
 }
 
 enum Source {
@@ -79,11 +84,7 @@ impl Watches {
                         RetainedSource::new(&replica, reader, changes, gathering, self.background.clone());
                     // In a newer state, the oldest events may already be gone.
                     first.append(&mut source.read(&point)?);
-                    return Ok(Watch {
-                        source: Source::Retained(source),
-                        first,
-                        has_progress: spec.progress,
-                    });
+                    return Ok(Watch::new(Source::Retained(source), first, spec));
                 }
             }
             if point.tables.events.is_none() && matches!(spec.start, WatchStart::After(WatchCursor::Live(_)))
@@ -128,11 +129,16 @@ impl Watch {
         events: EventReceiver,
     ) -> Self {
         let (reader, first) = LiveReader::start(spec.topics.clone(), last, recent);
-        Self {
-            source: Source::Live(LiveSource { group, reader, events }),
-            first,
-            has_progress: spec.progress,
-        }
+        Self::new(Source::Live(LiveSource { group, reader, events }), first, spec)
+    }
+
+    fn new(source: Source, first: Vec<WatchMessage>, spec: &WatchSpec) -> Self {
+        Self { source, first, has_progress: spec.progress, key: spec.key.clone(), name: None }
+    }
+
+    /// Makes the watch end with `GROUP_NOT_FOUND` if `name` is deleted, so that the client does not try to resume.
+    pub(crate) fn named(self, name: &GroupName, cluster: &Arc<Cluster>) -> Self {
+        Self { name: Some((name.clone(), cluster.clone())), ..self }
     }
 
     /// The next messages that the replica has already applied; empty once the watch has caught up.
@@ -149,9 +155,27 @@ impl Watch {
     /// # Errors
     /// If the replica stopped serving watches, or unread events are no longer retained. The watch is then over.
     pub async fn next(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
+        self.next_matching().await.map_err(|error| match &self.name {
+            Some((name, cluster)) if cluster.catalog_state().record_named(name).is_none() => {
+                RequestError::GroupNotFound { name: name.to_string() }
+            }
+            _ => error,
+        })
+    }
+
+    async fn next_matching(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         let silent_since = Instant::now();
         let mut messages = mem::take(&mut self.first);
-        while messages.is_empty() {
+        loop {
+            if let Some(key) = &self.key {
+                messages.retain(|message| match message {
+                    WatchMessage::Event { event, .. } => event.may_concern(key),
+                    _ => true,
+                });
+            }
+            if !messages.is_empty() {
+                return Ok(messages);
+            }
             let due = silent_since + self.source.progress_interval();
             messages = if !self.has_progress {
                 self.source.next().await?
@@ -163,7 +187,6 @@ impl Watch {
                 vec![WatchMessage::Progress { cursor: self.source.report_cursor() }]
             };
         }
-        Ok(messages)
     }
 }
 
@@ -197,6 +220,7 @@ impl Source {
 /// The error that ends a watch when its replica delivers no more events.
 #[must_use]
 pub fn watch_ended(group: GroupId) -> RequestError {
-    let why = "the group was deleted, replaced or sharded, or its replica on this node was closed or has lost its leader";
+    let why =
+        "the group was replaced or sharded, or its replica on this node was closed or has lost its leader";
     RequestError::GroupNotReady { group, why: why.to_owned() }
 }

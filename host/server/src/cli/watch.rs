@@ -7,13 +7,14 @@ use super::{
     report::EventReport,
     server,
 };
+use bytes::Bytes;
 use clap::Args;
 use futures::FutureExt;
 use quorate_client::{
     ClientConfig, ClientError, EventStream, GroupHandle, WatchItem, WatchOptions, WatchStart,
 };
 use quorate_proto::reason;
-use quorate_types::{ConsumerName, GroupName};
+use quorate_types::{ConsumerName, GroupName, decode_hex};
 use std::{future::pending, pin::pin, time::Duration};
 use tokio::time::sleep;
 
@@ -39,9 +40,15 @@ pub(crate) struct WatchArguments {
     /// Show only events with this topic; may be repeated.
     #[arg(long = "topic", value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
+    /// Show only the events of commands with this routing key, and events without a known key.
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// The same key in hexadecimal.
+    #[arg(long, value_name = "HEX", value_parser = decode_hex, conflicts_with = "key")]
+    key_hex: Option<Bytes>,
     #[command(flatten)]
     start: StartArguments,
-    /// With --consumer: acknowledge events once they are written to standard output, and those that --topic skips.
+    /// With --consumer: acknowledge events once they are written to standard output, and those that a filter skips.
     /// After an interruption, the last events may be printed again.
     #[arg(long, requires = "consumer", conflicts_with_all = ["after", "after_index", "from_oldest"])]
     ack: bool,
@@ -132,7 +139,10 @@ impl Acknowledger {
 pub(super) async fn run(arguments: WatchArguments, output: Output) -> Result<(), Failure> {
     let group =
         server::client(&arguments.server, ClientConfig::default())?.group(&arguments.group.to_string());
-    let options = WatchOptions::default().topics(&arguments.topics).start((&arguments.start).into());
+    let mut options = WatchOptions::default().topics(&arguments.topics).start((&arguments.start).into());
+    if let Some(key) = arguments.key.clone().map(Bytes::from).or_else(|| arguments.key_hex.clone()) {
+        options = options.key(key);
+    }
     let events = group.watch(options.progress(arguments.ack).give_up_at_deadline()).await?;
     if !output.is_json() {
         note(&format!("watching {}; press Ctrl-C to stop", group.name()));

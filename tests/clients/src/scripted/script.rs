@@ -149,6 +149,8 @@ pub fn event_of(range: Option<u64>, index: u64, cursor: &str) -> Step {
         payload: cursor.to_owned().into(),
         cursor: cursor.to_owned(),
         range,
+        id: format!("id-{cursor}"),
+        key: Some(format!("key-{cursor}").into()),
     }))
 }
 

@@ -5,7 +5,7 @@ use crate::{
     cluster::Simulation,
 };
 use quorate_node::watching::{
-    NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
+    GroupEvent, NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
 use quorate_replica::ports::{AppliedPoint, RetentionRefusal};
 use quorate_types::{ConsumerName, Cursor, GroupId, GroupName, NodeId};
@@ -92,7 +92,7 @@ impl Simulation {
             (None, _) => WatchStart::AfterIndex(barrier.saturating_sub(random.below(INDEXES_BEHIND_MAX))),
         };
         let topics: Topics = random.chance(300).then(|| TOPIC.to_owned()).into_iter().collect();
-        let spec = WatchSpec { start, topics, progress: true, is_strict: true };
+        let spec = WatchSpec { start, topics, key: None, progress: true, is_strict: true };
         Some(Connection {
             node: random.pick(&holders)?,
             group,
@@ -215,7 +215,13 @@ impl Simulation {
                 continue;
             }
             let cursor = match messages.next() {
-                Some(WatchMessage::Event { event, cursor, .. }) if event == *expected => cursor,
+                // The model does not know the cursors, which are the IDs of retained events.
+                Some(WatchMessage::Event { event, cursor, .. })
+                    if event == GroupEvent { id: event.id, ..expected.clone() }
+                        && event.public_id(None) == cursor =>
+                {
+                    cursor
+                }
                 message => return Err(format!("the watcher expects {expected:?}, and gets {message:?}")),
             };
             self.coverage.retained_events_read += 1;

@@ -99,8 +99,7 @@ impl Simulation {
             return self.skip_events(node, group);
         }
         let Some(local) = self.local(node, group) else { return };
-        let events: Vec<_> =
-            output.events.iter().map(|event| GroupEvent::new(output.position, event)).collect();
+        let events = GroupEvent::of_command(output.position, output.key.as_ref(), &output.events);
         local.feed.recent.push(&events);
         let mut watchers = mem::take(&mut local.feed.watchers);
         for watcher in &mut watchers {

@@ -50,7 +50,10 @@ impl RetentionModel {
                 self.command(command, position, call, limits)?;
             }
             if let Some(stream) = &mut self.stream {
-                call.events.iter().for_each(|event| stream.push(entry, GroupEvent::new(position, event)));
+                let key = commands.get(ordinal as usize).and_then(|command| command.routing().retained_key());
+                for event in GroupEvent::of_command(position, key, &call.events) {
+                    stream.push(entry, event);
+                }
             }
         }
         if tables.keys.count() < self.keys.count() {

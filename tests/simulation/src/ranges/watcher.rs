@@ -33,7 +33,7 @@ pub(super) struct Watcher {
 }
 
 fn spec(start: WatchStart) -> WatchSpec {
-    WatchSpec { start, topics: Topics::default(), progress: true, is_strict: true }
+    WatchSpec { start, topics: Topics::default(), key: None, progress: true, is_strict: true }
 }
 
 impl Watcher {

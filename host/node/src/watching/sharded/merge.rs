@@ -203,7 +203,7 @@ impl Merge {
             let Some((WatchMessage::Event { event, cursor, .. }, _)) = feed.queue.pop_front() else { break };
             feed.cursor = Some(cursor);
             let cursor = self.report_cursor();
-            bytes += cursor.len() + event.payload.len();
+            bytes += cursor.len() + event.bytes();
             messages.push(WatchMessage::Event { event, cursor, range: Some(range) });
         }
         messages

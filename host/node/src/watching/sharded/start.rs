@@ -63,7 +63,12 @@ impl FeedStart {
     #[must_use]
     pub fn resolve(&self, point: &AppliedPoint) -> WatchStart {
         match (self, &point.tables.events) {
-            (Self::At(WatchStart::Consumer(_)), _) if is_unused(point) => WatchStart::Oldest,
+            // A restored range that a merge had emptied also counts as unused, but has its consumers.
+            (Self::At(WatchStart::Consumer(name)), stream)
+                if is_unused(point) && stream.as_ref().and_then(|stream| stream.consumer(name)).is_none() =>
+            {
+                WatchStart::Oldest
+            }
             (Self::At(start), _) => start.clone(),
             (Self::Beginning, Some(stream)) => {
                 let first = quorate_types::Cursor { number: 0, stamp: 0, ..stream.oldest() };

@@ -24,7 +24,13 @@ fn deliver(merge: &mut Merge, range: u64, generation: u64, round: u64, times: &[
     let mut messages = vec![WatchMessage::Started { cursor: cursor(0), retained: true }];
     for &time_ms in times {
         let position = Position { time_ms, ..Position::default() };
-        let event = GroupEvent { position, topic: String::new(), payload: Default::default() };
+        let event = GroupEvent {
+            id: cursor(time_ms).parse().unwrap(),
+            key: None,
+            position,
+            topic: String::new(),
+            payload: Default::default(),
+        };
         messages.push(WatchMessage::Event { event, cursor: cursor(time_ms), range: None });
     }
     merge.page(GroupId(range), FeedPage { messages, generation, round });

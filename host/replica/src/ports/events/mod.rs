@@ -11,7 +11,7 @@ pub(crate) use writing::EntryId;
 
 use super::RetentionRefusal;
 use bytes::Bytes;
-use page::Page;
+use page::{Page, StoredEvent};
 use quorate_types::{ConsumerName, Cursor, Position};
 use rpds::RedBlackTreeMapSync;
 
@@ -37,6 +37,8 @@ pub struct RetainedEvent {
     pub cursor: Cursor,
     /// The position of the command or timer that emitted it.
     pub position: Position,
+    /// The routing key of that command, if the group has stored it.
+    pub key: Option<Bytes>,
     pub topic: String,
     pub payload: Bytes,
 }
@@ -64,6 +66,12 @@ impl EventStream {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.end_offset() - self.start_offset
+    }
+
+    /// Whether any event has a routing key, which nodes before level 17 cannot read.
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        self.pages.values().any(|page| !page.keys.is_empty())
     }
 
     /// The time of the oldest retained event, in milliseconds since the Unix epoch.
@@ -96,7 +104,8 @@ impl EventStream {
         Ok(self.pages.range(cursor.number + 1..).flat_map(move |(last, page)| {
             let numbered = (last - page.count + 1..).zip(page.events());
             numbered.filter(move |(number, _)| *number > cursor.number).map(
-                move |(number, (ordinal, topic, payload))| RetainedEvent {
+                move |(number, StoredEvent { ordinal, key, topic, payload })| RetainedEvent {
+                    key,
                     cursor: self.cursor_in(page, number),
                     position: Position { index: page.index, ordinal, time_ms: page.time_ms },
                     topic: String::from_utf8_lossy(&topic).into_owned(),

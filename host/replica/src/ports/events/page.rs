@@ -6,6 +6,8 @@ use crate::ports::{
 };
 use bytes::{Buf, BufMut, Bytes};
 use prost::Message;
+use quorate_types::ROUTING_KEY_BYTES_MAX;
+use std::iter;
 
 /// The approximate memory that a page needs in addition to its events. Replicas must agree on it.
 const PAGE_OVERHEAD_BYTES: u64 = 160;
@@ -15,6 +17,8 @@ const PAGE_BYTES: u64 = 16 << 10;
 const PAGES_MIN: u64 = 4;
 /// The ordinal and the two lengths.
 const EVENT_FRAME_BYTES: usize = 12;
+/// The key that closes a page can exceed its size.
+const KEYS_BYTES_MAX: u64 = PAGE_BYTES + ROUTING_KEY_BYTES_MAX as u64;
 
 /// A page, in memory and as the value of its row.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -35,29 +39,45 @@ pub(super) struct Page {
     /// For each event: the command's ordinal (u32, little-endian), then the topic and the payload with their lengths.
     #[prost(bytes = "bytes", tag = "6")]
     pub(super) events: Bytes,
+    /// For each command with a known routing key: its ordinal, then the key with its length. Since level 17.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub(super) keys: Bytes,
 }
 
 impl Page {
     /// The offset of the next page.
     pub(super) fn end(&self) -> u64 {
-        self.offset + PAGE_OVERHEAD_BYTES + self.events.len() as u64
+        self.offset + PAGE_OVERHEAD_BYTES + (self.events.len() + self.keys.len()) as u64
     }
 
     /// Whether it has `count` events, and was closed in time.
     pub(super) fn is_valid(&self) -> bool {
-        (1..).zip(self.events()).last().is_some_and(|(count, (_, topic, payload)): (u64, _)| {
-            let before_last = self.events.len() - (EVENT_FRAME_BYTES + topic.len() + payload.len());
-            count == self.count && (before_last as u64) < PAGE_BYTES
+        (1..).zip(self.events()).last().is_some_and(|(count, last): (u64, _)| {
+            let before_last = self.events.len() - (EVENT_FRAME_BYTES + last.topic.len() + last.payload.len());
+            count == self.count
+                && (before_last as u64) < PAGE_BYTES
+                && self.keys.len() as u64 <= KEYS_BYTES_MAX
         })
     }
 
-    /// The ordinal, topic and payload of each event.
-    pub(super) fn events(&self) -> impl Iterator<Item = (u32, Bytes, Bytes)> + use<> {
-        let mut rest = self.events.clone();
-        std::iter::from_fn(move || {
-            Some((rest.try_get_u32_le().ok()?, take_part(&mut rest)?, take_part(&mut rest)?))
+    pub(super) fn events(&self) -> impl Iterator<Item = StoredEvent> + use<> {
+        let (mut rest, mut keys) = (self.events.clone(), self.keys.clone());
+        let mut keys =
+            iter::from_fn(move || Some((keys.try_get_u32_le().ok()?, take_part(&mut keys)?))).peekable();
+        iter::from_fn(move || {
+            let ordinal = rest.try_get_u32_le().ok()?;
+            while keys.next_if(|(keyed, _)| *keyed < ordinal).is_some() {}
+            let key = keys.peek().filter(|(keyed, _)| *keyed == ordinal).map(|(_, key)| key.clone());
+            Some(StoredEvent { ordinal, key, topic: take_part(&mut rest)?, payload: take_part(&mut rest)? })
         })
     }
+}
+
+pub(super) struct StoredEvent {
+    pub(super) ordinal: u32,
+    pub(super) key: Option<Bytes>,
+    pub(super) topic: Bytes,
+    pub(super) payload: Bytes,
 }
 
 /// The events of the current entry that are not yet in a page.
@@ -65,10 +85,18 @@ impl Page {
 pub(crate) struct OpenPage {
     pub(super) count: u64,
     pub(super) events: Vec<u8>,
+    pub(super) keys: Vec<u8>,
+    /// The ordinal of the last command in `keys`.
+    last_keyed: u32,
 }
 
 impl OpenPage {
-    pub(crate) fn push(&mut self, ordinal: u32, event: &Event) {
+    pub(crate) fn push(&mut self, ordinal: u32, key: Option<&Bytes>, event: &Event) {
+        if let Some(key) = key.filter(|_| self.keys.is_empty() || self.last_keyed != ordinal) {
+            self.last_keyed = ordinal;
+            self.keys.put_u32_le(ordinal);
+            put_part(&mut self.keys, key);
+        }
         self.count += 1;
         self.events.put_u32_le(ordinal);
         put_part(&mut self.events, event.topic.as_bytes());
@@ -81,6 +109,6 @@ impl OpenPage {
 
     /// The size that the page will have; 0 without events.
     pub(crate) fn bytes(&self) -> u64 {
-        if self.count == 0 { 0 } else { PAGE_OVERHEAD_BYTES + self.events.len() as u64 }
+        if self.count == 0 { 0 } else { PAGE_OVERHEAD_BYTES + (self.events.len() + self.keys.len()) as u64 }
     }
 }

@@ -69,8 +69,10 @@ impl EventStream {
             count: std::mem::take(&mut open.count),
             // A copy has no spare capacity.
             events: Bytes::copy_from_slice(&open.events),
+            keys: Bytes::copy_from_slice(&open.keys),
         };
         open.events.clear();
+        open.keys.clear();
         let last = self.newest().number + page.count;
         rows.set(rows::page_row(last, &page));
         self.pages.insert_mut(last, page);

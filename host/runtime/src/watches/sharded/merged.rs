@@ -97,7 +97,7 @@ impl Watches {
                 }
             })??;
         }
-        Ok(Watch { source: Source::Merged(source), first, has_progress: spec.progress })
+        Ok(Watch::new(Source::Merged(source), first, spec))
     }
 }
 

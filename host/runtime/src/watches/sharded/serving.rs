@@ -99,7 +99,8 @@ impl Watches {
         // Without retention, the subscription must precede the first slice, so it does not wait for a leader.
         let is_early = is_new && start == WatchStart::Now;
         let topics = open.topics.into_iter().collect();
-        let spec = WatchSpec { start, topics, progress: true, is_strict: open.strict && !is_early };
+        let spec =
+            WatchSpec { start, topics, key: None, progress: true, is_strict: open.strict && !is_early };
         let mut watch = self.open(range, &spec, Duration::from_micros(open.gathering_us), deadline).await?;
         if is_early && !is_unused(&*self.point(range)?) {
             watch.first.insert(1, WatchMessage::Missed { count: 0 });

@@ -1,7 +1,9 @@
 //! Converts between the watch types and the peer protocol.
 
 use crate::RequestError;
-use quorate_node::watching::{FeedPage, FeedStart, GroupEvent, WatchMessage, WatchStart};
+use quorate_node::watching::{
+    EventId, FeedPage, FeedStart, GroupEvent, WatchCursor, WatchMessage, WatchStart,
+};
 use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     errors,
@@ -44,9 +46,10 @@ pub(super) fn decode_start(start: Option<Start>) -> Result<FeedStart, RequestErr
 pub(super) fn encode_message(message: WatchMessage) -> v1::FeedMessage {
     let (cursor, kind) = match message {
         WatchMessage::Started { cursor, retained } => (cursor, Some(Kind::Started(retained))),
-        WatchMessage::Event { event: GroupEvent { position, topic, payload }, cursor, .. } => {
+        WatchMessage::Event { event: GroupEvent { id, position, key, topic, payload }, cursor, .. } => {
             let Position { index, ordinal, time_ms } = position;
-            (cursor, Some(Kind::Event(v1::FeedEvent { index, ordinal, time_ms, topic, payload })))
+            let id = id.to_string();
+            (cursor, Some(Kind::Event(v1::FeedEvent { index, ordinal, time_ms, topic, payload, id, key })))
         }
         WatchMessage::Missed { count } => (String::new(), Some(Kind::Missed(count))),
         WatchMessage::Progress { cursor } => (cursor, None),
@@ -57,8 +60,14 @@ pub(super) fn encode_message(message: WatchMessage) -> v1::FeedMessage {
 pub(super) fn decode_page(v1::FeedPage { messages, generation, round }: v1::FeedPage) -> FeedPage {
     let decode = |v1::FeedMessage { cursor, kind }| match kind {
         Some(Kind::Started(retained)) => WatchMessage::Started { cursor, retained },
-        Some(Kind::Event(v1::FeedEvent { index, ordinal, time_ms, topic, payload })) => {
-            let event = GroupEvent { position: Position { index, ordinal, time_ms }, topic, payload };
+        Some(Kind::Event(v1::FeedEvent { index, ordinal, time_ms, topic, payload, id, key })) => {
+            let position = Position { index, ordinal, time_ms };
+            // A node before 0.4.0 sends no ID. Its cursor is the ID, unless it filters events that are not retained.
+            let id = id
+                .parse()
+                .or_else(|_| cursor.parse())
+                .unwrap_or(WatchCursor::Live(EventId::next(None, position)));
+            let event = GroupEvent { id, position, key, topic, payload };
             WatchMessage::Event { event, cursor, range: None }
         }
         Some(Kind::Missed(count)) => WatchMessage::Missed { count },

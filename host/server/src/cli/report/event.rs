@@ -24,6 +24,12 @@ pub(crate) enum EventReport {
         /// For `--after` and `consumer ack`. Nodes before release 0.3.0 send none.
         #[serde(skip_serializing_if = "String::is_empty")]
         cursor: String,
+        /// The same in every delivery. Nodes before release 0.4.0 send none.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        id: String,
+        /// The routing key of the command, if it is known.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key: Option<Payload>,
     },
     /// This watcher was too slow.
     Missed {
@@ -43,6 +49,8 @@ impl From<Event> for EventReport {
             topic: event.topic,
             payload: Payload(event.payload),
             cursor: event.cursor,
+            id: event.id,
+            key: event.key.map(Payload),
         }
     }
 }

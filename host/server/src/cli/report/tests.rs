@@ -358,8 +358,7 @@ fn events_are_lines_and_cannot_move_the_cursor() {
         position: Some(v1::Position { index: 4, ordinal: 1, time_ms: 9 }),
         topic: "leader\u{1b}[2J".to_owned(),
         payload: Bytes::from_static(b"x"),
-        cursor: String::new(),
-        range: None,
+        ..Default::default()
     };
     let event = EventReport::from(event);
     assert_eq!(event.human(), "4.1 leader\\u{1b}[2J: x");
