@@ -69,7 +69,7 @@ pub const DECISION_REASON_BYTES_MAX: usize = 512;
 pub const RANGES_MAX: usize = 1_024;
 /// Splits and merges in flight in one sharded group.
 pub const GROUP_RESHARDINGS_MAX: usize = 16;
-/// Splits and merges that the placement driver has in flight in the cluster.
+/// Splits and merges that the placement driver has in flight in the cluster, not counting stalled ones of other groups.
 pub const DRIVEN_RESHARDINGS_MAX: usize = 4;
 /// Ended splits and merges that are remembered per sharded group.
 pub const FINISHED_RESHARDINGS_MAX: usize = 64;

@@ -73,12 +73,14 @@ pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
     let group = |GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
         let range = range.map(|range| {
-            let RangeReport { bounds, bytes, can_reshard, median, keys_crowded_until_ms } = *range;
+            let RangeReport { bounds, bytes, can_reshard, median, is_ascending, keys_crowded_until_ms } =
+                *range;
             v1::RangeReport {
                 bounds: Some((&bounds).into()),
                 bytes,
                 can_reshard,
                 median,
+                is_ascending,
                 keys_crowded_until_ms,
             }
         });
@@ -108,16 +110,18 @@ fn decode_report(reply: ReportReply) -> NodeReport {
     let priority = |v1::NodePriority { node, priority }| (NodeId(node), priority);
     let group = |v1::GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();
-        let range =
-            range.map(|v1::RangeReport { bounds, bytes, can_reshard, median, keys_crowded_until_ms }| {
+        let range = range.map(
+            |v1::RangeReport { bounds, bytes, can_reshard, median, is_ascending, keys_crowded_until_ms }| {
                 Box::new(RangeReport {
                     bounds: bounds.unwrap_or_default().into(),
                     bytes,
                     can_reshard,
                     median,
+                    is_ascending,
                     keys_crowded_until_ms,
                 })
-            });
+            },
+        );
         GroupReport { group: GroupId(group), term, bytes, command_load, query_load, priorities, range }
     };
     let manual = |v1::ManualTransfer { group, age_ms }| (GroupId(group), age_ms);
@@ -180,6 +184,7 @@ mod tests {
                         can_reshard: true,
                         median: Some("m".into()),
                         keys_crowded_until_ms: 17,
+                        is_ascending: true,
                     })),
                     priorities,
                 }],

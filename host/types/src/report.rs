@@ -99,6 +99,8 @@ pub struct RangeReport {
     pub can_reshard: bool,
     /// The border that would halve the recent requests, if there is one.
     pub median: Option<Bytes>,
+    /// Whether recent requests have ascending keys, so that future ones will go to the top of the range.
+    pub is_ascending: bool,
     /// Until this time, in milliseconds since the Unix epoch, the range has too many idempotency keys for a merge. An
     /// idle range keeps its expired keys, so their number would not do.
     pub keys_crowded_until_ms: u64,

@@ -342,7 +342,8 @@ errors! {
     NODE_IN_USE {
         code: FAILED_PRECONDITION,
         cause: "the node still hosts a replica of a group, or is a catalog voter",
-        remedy: "move its replicas with `quorate node drain NODE`, then remove the node",
+        remedy: "move its replicas with `quorate node drain NODE`, then remove the node; if the drain finds no node for a \
+            replica, add a node first",
     }
     /// No node has this ID.
     NODE_NOT_FOUND {
@@ -628,8 +629,9 @@ errors! {
     /// The split or merge cannot start. Nothing was changed.
     RESHARDING_REFUSED {
         code: FAILED_PRECONDITION,
-        cause: "resharding needs a plugin that supports it, and ranges with no other change in progress",
-        remedy: "check the borders and the changes in progress with `quorate group ranges GROUP`",
+        cause: "the message names the obstacle, which can be the border, the plugin, too few nodes or another change",
+        remedy: "check the borders and the changes in progress with `quorate group ranges GROUP`, and the nodes with \
+            `quorate node list`",
     }
     /// A reload was refused, and nothing was applied.
     RESTART_REQUIRED {

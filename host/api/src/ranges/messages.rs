@@ -47,6 +47,7 @@ pub(super) fn range(view: &RangeView, leader_address: Option<String>) -> v1::Ran
         size_bytes: view.bytes,
         millicores: view.load.map(|load| load / LOAD_PER_MILLICORE),
         plugin: group.plugin.to_string(),
+        waits_for: view.waits_for.clone(),
     }
 }
 

@@ -9,13 +9,14 @@ use super::{
 };
 use crate::{
     AuditRecord, CatalogError, CatalogReply, DrivenMove, Goal, Group, MembersEdit, PlacementRecord,
-    RangeNodes, catalog_group,
+    RangeNodes, Resharding, ShardedGroup, catalog_group,
     limits::{
         DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, DRIVEN_RESHARDINGS_MAX, PLACEMENT_HISTORY_MAX,
     },
 };
 use quorate_types::{
-    GroupName, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, Position,
+    GroupName, Level, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule,
+    Position,
 };
 
 impl CatalogState {
@@ -79,11 +80,19 @@ impl CatalogState {
         Some((group.name, action))
     }
 
-    /// The number of further splits and merges that the driver may start.
-    #[must_use]
-    pub fn free_resharding_slots(&self) -> usize {
+    /// The driver's splits and merges in flight.
+    pub fn driven_reshardings(&self) -> impl Iterator<Item = &Resharding> {
         let all = self.sharded_groups().flat_map(|sharded| &sharded.reshardings);
-        DRIVEN_RESHARDINGS_MAX.saturating_sub(all.filter(|one| !one.is_manual && !one.is_stopping).count())
+        all.filter(|one| !one.is_manual && !one.is_stopping)
+    }
+
+    /// The number of further splits and merges that the driver may start in a group. Only the driver knows which ones
+    /// are stalled, so since level 17 it enforces the limit across groups itself.
+    #[must_use]
+    pub fn free_resharding_slots(&self, sharded: &ShardedGroup) -> usize {
+        let counts =
+            |one: &&Resharding| self.level() < Level::RELEASE_0_4 || sharded.reshardings.contains(one);
+        DRIVEN_RESHARDINGS_MAX.saturating_sub(self.driven_reshardings().filter(counts).count())
     }
 
     fn start_resharding(
@@ -94,7 +103,8 @@ impl CatalogState {
         nodes: &RangeNodes,
         time_ms: u64,
     ) -> Option<String> {
-        if self.sharded_of(source)?.policy.is_fixed || self.free_resharding_slots() == 0 {
+        let sharded = self.sharded_of(source)?;
+        if sharded.policy.is_fixed || self.free_resharding_slots(sharded) == 0 {
             return None;
         }
         self.begin_resharding(source, generation, goal, nodes, false, time_ms).ok()?.1

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     CatalogError, CatalogReply, Group, ShardedGroup, Upgrade, UpgradeOutcome, limits::ROLLOUT_RANGES_MAX,
 };
-use quorate_types::{GroupId, PluginReference, SettingsEdit};
+use quorate_types::{GroupId, Level, PluginReference, SettingsEdit};
 
 /// Whether an upgrade would change a range or a record.
 fn changes(upgrade: &Upgrade, group: &Group) -> bool {
@@ -31,13 +31,18 @@ impl CatalogState {
         time_ms: u64,
     ) -> Changed {
         let record = &sharded.record;
-        let (to, is_rollback) = match plugin {
-            Some(plugin) => (plugin, false),
+        let last = record.upgrades.iter().rfind(|upgrade| upgrade.edit.is_none());
+        let unfinished =
+            last.filter(|last| last.is_rollback && !last.is_done() && self.level() >= Level::RELEASE_0_4);
+        let (to, is_rollback) = match (plugin, unfinished) {
+            (Some(plugin), _) => (plugin, false),
+            // The ranges that differ from the record have already been rolled back.
+            (None, Some(rollback)) => (&rollback.to, true),
             // A rollback first undoes an upgrade that reached only some ranges.
-            None if self.range_records(sharded).any(|range| range.plugin != record.plugin) => {
+            (None, None) if self.range_records(sharded).any(|range| range.plugin != record.plugin) => {
                 (&record.plugin, false)
             }
-            None => (
+            (None, None) => (
                 record.before().ok_or_else(|| CatalogError::NothingBefore { name: record.name.clone() })?,
                 true,
             ),

@@ -164,6 +164,23 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
 }
 
 #[test]
+fn repeating_a_rollback_that_failed_halfway_continues_it() {
+    let mut state = with_ranges(&["", "p"]);
+    must(
+        &mut state,
+        [upgrade("acme/s", "acme/kv@2"), activated(2, 1, b"kv 2", None), activated(3, 1, b"kv 2", None)],
+    );
+    must(
+        &mut state,
+        [rollback("acme/s"), activated(2, 2, b"kv 1", None), activated(3, 2, b"kv 1", Some("trap"))],
+    );
+    must(&mut state, [rollback("acme/s")]);
+    assert_eq!(upgrading(&state), [3]);
+    must(&mut state, [activated(3, 3, b"kv 1", None)]);
+    assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
+}
+
+#[test]
 fn ranges_are_paused_deleted_and_undeleted_together() {
     let mut state = with_ranges(&[""]);
     must(

@@ -1,11 +1,16 @@
 //! The driver's rules for sharded groups: split by size, split by load, and merge.
 
 use super::{creation::range_nodes, figures::Figures, schedule::Horizon, smoothing::LOAD_WINDOW_MIN};
-use quorate_catalog::{CatalogState, Goal, Range, RangeNodes, RangePolicy, ShardedGroup};
+use quorate_catalog::{
+    CatalogState, Goal, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
+    limits::DRIVEN_RESHARDINGS_MAX,
+};
 use quorate_placement::{
     Candidate, ClusterFacts, GroupFacts, NodeHealth, Plan, Problem, Wait, bytes_text, load_text,
 };
-use quorate_types::{GroupId, NodeId, PlacementAction, PlacementDecision, PlacementRule, RangeReport};
+use quorate_types::{
+    GroupId, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementRule, RangeReport,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem,
@@ -14,6 +19,8 @@ use std::{
 
 /// Neighbors are merged below this fraction of the split thresholds, so that a merge does not cause a split.
 const MERGE_DIVISOR: u64 = 4;
+/// A range with ascending keys keeps all but this fraction of the threshold, as room for its values to grow.
+const HEADROOM_DIVISOR: u64 = 10;
 /// The driver leaves two ranges alone for this long after their resharding failed or was stopped.
 const FAILURE_HOLD_MS: u64 = 600_000;
 /// The hold doubles with each consecutive failure, this many times at most. Every failed split leaves an empty range.
@@ -86,6 +93,20 @@ fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
     last.ended_ms.saturating_add(FAILURE_HOLD_MS << failed.count().min(FAILURE_HOLD_DOUBLINGS_MAX))
 }
 
+/// Whether the keys of `source` keep their number of copies in `target`, and their nodes if they are pinned.
+fn keeps_placement(source: &GroupFacts, target: &GroupFacts) -> bool {
+    let data_voters = |group: &GroupFacts| -> BTreeSet<NodeId> {
+        group
+            .members
+            .iter()
+            .filter(|member| member.role == MemberRole::Voter)
+            .map(|member| member.node)
+            .collect()
+    };
+    let (from, to) = (data_voters(source), data_voters(target));
+    if source.placement.is_pinned { from == to } else { from.len() <= to.len() }
+}
+
 struct Planner<'a> {
     catalog: &'a CatalogState,
     facts: &'a ClusterFacts,
@@ -122,9 +143,24 @@ impl<'a> Planner<'a> {
 
     fn is_free(&self, range: &Measured<'_>) -> bool {
         let is_steady = range.facts.leader.is_some() && range.facts.change.is_none();
-        is_steady
-            && !self.taken.contains(&range.entry.group)
-            && self.plan.decisions.len() < self.catalog.free_resharding_slots()
+        is_steady && !self.taken.contains(&range.entry.group)
+    }
+
+    /// Whether another split or merge may start. One without a quorum moves no data, and holds up only its own group.
+    fn has_slot(&self, range: &Measured<'_>) -> bool {
+        let is_moving = |one: &&Resharding| self.has_quorum(one.source) && self.has_quorum(one.target);
+        let moving = self.catalog.driven_reshardings().filter(is_moving).count();
+        let sharded = self.catalog.group(range.entry.group).and_then(|group| self.catalog.sharded_of(group));
+        let free = sharded.map_or(0, |sharded| self.catalog.free_resharding_slots(sharded));
+        self.plan.decisions.len() < free.min(DRIVEN_RESHARDINGS_MAX.saturating_sub(moving))
+    }
+
+    fn has_quorum(&self, range: GroupId) -> bool {
+        let is_live =
+            |node| self.facts.nodes.iter().any(|facts| facts.id == node && facts.health == NodeHealth::Live);
+        let members = self.catalog.group(range).into_iter().flat_map(|group| &group.members);
+        let voters = members.filter(|member| member.role.votes());
+        voters.clone().filter(|member| is_live(member.node)).count() * 2 > voters.count()
     }
 
     /// Decides a split if one is due. Fails with the obstacle.
@@ -139,6 +175,11 @@ impl<'a> Planner<'a> {
             );
             (PlacementRule::SplitSize, None, reason)
         } else if load > policy.split_load && self.has_lasted(PlacementRule::SplitLoad, range, delay) {
+            if range.report.is_ascending {
+                return Err(
+                    "its keys ascend, so the load would move to the new range; use a hashed group".to_owned()
+                );
+            }
             let median = range.report.median.clone().ok_or("most of its requests are for one key")?;
             let reason = format!(
                 "the range uses {}, above the threshold of {}",
@@ -155,13 +196,23 @@ impl<'a> Planner<'a> {
         let Some(source) = self.catalog.group(range.entry.group).filter(|_| self.is_free(range)) else {
             return Ok(());
         };
-        let bytes = size / 2;
+        if !self.has_slot(range) {
+            return Err(format!(
+                "it waits for one of the {DRIVEN_RESHARDINGS_MAX} splits and merges in flight to end"
+            ));
+        }
+        // With ascending keys, the lower part never grows again, so it can stay nearly full.
+        let excess = size.saturating_sub(policy.split_bytes) + policy.split_bytes / HEADROOM_DIVISOR;
+        let bytes = if range.report.is_ascending { excess.min(size / 2) } else { size / 2 };
         self.catalog
             .check_resharding(source, &at.clone().map_or(Goal::Bytes(bytes), Goal::At))
             .map_err(|error| error.to_string())?;
         let fill_percent = self.facts.settings.disk_fill_percent;
         let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
         let RangeNodes { voters, witnesses } = nodes.map_err(|error| error.to_string())?;
+        if source.placement.is_pinned && voters.iter().any(|node| source.replica_on(*node).is_none()) {
+            return Err("it is pinned, and one of its nodes cannot take the new range".to_owned());
+        }
         if let Some(node) = voters.iter().find(|node| !self.has_room(**node, bytes)) {
             return Err(format!(
                 "the new range needs node {node}, whose disk would be over {fill_percent}% full"
@@ -193,6 +244,8 @@ impl<'a> Planner<'a> {
         let is_possible = lower.report.can_reshard
             && self.is_free(lower)
             && self.is_free(upper)
+            && self.has_slot(lower)
+            && keeps_placement(lower.facts, upper.facts)
             && upper.facts.members.iter().all(|member| self.has_room(member.node, lower.report.bytes))
             && self
                 .catalog

@@ -3,10 +3,13 @@
 //! The two differ only after a loss. A recovered or replaced range takes its bounds from the map. A recovered catalog
 //! takes a border from the upper of its two ranges, which has the newer data, since keys only ever move up.
 
-use super::{RETRY_PAUSE_MAX, Resharder, Situation, Step};
+use super::{Facts, RETRY_PAUSE_MAX, Resharder, Situation, Step};
 use crate::planted::planted;
 use quorate_catalog::{Change, RangeChange};
-use quorate_replica::{RangeOrder, SetBounds};
+use quorate_replica::{
+    RangeOrder, SetBounds,
+    ports::{GroupLimits, Tables},
+};
 use quorate_types::{Bounds, GroupId, RangeState, Verdict};
 use std::time::Duration;
 
@@ -18,6 +21,26 @@ const EXPIRY_PAUSE: Duration = Duration::from_secs(5);
 fn restore_border(source: GroupId, target: GroupId, upper: &RangeState) -> Step {
     let (border, generation) = (upper.bounds.start.clone(), upper.generation);
     Step::Change(Change::Ranges(RangeChange::RestoreBorder { source, target, border, generation }))
+}
+
+/// Why the events of a range that was emptied `age_ms` ago keep it from being deleted.
+fn needed_events(tables: &Tables, limits: &GroupLimits, age_ms: u64) -> Option<&'static str> {
+    let events = tables.events.as_ref().filter(|events| events.count() > 0)?;
+    if events.pending_bytes() > 0 {
+        return Some("its consumers to acknowledge its events");
+    }
+    (age_ms < limits.event_retention_ms).then_some("its retained events to expire")
+}
+
+/// The obstacle to deleting a range that a merge has emptied, in words; none for any other range.
+#[must_use]
+pub fn deletion_waits_for(facts: &Facts<'_>) -> Option<&'static str> {
+    let group = facts.catalog.group(facts.group)?;
+    let retired =
+        facts.catalog.sharded_of(group)?.retired.iter().find(|retired| retired.group == group.id)?;
+    let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
+    needed_events(tables, &group.limits, age_ms)
+        .or_else(|| (!tables.sessions.is_empty()).then_some("its sessions to end"))
 }
 
 impl Resharder {
@@ -88,9 +111,8 @@ impl Resharder {
         let retired = sharded.retired.iter().find(|retired| retired.group == facts.group)?;
         let limits = &facts.catalog.group(facts.group).filter(|group| group.phase.is_active())?.limits;
         let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
-        let has_backlog = tables.events.as_ref().is_some_and(|events| events.pending_bytes() > 0);
         if !planted!(DeleteWithSessions) {
-            if has_backlog || age_ms < limits.event_retention_ms.max(RETIRED_MS_MIN) {
+            if age_ms < RETIRED_MS_MIN || needed_events(tables, limits, age_ms).is_some() {
                 return None;
             }
             // Only this range can tell a session whether its command was applied.

@@ -7,6 +7,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// A measurement is inaccurate once commands of this fraction of its size have followed it.
 const DRIFT_DIVISOR: u64 = 8;
+/// A range is reported as oversized above this multiple of its split threshold.
+const OVERSIZED_FACTOR: u64 = 2;
 /// The rate at which a changing range is read just in case it has grown by more than its commands.
 const ROUTINE_BYTES_PER_MS: u64 = 1 << 10;
 
@@ -26,6 +28,16 @@ impl RangeSize {
     #[must_use]
     pub fn is_accurate(&self) -> bool {
         !self.is_outdated && self.written <= self.measured / DRIFT_DIVISOR
+    }
+
+    /// Whether the range is so far above its threshold that its split is evidently held up.
+    #[must_use]
+    pub fn is_overdue(&self, sharded: &ShardedGroup, range: GroupId) -> bool {
+        let policy = sharded.effective_policy();
+        !policy.is_fixed
+            && !self.is_outdated
+            && sharded.resharding_of(range).is_none()
+            && self.measured > policy.split_bytes.saturating_mul(OVERSIZED_FACTOR)
     }
 
     /// The best guess at the size, in bytes.

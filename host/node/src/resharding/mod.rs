@@ -9,6 +9,7 @@ mod moving;
 #[cfg(test)]
 mod tests;
 
+pub use fitting::deletion_waits_for;
 pub use measuring::{RangeSize, SizeChecks};
 
 use quorate_catalog::{CatalogState, Change, ShardedGroup};

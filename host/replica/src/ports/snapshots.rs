@@ -33,6 +33,8 @@ pub struct SnapshotInfo {
     pub header: SnapshotHeader,
     /// The size of its content.
     pub bytes: u64,
+    /// The part of `bytes` that holds the host's tables.
+    pub table_bytes: u64,
 }
 
 /// The snapshots of one replica on its node.

@@ -111,11 +111,13 @@ pub struct StateSize {
     /// The applied index at which the state was measured.
     pub index: u64,
     pub bytes: u64,
+    /// The part of `bytes` that holds the host's tables. It is not stored, so it is unknown after a restart.
+    pub table_bytes: Option<u64>,
 }
 
 impl From<&SnapshotInfo> for StateSize {
     fn from(info: &SnapshotInfo) -> Self {
-        Self { index: info.header.point.index, bytes: info.bytes }
+        Self { index: info.header.point.index, bytes: info.bytes, table_bytes: Some(info.table_bytes) }
     }
 }
 

@@ -2,24 +2,29 @@
 
 use crate::random::Random;
 use bytes::Bytes;
-use quorate_types::{RangeState, Route};
+use quorate_types::{Partitioning, RangeState, Route};
 
 const KEYS_MAX: usize = 128;
 /// Fewer keys say too little about the load.
 const KEYS_MIN: usize = 16;
 /// A border must leave at least one in this many keys on each side.
 const SMALLER_SIDE_RATIO: usize = 8;
+/// The keys ascend if this many of the last 64 were above their predecessor. With random keys, half are.
+const RISES_MIN: u32 = 54;
 
 /// Recent routing keys. Each new key replaces a random one and reuses its buffer.
 #[derive(Clone, Debug)]
 pub struct KeySample {
     keys: Vec<Vec<u8>>,
     random: Random,
+    previous: Vec<u8>,
+    /// One bit for each recent key: whether it was above its predecessor.
+    rises: u64,
 }
 
 impl Default for KeySample {
     fn default() -> Self {
-        Self { keys: Vec::new(), random: Random::new(1) }
+        Self { keys: Vec::new(), random: Random::new(1), previous: Vec::new(), rises: 0 }
     }
 }
 
@@ -27,11 +32,19 @@ impl KeySample {
     /// Adds the key of one request of a batch, so that the cost does not grow with the batch.
     pub fn note<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
         let Some(route) = batch.get(self.random.length(batch.len())).and_then(route) else { return };
+        self.rises = self.rises << 1 | u64::from(route.key > self.previous);
+        route.key[..].clone_into(&mut self.previous);
         if self.keys.len() < KEYS_MAX {
             self.keys.push(route.key.to_vec());
         } else {
             route.key[..].clone_into(&mut self.keys[self.random.length(KEYS_MAX)]);
         }
+    }
+
+    /// Whether the positions of recent requests ascend, as times and sequence numbers do in an ordered group.
+    #[must_use]
+    pub fn is_ascending(&self, range: &RangeState) -> bool {
+        range.partitioning == Partitioning::Ordered && self.rises.count_ones() >= RISES_MIN
     }
 
     /// The border within the range that divides the sample most evenly. None if there are too few keys, or if one key
@@ -65,6 +78,18 @@ mod tests {
         assert_eq!(median(0..100), Some(50));
         let shifted = median((0..100).chain((200..220).cycle().take(2_000)));
         assert!((Some(207)..=Some(213)).contains(&shifted), "{shifted:?}");
+    }
+
+    #[test]
+    fn keys_ascend_despite_a_few_late_ones_but_not_if_they_are_scattered_or_hashed() {
+        let is_ascending = |key: fn(u8) -> u8, partitioning| {
+            let mut sample = KeySample::default();
+            (0..200).for_each(|step| sample.note(&[Route::to(vec![key(step)])], |route| Some(route)));
+            sample.is_ascending(&RangeState { partitioning, ..RangeState::default() })
+        };
+        assert!(is_ascending(|step| if step % 10 == 9 { step - 3 } else { step }, Partitioning::Ordered));
+        assert!(!is_ascending(|step| step.wrapping_mul(151), Partitioning::Ordered));
+        assert!(!is_ascending(|step| step, Partitioning::Hashed));
     }
 
     #[test]

@@ -138,7 +138,10 @@ impl Replica {
             EntryBody::Commands { .. } => self.unattested_entries += 1,
             EntryBody::Timers { .. } => {
                 self.unattested_entries += 1;
-                self.growth.commands += u64::try_from(calls).unwrap_or(u64::MAX);
+                let calls = u64::try_from(calls).unwrap_or(u64::MAX);
+                self.growth.commands += calls;
+                // Timers change the state too, and only a state with new bytes is measured again.
+                self.growth.bytes += calls;
             }
             _ => {}
         }

@@ -41,13 +41,14 @@ impl StoreSnapshot {
     /// Reads the whole state and returns the size that its snapshot would have. Reports the bytes so far after each
     /// piece of about a mebibyte.
     pub fn measure(self, mut progress: impl FnMut(u64)) -> Result<StateSize, ReplicaFault> {
-        let (index, mut bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
+        let (index, table_bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
+        let mut bytes = table_bytes;
         let mut stream = self.into_stream();
         while stream.advance().map_err(ReplicaFault::while_doing("measuring the state"))? {
             bytes += stream.piece().len() as u64;
             progress(bytes);
         }
-        Ok(StateSize { index, bytes })
+        Ok(StateSize { index, bytes, table_bytes: Some(table_bytes) })
     }
 
     /// Writes it.

@@ -138,7 +138,7 @@ impl ReplicaOpener {
             is_unreadable: false,
             state_bytes: size.map(|size| size.bytes),
             measured_index: size.map_or(0, |size| size.index),
-            measured_table_bytes: Progress::table_bytes(replica.applied()),
+            measured_table_bytes: Progress::table_bytes(size, replica.applied()),
             can_reshard: replica.plugin().reshards(),
             keys_crowded_until_ms: replica.applied().tables.keys.crowded_until_ms(replica.limits()),
             measured_moved: Progress::moved(replica.applied()),

@@ -50,19 +50,26 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     })
 }
 
-/// None while the size does not belong to the bounds.
+/// None while the size does not belong to the bounds, or the range does not serve its keys.
 fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
-    let median = replica.median_position();
+    let point = replica.point();
+    let (median, is_ascending) = point.range.as_ref().map(|range| {
+        let sample = replica.key_sample();
+        (sample.median(range), sample.is_ascending(range))
+    })?;
     let progress = replica.progress();
     let (range, size) = (progress.applied.range.as_ref()?, progress.range_size());
-    let is_settled =
-        range.closed >= range.newest_resharding() && !size.is_outdated && !progress.applied.is_fenced();
+    let is_settled = range.closed >= range.newest_resharding()
+        && !size.is_outdated
+        && !progress.applied.is_fenced()
+        && !progress.applied.poison.is_frozen();
     is_settled.then(|| {
         Box::new(RangeReport {
             bounds: range.bounds.clone(),
             bytes: size.measured,
             can_reshard: progress.can_reshard,
             median,
+            is_ascending,
             keys_crowded_until_ms: progress.keys_crowded_until_ms,
         })
     })

@@ -36,6 +36,8 @@ pub struct RangeView {
     pub bytes: Option<u64>,
     /// In microseconds of CPU time per second.
     pub load: Option<u64>,
+    /// The obstacle to deleting a retired range; otherwise empty.
+    pub waits_for: String,
 }
 
 /// A resharding in flight. Its progress is set only with figures.
@@ -91,6 +93,10 @@ impl Ranges {
                 },
                 bytes: reply.map(|reply| reply.bytes),
                 load: reply.and_then(|reply| reply.load),
+                waits_for: reply
+                    .filter(|_| sharded.retired.iter().any(|retired| retired.group == group.id))
+                    .map(|reply| reply.waits_for.clone())
+                    .unwrap_or_default(),
             }
         });
         let reshardings = sharded.reshardings.iter().map(|resharding| {

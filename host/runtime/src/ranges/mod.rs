@@ -25,6 +25,10 @@ fn refused(name: &GroupName, why: impl Into<String>) -> RequestError {
     RequestError::ReshardingRefused { name: name.clone(), why: why.into() }
 }
 
+fn is_border(sharded: &ShardedGroup, position: &Bytes) -> bool {
+    !position.is_empty() && sharded.range_at(position, false).bounds.start == position
+}
+
 impl Ranges {
     /// Makes a group one ordered range unless it is sharded already, and updates its policy.
     ///
@@ -63,7 +67,7 @@ impl Ranges {
         self.begin(&sharded, &source, goal, self.nodes_like(&source)?, deadline).await
     }
 
-    /// Starts to merge a range into its upper neighbor: the named one, or the one below the range that owns `at`.
+    /// Starts to merge a range into its upper neighbor: the named one, or the one below the border `at`.
     ///
     /// # Errors
     /// If there is no such pair, either range is busy, or their plugin cannot move keys.
@@ -74,12 +78,15 @@ impl Ranges {
         deadline: Deadline,
     ) -> Result<Resharding, RequestError> {
         let sharded = self.current(name, deadline).await?;
-        let border =
-            at.map(|key| &sharded.range_at(&sharded.partitioning.position(&key), false).bounds.start);
-        if border.is_some_and(Bytes::is_empty) {
-            return Err(refused(name, "that key is in the first range, which has no lower neighbor"));
-        }
-        let lower = border.map(|border| sharded.range_at(border, true).group);
+        let lower = at.map(|key| {
+            // A listing shows the borders of a hashed group as positions, and not as keys.
+            let border =
+                [sharded.partitioning.position(&key), key].into_iter().find(|at| is_border(&sharded, at));
+            let border =
+                border.ok_or_else(|| refused(name, "there is no border between two ranges at that key"))?;
+            Ok::<_, RequestError>(sharded.range_at(&border, true).group)
+        });
+        let lower = lower.transpose()?;
         let source = self.source(name, &sharded, lower, deadline).await?;
         self.begin(&sharded, &source, Goal::Merge, RangeNodes::default(), deadline).await
     }

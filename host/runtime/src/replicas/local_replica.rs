@@ -9,7 +9,6 @@ use crate::{
     view::{ReplicaState, SnapshotFailureView},
     waiters::ReadTicket,
 };
-use bytes::Bytes;
 use quorate_consensus::Role;
 use quorate_node::{
     RoleChange, TermOfLeader,
@@ -52,9 +51,9 @@ pub(crate) struct Progress {
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
     pub(crate) state_bytes: Option<u64>,
-    /// The index of that state, and the part of its size that is not the plugin's.
+    /// The index of that state, and the part of its size that is not the plugin's, if that is known.
     pub(crate) measured_index: u64,
-    pub(crate) measured_table_bytes: u64,
+    pub(crate) measured_table_bytes: Option<u64>,
     /// The latest resharding at that time, and the bytes that it had moved away.
     pub(crate) measured_moved: (u64, u64),
     /// The bytes of the commands since.
@@ -68,9 +67,11 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// The approximate size of the host's own tables in a snapshot.
-    pub(crate) fn table_bytes(point: &AppliedPoint) -> u64 {
-        point.tables.retained_bytes().saturating_add(point.tables.sessions.reply_bytes())
+    /// The part of a size from before a restart that holds the host's tables; none if it needs a new measurement.
+    pub(crate) fn table_bytes(size: Option<StateSize>, point: &AppliedPoint) -> Option<u64> {
+        let Some(size) = size else { return Some(0) };
+        size.table_bytes
+            .or_else(|| (point.tables.retained_bytes() == 0).then(|| point.tables.sessions.reply_bytes()))
     }
 
     /// The latest resharding of which a range was the source, and the bytes that it has moved.
@@ -88,16 +89,16 @@ impl Progress {
 
     /// The size of the state that a split or a merge would move.
     pub(crate) fn range_size(&self) -> RangeSize {
-        let is_outdated =
-            self.applied.range.as_ref().is_some_and(|range| range.resized_at > self.measured_index);
-        let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes);
+        let is_outdated = self.measured_table_bytes.is_none()
+            || self.applied.range.as_ref().is_some_and(|range| range.resized_at > self.measured_index);
+        let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes.unwrap_or(0));
         RangeSize { measured, written: self.bytes_since, is_outdated }
     }
 
     pub(crate) fn note_size(&mut self, size: StateSize) {
         self.state_bytes = Some(size.bytes);
         self.measured_moved = Self::moved(&self.applied);
-        (self.measured_index, self.measured_table_bytes) = (size.index, Self::table_bytes(&self.applied));
+        (self.measured_index, self.measured_table_bytes) = (size.index, size.table_bytes);
         // A change while the state was read must still cause another measurement.
         self.retained_change = u64::from(self.retained_changed_at > size.index);
         if std::mem::take(&mut self.is_unreadable) {
@@ -219,12 +220,6 @@ impl ReplicaShared {
     /// The routing keys of a range's recent commands and queries.
     pub(crate) fn key_sample(&self) -> MutexGuard<'_, KeySample> {
         self.key_sample.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The border that would halve a range's recent load, if there is one.
-    pub(crate) fn median_position(&self) -> Option<Bytes> {
-        let range = self.point().range.clone()?;
-        self.key_sample().median(&range)
     }
 
     /// Notes that a snapshot could not be taken.

@@ -3,7 +3,7 @@
 use super::Resharders;
 use crate::{Deadline, RequestError};
 use quorate_consensus::Request;
-use quorate_node::applying::ApplyInput;
+use quorate_node::{applying::ApplyInput, resharding::deletion_waits_for};
 use quorate_proto::peer::v1::{RangeReply, RangeRequest, range_request::Ask};
 use quorate_replica::RangeOrder;
 use quorate_types::{GroupId, NodeId};
@@ -92,13 +92,15 @@ impl Resharders {
         }
         let replica = requests.router.leading_replica(range)?;
         let bytes = replica.shared.progress().range_size().estimate();
+        let obstacle = self.obstacles().get(&range).copied();
+        let deletion = self.with_facts(&cluster.catalog_state(), &replica.shared, deletion_waits_for);
         Ok(RangeReply {
             failure: None,
             leader: cluster.node().0,
             state: replica.shared.point().range.as_deref().map(Into::into),
             bytes,
             load,
-            waits_for: self.obstacles().get(&range).copied().unwrap_or_default().to_owned(),
+            waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
         })
     }
 

@@ -41,6 +41,13 @@ pub(super) enum Form {
     Tables(TableFiles),
 }
 
+impl Form {
+    /// The size of the host's tables within the data. The other forms keep them separately.
+    fn table_bytes(&self, sessions_bytes: u64) -> u64 {
+        if *self == Self::Data { sessions_bytes } else { 0 }
+    }
+}
+
 /// The table files that a state is in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TableFiles {
@@ -115,7 +122,7 @@ impl Manifest {
             incarnation: if let Form::Tables(tables) = &form { tables.incarnation } else { 0 },
         };
         let bytes = seal(KEY, &[&message.encode_to_vec()]).into();
-        let info = SnapshotInfo { header, bytes: data_bytes };
+        let info = SnapshotInfo { header, bytes: data_bytes, table_bytes: form.table_bytes(sessions_bytes) };
         Self { group, info, chunk_bytes: SNAPSHOT_CHUNK_BYTES, chunk_crc32c, sessions_bytes, form, bytes }
     }
 
@@ -185,6 +192,7 @@ impl Manifest {
             info: SnapshotInfo {
                 header: SnapshotHeader { point, kind, plugin, state_version: message.state_version, tail },
                 bytes: message.data_bytes,
+                table_bytes: form.table_bytes(message.sessions_bytes),
             },
             chunk_bytes: message.chunk_bytes,
             chunk_crc32c: message.chunk_crc32c,

@@ -18,7 +18,11 @@ pub(super) fn read(handle: &Handle) -> Result<Option<StateSize>, StorageError> {
     let ([index, bytes], []) = payload.as_chunks::<8>() else {
         return Err(corruption(group, None, "the record of its size has the wrong length"));
     };
-    Ok(Some(StateSize { index: u64::from_be_bytes(*index), bytes: u64::from_be_bytes(*bytes) }))
+    Ok(Some(StateSize {
+        index: u64::from_be_bytes(*index),
+        bytes: u64::from_be_bytes(*bytes),
+        table_bytes: None,
+    }))
 }
 
 pub(super) fn write(handle: &Handle, size: StateSize) -> Result<(), StorageError> {

@@ -195,7 +195,7 @@ impl SnapshotWriter for Writer {
 
     fn finish(self: Box<Self>) -> Result<SnapshotInfo, HostFault> {
         let bytes = u64::try_from(self.content.len()).unwrap_or(u64::MAX);
-        let info = SnapshotInfo { header: self.header, bytes };
+        let info = SnapshotInfo { header: self.header, bytes, table_bytes: 0 };
         self.snapshots.place(WrittenSnapshot { info: info.clone(), content: self.content.into() });
         Ok(info)
     }

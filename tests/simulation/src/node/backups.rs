@@ -200,5 +200,8 @@ fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Bo
         pieces.extend(framer.finish()?);
         content = pieces.concat().into();
     }
-    Ok(WrittenSnapshot { info: SnapshotInfo { header, bytes: content.len() as u64 }, content })
+    Ok(WrittenSnapshot {
+        info: SnapshotInfo { header, bytes: content.len() as u64, table_bytes: 0 },
+        content,
+    })
 }

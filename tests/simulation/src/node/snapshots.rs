@@ -104,7 +104,8 @@ impl Simulation {
         let place = LogPoint { index: point.index, term: point.term };
         let message = standing_at(message, place, &stream.header().point.configuration);
         let bytes = u64::try_from(content.len()).unwrap_or(u64::MAX);
-        let snapshot = WrittenSnapshot { info: SnapshotInfo { header, bytes }, content: content.into() };
+        let snapshot =
+            WrittenSnapshot { info: SnapshotInfo { header, bytes, table_bytes: 0 }, content: content.into() };
         self.transfer_snapshot(from, group, transfer, message, snapshot);
     }
 

@@ -2,9 +2,12 @@
 
 use super::cluster::{Cluster, GIB, sample};
 use quorate_catalog::{
-    Change, FailureRecord, Goal, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd, ShardedGroup,
+    Change, FailureRecord, Goal, PlacementChange, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd,
+    ShardedGroup,
 };
-use quorate_types::{GroupId, NodeId, PlacementMode, PlacementRule, RangeReport};
+use quorate_types::{
+    GroupId, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, RangeReport,
+};
 use std::time::Duration;
 
 const FIRST: GroupId = GroupId(1);
@@ -36,6 +39,7 @@ impl Cluster {
                 bytes,
                 can_reshard: true,
                 median: None,
+                is_ascending: false,
                 keys_crowded_until_ms: 0,
             }));
         }
@@ -136,4 +140,59 @@ fn obstacles_to_a_split_are_respected_and_explained() {
     assert_eq!(cluster.goals_after(590, 0), []);
     cluster.assert_explains("whale");
     assert_eq!(cluster.goals_after(20, 0), [Goal::Bytes(GIB)]);
+}
+
+#[test]
+fn ascending_keys_are_split_near_the_top_and_never_by_load() {
+    let mut cluster = Cluster::with_range(0);
+    (cluster.report().is_ascending, cluster.report().median) = (true, Some("k".into()));
+    assert_eq!(cluster.goals_after(90, 700), []);
+    cluster.assert_explains("use a hashed group");
+    cluster.report().bytes = GIB + 100;
+    assert_eq!(cluster.goals_after(2, 0), [Goal::Bytes(100 + GIB / 10)]);
+}
+
+#[test]
+fn a_range_is_not_merged_into_one_with_fewer_replicas() {
+    for (voters, expected) in [(&[1][..], &[][..]), (&[1, 2, 3], &[Goal::Merge])] {
+        let mut cluster = Cluster::with_range(0);
+        let (voters, witnesses) = (voters.iter().copied().map(NodeId).collect(), Vec::new());
+        let action =
+            PlacementAction::Split { generation: 1, at: Some("m".into()), bytes: 0, voters, witnesses };
+        let (rule, reason) = (PlacementRule::SplitLoad, String::new());
+        let decision = PlacementDecision { group: FIRST, changes: 0, action, rule, reason };
+        cluster.change(PlacementChange::Decide(vec![decision]));
+        cluster.finish(None);
+        cluster.measure(0);
+        assert_eq!(cluster.goals_after(40, 0), expected);
+    }
+}
+
+#[test]
+fn splits_without_a_quorum_give_their_slots_to_other_groups() {
+    let mut cluster = Cluster::new(6, &[[2, 3, 4], [2, 3, 4], [2, 3, 4], [2, 3, 4], [1, 5, 6]]);
+    let last = GroupId(5);
+    for group in (1..=5).map(GroupId) {
+        let edit = RangePolicyEdit { is_fixed: Some(false), ..Default::default() };
+        let name = format!("acme/g{}", group.0).parse().unwrap();
+        cluster.apply(Change::Ranges(RangeChange::Shard { name, edit }));
+        cluster.groups.get_mut(&group).unwrap().1.range = Some(Box::new(RangeReport {
+            bounds: cluster.catalog.sharded(group).unwrap().ranges[0].bounds.clone(),
+            bytes: 2 * GIB,
+            can_reshard: true,
+            median: None,
+            is_ascending: false,
+            keys_crowded_until_ms: 0,
+        }));
+    }
+    cluster.run(3);
+    let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap()).unwrap();
+    let problems = explained.explanation.problems;
+    assert!(
+        problems.iter().any(|problem| problem.to_string().contains("waits for one of the 4")),
+        "{problems:?}"
+    );
+    [2, 3].into_iter().for_each(|node| cluster.node(node).is_up = false);
+    cluster.run(20);
+    assert_eq!(cluster.catalog.sharded(last).unwrap().reshardings.len(), 1);
 }

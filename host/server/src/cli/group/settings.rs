@@ -150,12 +150,19 @@ pub(super) async fn reconfigure(
     let end = Instant::now() + client.config().deadline;
     loop {
         // Absent while the node that answers has not applied the request.
-        let found =
-            client.describe_group(name).await?.upgrades.into_iter().find(|upgrade| upgrade.number == number);
+        let described = client.describe_group(name).await?;
+        let found = described.upgrades.into_iter().find(|upgrade| upgrade.number == number);
         let outcome = found.as_ref().and_then(|found| found.outcome.as_ref());
         if let Some(failed) = outcome.filter(|outcome| !outcome.failure.is_empty()) {
             let kind = errors::RECONFIGURATION_FAILED;
-            let message = format!("{name} keeps its settings: {}", failed.failure);
+            let message = if described.group.is_some_and(|group| group.sharding.is_some()) {
+                format!(
+                    "some ranges of {name} may have the new settings; to undo that, set the previous values: {}",
+                    failed.failure
+                )
+            } else {
+                format!("{name} keeps its settings: {}", failed.failure)
+            };
             let remedy = if request.limits.as_ref().is_some_and(|limits| limits.event_retention_ms == Some(0))
             {
                 format!(

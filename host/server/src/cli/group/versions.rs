@@ -186,7 +186,10 @@ fn outcome(
     if group.upgrades_asked < taken.upgrades_asked {
         return None;
     }
-    let is_met = asked == Some(group.plugin.as_str());
+    // In a sharded group, that request starts a rollout to the ranges that run another version.
+    let has_rollout =
+        group.sharding.is_some() && last.as_ref().is_some_and(|last| Some(last.to.as_str()) == asked);
+    let is_met = asked == Some(group.plugin.as_str()) && !has_rollout;
     let report = UpgradeReport::new(group, last);
     Some(if is_met && report.failure().is_some() { UpgradeReport::new(group, None) } else { report })
 }
@@ -264,6 +267,9 @@ mod tests {
         for asked in [Some("acme/kv@2"), None] {
             assert_eq!(outcome(asked).failure(), Some("it traps"));
         }
+        let sharded = Group { plugin: last.to.clone(), sharding: Some(Default::default()), ..group.clone() };
+        let rollout = super::outcome(&sharded, &sharded, Some(last.clone()), Some(&last.to));
+        assert_eq!(rollout.expect("it was heard of").failure(), Some("it traps"));
     }
 
     #[test]

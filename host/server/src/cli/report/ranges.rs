@@ -78,6 +78,9 @@ struct RangeRow {
     leader_node: Option<u64>,
     size_bytes: Option<u64>,
     millicores: Option<u64>,
+    /// The obstacle to deleting an emptied range.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    waits_for: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -89,7 +92,17 @@ struct BoundsRow {
 impl From<v1::Range> for RangeRow {
     fn from(range: v1::Range) -> Self {
         let v1::Range {
-            name, id, bounds, manual, plugin, nodes, leader_node, size_bytes, millicores, ..
+            name,
+            id,
+            bounds,
+            manual,
+            plugin,
+            nodes,
+            leader_node,
+            size_bytes,
+            millicores,
+            waits_for,
+            ..
         } = range;
         let bounds =
             bounds.map(|bounds| BoundsRow { start: Payload(bounds.start), end: bounds.end.map(Payload) });
@@ -103,6 +116,7 @@ impl From<v1::Range> for RangeRow {
             leader_node: some_node(leader_node),
             size_bytes,
             millicores,
+            waits_for,
         }
     }
 }
@@ -224,6 +238,10 @@ impl Report for RangeList {
         }
         let mut lines = vec![table_text(&table), String::new(), self.sharding.to_string()];
         lines.extend(self.finished.last().into_iter().chain(&self.reshardings).map(ToString::to_string));
+        let waiting = self.ranges.iter().filter(|range| !range.waits_for.is_empty());
+        lines.extend(
+            waiting.map(|range| format!("{} is empty, and waits for {}", range.name, range.waits_for)),
+        );
         lines.join("\n")
     }
 }

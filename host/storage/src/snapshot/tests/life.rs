@@ -10,7 +10,10 @@ fn a_snapshot_reads_back_whatever_its_size() {
         let content = content(index, length);
         let (folder, store) = snapshots(&disk);
         let info = take(&store, index, &content);
-        assert_eq!(info, SnapshotInfo { header: header(index), bytes: u64::try_from(length).unwrap() });
+        assert_eq!(
+            info,
+            SnapshotInfo { header: header(index), bytes: u64::try_from(length).unwrap(), table_bytes: 0 }
+        );
         assert_eq!(read(&store, index).unwrap(), content);
         drop((folder, store));
         let (_folder, store) = snapshots(&disk);

@@ -1,7 +1,7 @@
 use super::*;
 use quorate_replica::ports::StateSize;
 
-const SIZE: StateSize = StateSize { index: 2, bytes: 1 << 40 };
+const SIZE: StateSize = StateSize { index: 2, bytes: 1 << 40, table_bytes: None };
 
 #[test]
 fn a_sync_includes_buffered_commits_and_the_recorded_size() {

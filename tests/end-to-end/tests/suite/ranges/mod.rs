@@ -1,7 +1,9 @@
 //! Sharded groups on real nodes.
 
+mod borders_and_sizes;
 mod continuity;
 mod events;
+mod keyed_events;
 mod linearizability;
 mod management;
 mod operations;
