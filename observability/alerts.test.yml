@@ -382,3 +382,44 @@ tests:
             exp_annotations:
               summary: "Replica moves have been failing for an hour"
               runbook: docs/operate/alerts.md#quoratemovesfail
+  - name: groups and ranges in trouble
+    interval: 1m
+    input_series:
+      - { series: 'quorate_groups_near_limit{instance="one",limit="sessions_max"}', values: "2x30" }
+      - { series: 'quorate_groups_near_limit{instance="one",limit="idempotency_keys_max"}', values: "1x30" }
+      - { series: 'quorate_groups_trapping{instance="one"}', values: "2x30" }
+      - { series: 'quorate_ranges_with_stuck_slice{instance="one"}', values: "2x30" }
+      - { series: 'quorate_ranges_oversized{instance="one"}', values: "2x30" }
+    alert_rule_test:
+      - { alertname: QuorateGroupsNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateGroupsNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one, limit: sessions_max }
+            exp_annotations:
+              summary: "2 groups led by one are close to sessions_max"
+              runbook: docs/operate/alerts.md#quorategroupsnearlimit
+      - { alertname: QuorateGroupsTrap, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateGroupsTrap
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "The plugins of 2 groups led by one keep trapping"
+              runbook: docs/operate/alerts.md#quorategroupstrap
+      - { alertname: QuorateSliceStuck, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateSliceStuck
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: one }
+            exp_annotations:
+              summary: "2 ranges led by one have keys that no range can adopt"
+              runbook: docs/operate/alerts.md#quorateslicestuck
+      - { alertname: QuorateRangesOversized, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateRangesOversized
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "2 ranges led by one are over twice their split size"
+              runbook: docs/operate/alerts.md#quoraterangesoversized

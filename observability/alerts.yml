@@ -122,6 +122,38 @@ groups:
         annotations:
           summary: "{{ $value }} groups led by {{ $labels.instance }} are running out of space for idempotency keys"
           runbook: docs/operate/alerts.md#quorateidempotencykeysnearlyfull
+      - alert: QuorateGroupsNearLimit
+        expr: quorate_groups_near_limit{limit!~"idempotency.*"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} groups led by {{ $labels.instance }} are close to {{ $labels.limit }}"
+          runbook: docs/operate/alerts.md#quorategroupsnearlimit
+      - alert: QuorateGroupsTrap
+        expr: quorate_groups_trapping > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The plugins of {{ $value }} groups led by {{ $labels.instance }} keep trapping"
+          runbook: docs/operate/alerts.md#quorategroupstrap
+      - alert: QuorateSliceStuck
+        expr: quorate_ranges_with_stuck_slice > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} ranges led by {{ $labels.instance }} have keys that no range can adopt"
+          runbook: docs/operate/alerts.md#quorateslicestuck
+      - alert: QuorateRangesOversized
+        expr: quorate_ranges_oversized > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} ranges led by {{ $labels.instance }} are over twice their split size"
+          runbook: docs/operate/alerts.md#quoraterangesoversized
       - alert: QuoratePluginTraps
         expr: sum by (cause) (rate(quorate_plugin_traps_total{call=~"command|timer",cause!="entry_full"}[10m])) > 0.01
         for: 15m

@@ -2,23 +2,24 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    Condition, GroupStatus, Health, Observations, Problem, ReplicaReport, ReplicaRun, Trouble,
-    quota_conditions,
+    Condition, GroupStatus, Health, Limit, LimitUsage, Observations, Problem, ReplicaReport, ReplicaRun,
+    Trouble, quota_conditions,
 };
 
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    certificates,
+    certificates, clock,
     cluster::is_majority_gone,
     counters::{Durations, Family, GroupCounters},
     replicas::{ReplicaShared, ReplicaViews},
     view::{GroupView, ReplicaState},
 };
 use quorate_catalog::{BackupRecord, CatalogState, Change, Group, LifecycleChange};
+use quorate_node::monitoring::near_limits;
 use quorate_replica::ports::{ConsumerStatus, EventStream};
 use quorate_tls::Certificates;
-use quorate_types::{GroupId, Level, NodeId};
+use quorate_types::{GroupId, Level, MachineKind, NodeId};
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 
 /// Summarizes the local replicas. Callers must have checked the client's permissions.
@@ -34,13 +35,18 @@ impl Monitor {
     pub fn replicas(&self, state: &CatalogState, tenant: Option<&str>) -> Vec<(GroupId, ReplicaReport)> {
         let reachable = self.views.cluster.reachable();
         let groups = state.groups().filter(|group| tenant.is_none_or(|tenant| group.name.tenant() == tenant));
-        groups.filter_map(|group| Some((group.id, self.replica(group, &reachable)?))).collect()
+        groups.filter_map(|group| Some((group.id, self.replica(state, group, &reachable)?))).collect()
     }
 
-    fn replica(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
+    fn replica(
+        &self,
+        state: &CatalogState,
+        group: &Group,
+        reachable: &BTreeSet<NodeId>,
+    ) -> Option<ReplicaReport> {
         let ReplicaViews { cluster, registry, control, .. } = &*self.views;
         if let Some(replica) = registry.get(group.id) {
-            return Some(report(&replica.shared, reachable));
+            return Some(report(&replica.shared, state, group, reachable));
         }
         let run = match registry.witness(group.id) {
             Some(witness) if witness.failure().is_some() => ReplicaRun::Failed,
@@ -133,10 +139,18 @@ fn run(state: &ReplicaState) -> ReplicaRun {
     }
 }
 
-fn report(shared: &ReplicaShared, reachable: &BTreeSet<NodeId>) -> ReplicaReport {
+/// The source of both the cluster's problems and the metrics that alert on them.
+pub(crate) fn report(
+    shared: &ReplicaShared,
+    state: &CatalogState,
+    group: &Group,
+    reachable: &BTreeSet<NodeId>,
+) -> ReplicaReport {
     let (lead, leads) = (shared.lead(), shared.leads());
-    let progress = shared.progress();
-    let applied = &progress.applied;
+    // A copy, because counting unexpired keys can take too long to hold up the replica.
+    let progress = shared.progress().clone();
+    let (applied, size) = (&progress.applied, progress.range_size());
+    let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
     let is_isolated = leads && is_majority_gone(&applied.configuration.members, reachable);
     ReplicaReport {
@@ -153,5 +167,14 @@ fn report(shared: &ReplicaShared, reachable: &BTreeSet<NodeId>) -> ReplicaReport
             .unwrap_or(progress.bytes_since)
             .max(applied.tables.retained_bytes()),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
+        traps_in_a_row: applied.poison.traps_in_a_row,
+        near_limits: near_limits(applied, &group.limits, saved_bytes, clock::now().wall_ms),
+        has_stuck_slice: applied
+            .range
+            .as_ref()
+            .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
+        is_oversized: leads
+            && progress.can_reshard
+            && state.sharded_of(group).is_some_and(|sharded| size.is_overdue(sharded, group.id)),
     }
 }

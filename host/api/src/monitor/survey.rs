@@ -6,7 +6,7 @@ use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::ports::ConsumerStatus;
 use quorate_runtime::{
     NodeView,
-    monitor::{Observations, ReplicaReport, ReplicaRun},
+    monitor::{Limit, LimitUsage, Observations, ReplicaReport, ReplicaRun},
 };
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -96,10 +96,27 @@ fn to_wire(group: GroupId, report: &ReplicaReport, consumers: Vec<ConsumerStatus
         state_bytes: report.state_bytes,
         pending_bytes: report.pending_bytes,
         consumers: consumers.into_iter().map(lag).collect(),
+        traps_in_a_row: report.traps_in_a_row,
+        near_limits: (report.near_limits.iter())
+            .map(|&LimitUsage { limit, used, max }| v1::LimitUsage {
+                name: limit.name().to_owned(),
+                used,
+                max,
+            })
+            .collect(),
+        slice_stuck: report.has_stuck_slice,
+        oversized: report.is_oversized,
     }
 }
 
 fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
+    let usage = |v1::LimitUsage { name, used, max }: &v1::LimitUsage| {
+        Some(LimitUsage {
+            limit: Limit::ALL.into_iter().find(|limit| limit.name() == name)?,
+            used: *used,
+            max: *max,
+        })
+    };
     let converted = ReplicaReport {
         run: match report.state() {
             v1::ReplicaState::Unspecified | v1::ReplicaState::Starting => ReplicaRun::Starting,
@@ -114,6 +131,10 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         has_failed_snapshot: report.snapshot_failed,
         state_bytes: report.state_bytes,
         pending_bytes: report.pending_bytes,
+        traps_in_a_row: report.traps_in_a_row,
+        near_limits: report.near_limits.iter().filter_map(usage).collect(),
+        has_stuck_slice: report.slice_stuck,
+        is_oversized: report.oversized,
     };
     (GroupId(report.group), converted)
 }

@@ -1,9 +1,12 @@
 //! The health of one group.
 
-use super::is_nearly_full;
+use super::{LimitUsage, is_nearly_full};
 use quorate_catalog::Group;
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A group is reported once this many consecutive calls have trapped. A few bad commands are the client's problem.
+const TRAPS_IN_A_ROW_MIN: u32 = 5;
 
 /// Whether a replica applies entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +31,21 @@ pub struct ReplicaReport {
     pub state_bytes: u64,
     /// The size of the events that the slowest consumer has not acknowledged.
     pub pending_bytes: u64,
+    /// The number of consecutive commands and timers that trapped.
+    pub traps_in_a_row: u32,
+    pub near_limits: Vec<LimitUsage>,
+    /// Whether the range holds a slice that neither it nor its neighbor can adopt.
+    pub has_stuck_slice: bool,
+    /// Whether the replica leads a range that is far above its split threshold, and is not being split.
+    pub is_oversized: bool,
+}
+
+impl ReplicaReport {
+    /// Whether the plugin fails on every call, and the group has not been frozen for that.
+    #[must_use]
+    pub fn is_trapping(&self) -> bool {
+        self.traps_in_a_row >= TRAPS_IN_A_ROW_MIN && !self.is_frozen
+    }
 }
 
 /// The reports of all nodes.
@@ -55,7 +73,14 @@ pub enum Health {
 /// A reason why a group is not healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    NoLeader,
+    /// Half or more of the voters are down or have failed, but a replica with data is left.
+    NoQuorum,
+    /// Every replica with data is down or has failed.
+    NoReplica,
+    /// There is no leader yet, because replicas are starting.
+    Starting,
+    /// A majority of the voters runs, but has not elected a leader.
+    Electing,
     Frozen,
     NodeDown(NodeId),
     ReplicaFailed(NodeId),
@@ -63,7 +88,13 @@ pub enum Trouble {
     Alarm(NodeId),
     SnapshotFailed(NodeId),
     TimerTrapped,
+    Trapping,
     ConsumerBacklog,
+    /// The backlog has reached its limit.
+    StreamFull,
+    Limit(LimitUsage),
+    SliceStuck,
+    Oversized,
 }
 
 impl Trouble {
@@ -71,18 +102,37 @@ impl Trouble {
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
-            Self::NoLeader => "no_leader",
+            Self::NoQuorum | Self::NoReplica | Self::Electing => "no_leader",
+            Self::Starting => "starting",
             Self::Frozen => "frozen",
             Self::NodeDown(_) => "node_unreachable",
             Self::ReplicaFailed(_) => "replica_failed",
             Self::Alarm(_) | Self::SnapshotFailed(_) => "group_alarm",
             Self::TimerTrapped => "timer_trapped",
-            Self::ConsumerBacklog => "consumer_backlog",
+            Self::Trapping => "commands_trap",
+            Self::ConsumerBacklog | Self::StreamFull => "consumer_backlog",
+            Self::Limit(_) => "group_limit",
+            Self::SliceStuck => "slice_stuck",
+            Self::Oversized => "range_oversized",
         }
     }
 
-    pub(super) fn health(self) -> Health {
-        if matches!(self, Self::NoLeader | Self::Frozen) { Health::Unavailable } else { Health::Degraded }
+    fn health(self) -> Health {
+        match self {
+            Self::NoQuorum | Self::NoReplica | Self::Starting | Self::Electing | Self::Frozen => {
+                Health::Unavailable
+            }
+            _ => Health::Degraded,
+        }
+    }
+
+    /// Whether requests fail until an operator acts. A start or an election ends by itself.
+    pub(super) fn is_critical(self) -> bool {
+        match self {
+            Self::NoQuorum | Self::NoReplica | Self::Frozen | Self::StreamFull | Self::SliceStuck => true,
+            Self::Limit(usage) => usage.used >= usage.max,
+            _ => false,
+        }
     }
 }
 
@@ -132,7 +182,11 @@ impl Observations {
         let mut status = GroupStatus { leader: self.leader(&reports), ..GroupStatus::default() };
         if status.leader.is_none() {
             let is_unknown = reports.is_empty() && members.iter().any(|member| self.is_silent(member.node));
-            if is_unknown { status.health = Health::Unknown } else { status.add(Trouble::NoLeader) }
+            if is_unknown {
+                status.health = Health::Unknown;
+            } else {
+                status.add(self.why_no_leader(group, members));
+            }
         }
         for member in members.iter().filter(|member| self.down.contains(&member.node)) {
             status.add(Trouble::NodeDown(member.node));
@@ -145,15 +199,45 @@ impl Observations {
                 status.add(Trouble::SnapshotFailed(node));
             }
         }
+        if reports.iter().any(|(_, report)| report.is_oversized) {
+            status.add(Trouble::Oversized);
+        }
         if let Some((_, newest)) = reports.iter().max_by_key(|(_, report)| report.applied) {
+            let is_full = newest.pending_bytes >= retention_bytes_max;
+            let backlog = if is_full { Trouble::StreamFull } else { Trouble::ConsumerBacklog };
             let checks = [
                 (newest.is_frozen, Trouble::Frozen),
                 (newest.has_trapped_timer, Trouble::TimerTrapped),
-                (is_nearly_full(newest.pending_bytes, retention_bytes_max), Trouble::ConsumerBacklog),
+                (is_nearly_full(newest.pending_bytes, retention_bytes_max), backlog),
+                (newest.is_trapping(), Trouble::Trapping),
+                (newest.has_stuck_slice, Trouble::SliceStuck),
             ];
             checks.into_iter().filter(|(applies, _)| *applies).for_each(|(_, trouble)| status.add(trouble));
+            newest.near_limits.iter().for_each(|usage| status.add(Trouble::Limit(*usage)));
         }
         status
+    }
+
+    /// Recovery can lose data, so it is advised only if a majority is known to be gone.
+    fn why_no_leader(&self, group: GroupId, members: &[Member]) -> Trouble {
+        // A node that reports no replica has yet to create it.
+        let run = |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group))
+        {
+            _ if self.down.contains(&member.node) => ReplicaRun::Failed,
+            Some(report) => report.map_or(ReplicaRun::Starting, |report| report.run),
+            None => ReplicaRun::Running,
+        };
+        let is_alive = |member: &&Member| run(member) != ReplicaRun::Failed;
+        let mut voters = members.iter().filter(|member| member.role.votes());
+        if members.iter().filter(is_alive).all(|member| member.role.is_witness()) {
+            Trouble::NoReplica
+        } else if voters.clone().filter(is_alive).count() * 2 <= voters.clone().count() {
+            Trouble::NoQuorum
+        } else if voters.any(|member| run(member) == ReplicaRun::Starting) {
+            Trouble::Starting
+        } else {
+            Trouble::Electing
+        }
     }
 
     /// An idle follower remembers a leader that is gone, so it is believed only if that leader could not be asked.

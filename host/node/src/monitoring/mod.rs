@@ -1,16 +1,21 @@
 //! Derives the health of groups, and the cluster's problems, from the catalog and the nodes' reports.
 
+mod group_problems;
 mod health;
+mod limits;
 mod problems;
 #[cfg(test)]
 mod tests;
 
 pub use health::{GroupStatus, Health, Observations, ReplicaReport, ReplicaRun, Trouble};
+pub use limits::{Limit, LimitUsage, near_limits};
 pub use problems::{Condition, Problem, quota_conditions};
 
 /// A limit counts as nearly reached from this share on.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
-fn is_nearly_full(used: u64, max: u64) -> bool {
+/// Whether `used` is at least 80% of `max`.
+#[must_use]
+pub fn is_nearly_full(used: u64, max: u64) -> bool {
     used > 0 && u128::from(used) * 100 >= u128::from(max) * NEARLY_FULL_PERCENT
 }

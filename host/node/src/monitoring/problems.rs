@@ -2,7 +2,7 @@
 //!
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
-use super::{Health, Trouble, is_nearly_full};
+use super::{Trouble, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, Quotas};
 use quorate_types::{GroupName, NodeId, TenantShare};
 
@@ -45,7 +45,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    fn new(kind: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(super) fn new(kind: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { kind, text: text.into(), remedy: remedy.into(), ..Self::default() }
     }
 
@@ -78,8 +78,8 @@ impl Condition<'_> {
             }
             Self::NodeUnreachable(node) => {
                 let remedy = format!(
-                    "Start the node, or repair the network. If it is permanently lost, run `quorate node drain {node}` \
-                     and `quorate node remove {node}`."
+                    "Start the node, or repair the network. If it is permanently lost, add a node to take its replicas, \
+                     then run `quorate node drain {node}` and `quorate node remove {node}`."
                 );
                 on_node(
                     node,
@@ -140,66 +140,6 @@ fn overdue_backup(scope: &BackupScope) -> Problem {
     );
     let problem = Problem::new("backup_stale", format!("The backup of {subject} is overdue."), remedy);
     Problem { tenant: scope.tenant().map(str::to_owned), ..problem }
-}
-
-fn group_problem(name: &GroupName, trouble: Trouble) -> Option<Problem> {
-    let (state, remedy) = match trouble {
-        Trouble::NodeDown(_) => return None,
-        Trouble::NoLeader => (
-            "has no leader",
-            format!(
-                "Start a majority of its nodes. If they are permanently lost, run `quorate group recover {name}`."
-            ),
-        ),
-        Trouble::Frozen => (
-            "is frozen after repeated traps",
-            format!(
-                "Find the cause with `quorate group logs {name}`, and then run `quorate group unfreeze {name}`."
-            ),
-        ),
-        Trouble::ReplicaFailed(_) => (
-            "has a failed replica",
-            format!(
-                "Find the cause with `quorate group describe {name}`. Then restart the node, or replace the replica."
-            ),
-        ),
-        Trouble::Alarm(_) => (
-            "has a diverged or corrupt replica",
-            format!(
-                "Check the node's disk. `quorate group describe {name}` shows when the replica has been replaced."
-            ),
-        ),
-        Trouble::SnapshotFailed(_) => (
-            "cannot take snapshots",
-            format!(
-                "Find the cause with `quorate group describe {name}`. Until it is corrected, the log keeps growing."
-            ),
-        ),
-        Trouble::TimerTrapped => (
-            "has a timer that trapped",
-            format!(
-                "Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin."
-            ),
-        ),
-        Trouble::ConsumerBacklog => (
-            "is running out of space for unacknowledged events",
-            format!(
-                "Find the slowest consumer with `quorate consumer list {name}`, and restart or delete it."
-            ),
-        ),
-    };
-    let node = match trouble {
-        Trouble::ReplicaFailed(node) | Trouble::Alarm(node) | Trouble::SnapshotFailed(node) => Some(node),
-        _ => None,
-    };
-    let place = node.map(|node| format!(" on node {node}")).unwrap_or_default();
-    Some(Problem {
-        is_critical: trouble.health() == Health::Unavailable,
-        node,
-        group: Some(name.clone()),
-        tenant: Some(name.tenant().to_owned()),
-        ..Problem::new(trouble.kind(), format!("Group {name} {state}{place}."), remedy)
-    })
 }
 
 /// The quotas of which a tenant uses at least 80%.

@@ -22,7 +22,7 @@ fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Healt
 fn the_leader_is_the_newest_claim_that_no_other_evidence_refutes() {
     assert_eq!(assess(&[(1, led_by(1, 5)), (2, led_by(2, 4))], &[]), (Some(1), Health::Healthy, vec![]));
     assert_eq!(assess(&[(1, led_by(2, 5))], &[]), (Some(2), Health::Healthy, vec![]));
-    let lost = vec![Trouble::NoLeader, Trouble::NodeDown(NodeId(2))];
+    let lost = vec![Trouble::Electing, Trouble::NodeDown(NodeId(2))];
     assert_eq!(assess(&[(1, led_by(2, 5))], &[2]), (None, Health::Unavailable, lost));
     assert_eq!(assess(&[(1, led_by(2, 5)), (2, ReplicaReport::default())], &[]).0, None);
     assert_eq!(assess(&[], &[]), (None, Health::Unknown, vec![]));
@@ -44,7 +44,7 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
     let (name, node) = ("a/b".parse().unwrap(), NodeId(2));
     let quotas = Quotas { groups_max: Some(10), plugin_bytes_max: Some(100), ..Quotas::default() };
     let conditions = quota_conditions("a", &quotas, (8, 79), TenantShare::default()).chain([
-        Condition::Group(&name, Trouble::NoLeader),
+        Condition::Group(&name, Trouble::NoQuorum),
         Condition::Group(&name, Trouble::NodeDown(node)),
         Condition::NodeUnreachable(node),
     ]);
@@ -55,8 +55,41 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
         texts,
         [
             "Node 2 is unreachable.",
-            "Group a/b has no leader.",
+            "Group a/b has no leader, because a majority of its replicas is unavailable.",
             "Tenant a is close to its groups quota (8 of 10)."
         ]
     );
+}
+
+#[test]
+fn recovery_is_advised_only_if_a_majority_is_gone_and_a_replica_is_left() {
+    let with = |run| ReplicaReport { run, ..ReplicaReport::default() };
+    let (running, starting, failed) = (ReplicaRun::Running, ReplicaRun::Starting, ReplicaRun::Failed);
+    let cases: [([ReplicaRun; 3], &[u64], bool, &str); 6] = [
+        ([running, starting, starting], &[], false, "Wait."),
+        ([running, running, running], &[], false, "Wait."),
+        ([running, running, running], &[3], false, "Wait."),
+        ([running, running, running], &[2, 3], true, "group recover a/b:9"),
+        ([running, failed, running], &[3], true, "group recover a/b:9"),
+        ([failed, running, running], &[2, 3], true, "group replace-range a/b:9"),
+    ];
+    for (runs, down, is_critical, advice) in cases {
+        let reports: Vec<_> = (1..).zip(runs.map(with)).collect();
+        let (name, trouble) = ("a/b:9".parse().unwrap(), assess(&reports, down).2[0]);
+        let problem = Condition::Group(&name, trouble).problem().unwrap();
+        assert!(
+            problem.is_critical == is_critical && problem.remedy.contains(advice),
+            "{runs:?} {down:?}: {problem:?}"
+        );
+    }
+}
+
+#[test]
+fn remedies_for_a_range_act_on_its_whole_group() {
+    let name = "a/b:9".parse().unwrap();
+    let remedy = |trouble| Condition::Group(&name, trouble).problem().unwrap().remedy;
+    let keys = |max| Trouble::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
+    assert!(remedy(Trouble::StreamFull).contains("`quorate consumer list a/b`"));
+    assert!(remedy(keys(600_000)).contains("`quorate group set a/b --limit idempotency_keys_max=1000000`"));
+    assert!(remedy(keys(1_000_000)).starts_with("The limit cannot be raised."));
 }

@@ -100,6 +100,14 @@ impl IdempotencyKeys {
         self.bytes
     }
 
+    /// The number and the size of the keys that have not expired at this time. An idle group keeps its expired keys.
+    #[must_use]
+    pub fn unexpired(&self, time_ms: u64) -> (u64, u64) {
+        let expired = self.by_expiry.iter().take_while(|(expires_ms, _)| *expires_ms < time_ms);
+        let sizes = expired.filter_map(|(_, key)| Some(self.records.get(key)?.bytes(key)));
+        sizes.fold((self.count(), self.bytes), |(count, bytes), size| (count - 1, bytes - size))
+    }
+
     /// If the keys take more than a quarter of a limit, the log time at which the last one expires; otherwise 0.
     #[must_use]
     pub fn crowded_until_ms(&self, limits: &GroupLimits) -> u64 {

@@ -1,6 +1,6 @@
 //! The metrics of replicas: of all together, and of a bounded number of groups one by one.
 
-use super::{Family, Labels, NodeMetrics, retention};
+use super::{Family, Labels, NodeMetrics, retention, troubles};
 use crate::{
     cluster::is_majority_gone,
     counters::label,
@@ -93,7 +93,8 @@ impl NodeMetrics {
         ];
         families.extend(survey.map(|survey| shard(survey, counts.without_majority)).unwrap_or_default());
         families.extend(self.one_by_one(&replicas, survey));
-        families.extend(retention::families(&replicas, &catalog, self.config.current().metrics_groups_max));
+        families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
+        families.extend(troubles::families(&replicas, &catalog, &self.cluster.reachable()));
         families
     }
 

@@ -10,6 +10,7 @@ mod retention;
 mod scrape;
 mod system;
 mod tenants;
+mod troubles;
 
 pub use crate::counters::{Distribution, Family, Kind, Labels, Sample, Value};
 pub use scrape::NodeMetrics;

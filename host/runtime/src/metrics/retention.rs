@@ -2,36 +2,17 @@
 
 use super::{Family, groups::labels};
 use crate::replicas::LocalReplica;
-use quorate_catalog::CatalogState;
-use quorate_replica::ports::{EventStream, GroupLimits, Tables};
+use quorate_replica::ports::{EventStream, Tables};
 use std::sync::Arc;
-
-/// A limit counts as nearly reached from this share on.
-const NEARLY_FULL_PERCENT: u64 = 80;
-
-fn is_near(used: u64, max: u64) -> bool {
-    used > 0 && used * 100 >= max * NEARLY_FULL_PERCENT
-}
 
 fn backlog_bytes(tables: &Tables) -> u64 {
     tables.events.as_ref().map_or(0, EventStream::pending_bytes)
 }
 
 /// Totals cover all `replicas`. Of the first `groups_max` groups, those that retain anything have their own series.
-pub(super) fn families(
-    replicas: &[Arc<LocalReplica>],
-    catalog: &CatalogState,
-    groups_max: usize,
-) -> Vec<Family> {
+pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec<Family> {
     let groups = replicas.iter().map(|replica| &replica.shared).filter(|shared| !shared.group.is_catalog());
     let groups: Vec<_> = groups.map(|shared| (shared, shared.point())).collect();
-    let count_led = |holds: fn(&Tables, &GroupLimits) -> bool| {
-        let matching = groups.iter().filter(|(shared, point)| {
-            catalog.group(shared.group).is_some_and(|group| holds(&point.tables, &group.limits))
-                && shared.leads()
-        });
-        matching.count()
-    };
     let each = |value: fn(&Tables) -> u64| -> Vec<_> {
         let shown = groups.iter().take(groups_max);
         let retaining =
@@ -43,19 +24,6 @@ pub(super) fn families(
             "quorate_retained_bytes",
             "Size of the retained events and idempotency keys that this node holds in memory.",
             groups.iter().map(|(_, point)| point.tables.retained_bytes()).sum::<u64>(),
-        ),
-        Family::gauge(
-            "quorate_groups_stream_nearly_full",
-            "Groups led by this node whose unacknowledged events use at least 80% of event_retention_bytes_max.",
-            count_led(|tables, limits| is_near(backlog_bytes(tables), limits.event_retention_bytes_max)),
-        ),
-        Family::gauge(
-            "quorate_groups_idempotency_nearly_full",
-            "Groups led by this node that use at least 80% of idempotency_keys_max or idempotency_bytes_max.",
-            count_led(|Tables { keys, .. }, limits| {
-                is_near(keys.count(), limits.idempotency_keys_max)
-                    || is_near(keys.bytes(), limits.idempotency_bytes_max)
-            }),
         ),
         Family::gauges(
             "quorate_group_retained_event_bytes",

@@ -5,6 +5,7 @@
 mod background_checkpoints;
 mod backups;
 mod batches;
+mod broken_states;
 mod callers;
 mod catalog_members;
 mod certificates;

@@ -139,6 +139,13 @@ impl Sessions {
         self.opened
     }
 
+    /// The number of sessions that have not expired at this time. An idle group keeps its expired sessions.
+    #[must_use]
+    pub fn unexpired(&self, time_ms: u64) -> u64 {
+        let all = self.table.iter().flat_map(|table| table.all());
+        all.filter(|(_, session)| time_ms < session.ends_ms()).count() as u64
+    }
+
     /// Makes the empty table of a group that has opened so many.
     pub(crate) fn none_of(opened: u64) -> Self {
         Self { opened, table: None }

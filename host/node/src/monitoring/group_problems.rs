@@ -1,0 +1,135 @@
+//! The description and remedy of each trouble of a group.
+
+use super::{LimitUsage, Problem, Trouble};
+use quorate_types::GroupName;
+
+/// Describes a trouble. Returns `None` if it only repeats the problem of a node.
+pub(super) fn group_problem(name: &GroupName, trouble: Trouble) -> Option<Problem> {
+    let (state, remedy) = match trouble {
+        Trouble::Limit(usage) => near_limit(name, usage),
+        _ => {
+            let (state, remedy) = of_replicas(name, trouble).or_else(|| of_application(name, trouble))?;
+            (state.to_owned(), remedy)
+        }
+    };
+    let node = match trouble {
+        Trouble::ReplicaFailed(node) | Trouble::Alarm(node) | Trouble::SnapshotFailed(node) => Some(node),
+        _ => None,
+    };
+    let place = node.map(|node| format!(" on node {node}")).unwrap_or_default();
+    Some(Problem {
+        is_critical: trouble.is_critical(),
+        node,
+        group: Some(name.clone()),
+        tenant: Some(name.tenant().to_owned()),
+        ..Problem::new(trouble.kind(), format!("Group {name} {state}{place}."), remedy)
+    })
+}
+
+fn of_replicas(name: &GroupName, trouble: Trouble) -> Option<(&'static str, String)> {
+    Some(match trouble {
+        Trouble::NoQuorum => (
+            "has no leader, because a majority of its replicas is unavailable",
+            format!(
+                "Start a majority of its nodes. If they are permanently lost, run `quorate group recover {name}`."
+            ),
+        ),
+        Trouble::NoReplica => {
+            let replace = format!(", or give up this range's data with `quorate group replace-range {name}`");
+            let alternative = if name.range_id().is_some() { &replace } else { "" };
+            (
+                "has no leader, because all replicas with its data are unavailable",
+                format!(
+                    "Start its nodes. If they are permanently lost, restore the group from a backup{alternative}."
+                ),
+            )
+        }
+        Trouble::Starting => (
+            "has no leader yet, because its replicas are starting",
+            format!(
+                "Wait. `quorate group describe {name}` shows what each replica waits for, such as a compilation."
+            ),
+        ),
+        Trouble::Electing => (
+            "is electing a leader",
+            format!(
+                "Wait. If this lasts, check the network between its nodes, which `quorate group describe {name}` lists."
+            ),
+        ),
+        Trouble::ReplicaFailed(_) => (
+            "has a failed replica",
+            format!(
+                "Find the cause with `quorate group describe {name}`. Then restart the node, or replace the replica."
+            ),
+        ),
+        Trouble::Alarm(_) => (
+            "has a diverged or corrupt replica",
+            format!(
+                "Check the node's disk. `quorate group describe {name}` shows when the replica has been replaced."
+            ),
+        ),
+        Trouble::SnapshotFailed(_) => (
+            "cannot take snapshots",
+            format!(
+                "Find the cause with `quorate group describe {name}`. Until it is corrected, the log keeps growing."
+            ),
+        ),
+        Trouble::Oversized => (
+            "is over twice its split size, and is not being split",
+            format!("Find the obstacle with `quorate placement explain {}`.", name.logical()),
+        ),
+        _ => return None,
+    })
+}
+
+/// Consumers and plugins belong to a whole sharded group, so these remedies do not name one range.
+fn of_application(name: &GroupName, trouble: Trouble) -> Option<(&'static str, String)> {
+    let whole = name.logical();
+    let fix_plugin = || {
+        format!("Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin.")
+    };
+    let fix_consumer = || {
+        format!("Find the slowest consumer with `quorate consumer list {whole}`, and restart or delete it.")
+    };
+    Some(match trouble {
+        Trouble::Frozen => (
+            "is frozen after repeated traps",
+            format!(
+                "Find the cause with `quorate group logs {name}`, and then run `quorate group unfreeze {name}`."
+            ),
+        ),
+        Trouble::TimerTrapped => ("has a timer that trapped", fix_plugin()),
+        Trouble::Trapping => (
+            "has trapped on all its recent commands",
+            fix_plugin() + " The next successful command clears this problem.",
+        ),
+        Trouble::ConsumerBacklog => ("is running out of space for unacknowledged events", fix_consumer()),
+        Trouble::StreamFull => (
+            "has no space for more unacknowledged events, and refuses commands that emit any",
+            fix_consumer(),
+        ),
+        Trouble::SliceStuck => (
+            "cannot take back keys that a split or a merge failed to move, so they are unavailable",
+            format!(
+                "Find the cause with `quorate group ranges {whole}`, and upgrade {name}, by that name, to a corrected plugin."
+            ),
+        ),
+        _ => return None,
+    })
+}
+
+fn near_limit(name: &GroupName, LimitUsage { limit, used, max }: LimitUsage) -> (String, String) {
+    let (key, effect, whole) = (limit.name(), limit.effect(), name.logical());
+    let state = if used < max {
+        format!("is close to its limit {key} ({used} of {max}), at which {effect}")
+    } else {
+        format!("has reached its limit {key} ({used} of {max}), so {effect}")
+    };
+    let raised = used.max(max).saturating_mul(2).min(limit.upper_bound());
+    let remedy = if raised > max {
+        format!("Reduce the usage, or run `quorate group set {whole} --limit {key}={raised}`.")
+    } else {
+        "The limit cannot be raised. Reduce the usage, or spread it over more groups or ranges.".to_owned()
+    };
+    (state, remedy)
+}

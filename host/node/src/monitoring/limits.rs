@@ -1,0 +1,98 @@
+//! The limits at which a group stops accepting some of its commands.
+
+use super::is_nearly_full;
+use quorate_replica::ports::{AppliedPoint, GroupLimits, Tables};
+
+/// A group limit that usage can grow into. Limits on a single call are not among them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    IdempotencyKeys,
+    IdempotencyBytes,
+    Sessions,
+    SessionReplyBytes,
+    Timers,
+    MemoryBytes,
+    SnapshotBytes,
+}
+
+impl Limit {
+    pub const ALL: [Self; 7] = [
+        Self::IdempotencyKeys,
+        Self::IdempotencyBytes,
+        Self::Sessions,
+        Self::SessionReplyBytes,
+        Self::Timers,
+        Self::MemoryBytes,
+        Self::SnapshotBytes,
+    ];
+
+    /// The name in [`GroupLimits`].
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::IdempotencyKeys => "idempotency_keys_max",
+            Self::IdempotencyBytes => "idempotency_bytes_max",
+            Self::Sessions => "sessions_max",
+            Self::SessionReplyBytes => "sessions_reply_bytes_max",
+            Self::Timers => "timers_max",
+            Self::MemoryBytes => "memory_bytes_max",
+            Self::SnapshotBytes => "snapshot_bytes_max",
+        }
+    }
+
+    /// The consequence of reaching it.
+    pub(super) fn effect(self) -> &'static str {
+        match self {
+            Self::IdempotencyKeys | Self::IdempotencyBytes => "new idempotency keys are refused",
+            Self::Sessions => "new sessions are refused",
+            Self::SessionReplyBytes => "commands in sessions are refused",
+            Self::Timers => "commands that add a timer trap",
+            Self::MemoryBytes => "commands that need more memory trap",
+            Self::SnapshotBytes => "snapshots fail",
+        }
+    }
+
+    /// The highest value that a group can have.
+    pub(super) fn upper_bound(self) -> u64 {
+        let bounds = GroupLimits::BOUNDS.iter().find(|(name, _)| *name == self.name());
+        bounds.map_or(0, |(_, bounds)| *bounds.end())
+    }
+}
+
+/// A limit of which a group uses at least 80%.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LimitUsage {
+    pub limit: Limit,
+    pub used: u64,
+    pub max: u64,
+}
+
+/// The limits that a replica is close to or has reached.
+///
+/// `saved_bytes` is the size of a memory machine's last snapshot, which is a lower bound of its memory; otherwise 0.
+#[must_use]
+pub fn near_limits(
+    point: &AppliedPoint,
+    limits: &GroupLimits,
+    saved_bytes: u64,
+    wall_ms: u64,
+) -> Vec<LimitUsage> {
+    let Tables { keys, sessions, .. } = &point.tables;
+    let usage = |limit: Limit| {
+        let max = limits.get(limit.name())?;
+        let near = |used| is_nearly_full(used, max).then_some(used);
+        // Leaving out expired records takes a scan, so it is done only near the limit.
+        let used = match limit {
+            Limit::IdempotencyKeys => near(keys.count()).map(|_| keys.unexpired(wall_ms).0)?,
+            Limit::IdempotencyBytes => near(keys.bytes()).map(|_| keys.unexpired(wall_ms).1)?,
+            Limit::Sessions => near(sessions.len()).map(|_| sessions.unexpired(wall_ms))?,
+            Limit::SessionReplyBytes => {
+                near(sessions.reply_bytes()).filter(|_| sessions.unexpired(wall_ms) > 0)?
+            }
+            Limit::Timers => point.timers.len() as u64,
+            Limit::MemoryBytes | Limit::SnapshotBytes => saved_bytes,
+        };
+        near(used).map(|used| LimitUsage { limit, used, max })
+    };
+    Limit::ALL.into_iter().filter_map(usage).collect()
+}

@@ -1,0 +1,61 @@
+//! The numbers of groups in trouble. They come from the same reports as the cluster's problems, so the two agree.
+
+use super::Family;
+use crate::{counters::label, monitor::report, replicas::LocalReplica};
+use quorate_catalog::{CatalogState, Group};
+use quorate_node::monitoring::{Limit, ReplicaReport, is_nearly_full};
+use quorate_types::NodeId;
+use std::{collections::BTreeSet, sync::Arc};
+
+pub(super) fn families(
+    replicas: &[Arc<LocalReplica>],
+    catalog: &CatalogState,
+    reachable: &BTreeSet<NodeId>,
+) -> Vec<Family> {
+    let led = replicas.iter().map(|replica| &replica.shared).filter(|shared| shared.leads());
+    let reports: Vec<_> = led
+        .filter_map(|shared| {
+            catalog.group(shared.group).map(|group| (group, report(shared, catalog, group, reachable)))
+        })
+        .collect();
+    let count = |holds: &dyn Fn(&Group, &ReplicaReport) -> bool| {
+        reports.iter().filter(|(group, report)| holds(group, report)).count()
+    };
+    let near = |limits: &[Limit]| {
+        count(&|_, report| report.near_limits.iter().any(|near| limits.contains(&near.limit)))
+    };
+    vec![
+        Family::gauge(
+            "quorate_groups_stream_nearly_full",
+            "Groups led by this node whose unacknowledged events use at least 80% of event_retention_bytes_max.",
+            count(&|group, report| {
+                is_nearly_full(report.pending_bytes, group.limits.event_retention_bytes_max)
+            }),
+        ),
+        Family::gauge(
+            "quorate_groups_idempotency_nearly_full",
+            "Groups led by this node that use at least 80% of idempotency_keys_max or idempotency_bytes_max.",
+            near(&[Limit::IdempotencyKeys, Limit::IdempotencyBytes]),
+        ),
+        Family::gauges(
+            "quorate_groups_near_limit",
+            "Groups led by this node that use at least 80% of a group limit.",
+            Limit::ALL.map(|limit| (label("limit", limit.name()), near(&[limit]))),
+        ),
+        Family::gauge(
+            "quorate_groups_trapping",
+            "Groups led by this node whose recent commands have all trapped, or that have a trapped timer.",
+            count(&|_, report| report.is_trapping() || report.has_trapped_timer),
+        ),
+        Family::gauge(
+            "quorate_ranges_with_stuck_slice",
+            "Ranges led by this node that hold a slice that no range can adopt.",
+            count(&|_, report| report.has_stuck_slice),
+        ),
+        Family::gauge(
+            "quorate_ranges_oversized",
+            "Ranges led by this node that are over twice their split size, and are not being split.",
+            count(&|_, report| report.is_oversized),
+        ),
+    ]
+}

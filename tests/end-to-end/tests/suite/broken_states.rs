@@ -1,0 +1,241 @@
+//! Each broken state must appear as a problem and as an alert, and the printed remedy must end it.
+
+use crate::retained_events::{handle, json, run};
+use quorate_end_to_end::{Cluster, plain_http, prometheus, wait};
+use serde_json::{Value, json};
+use std::{fs, path::Path};
+
+struct BrokenState {
+    /// Command lines, or the steps of [`perform`], that cause the state in `test/GROUP`.
+    cause: &'static [&'static str],
+    kind: &'static str,
+    is_critical: bool,
+    alert: &'static str,
+    /// The part of the remedy that it gives in words, and the steps that carry that part out after its commands.
+    in_words: (&'static str, &'static [&'static str]),
+}
+
+const STATES: [(&str, BrokenState); 7] = [
+    (
+        "traps",
+        BrokenState {
+            cause: &["group create GROUP --plugin test/faulty@1", "!5 submit GROUP panic"],
+            kind: "commands_trap",
+            is_critical: false,
+            alert: "QuorateGroupsTrap",
+            in_words: ("next successful command", &["submit GROUP time"]),
+        },
+    ),
+    (
+        "frozen",
+        BrokenState {
+            cause: &["group create GROUP --plugin test/faulty@1 --freeze-after 5", "!5 submit GROUP panic"],
+            kind: "frozen",
+            is_critical: true,
+            alert: "QuorateGroupsFrozen",
+            in_words: ("", &[]),
+        },
+    ),
+    (
+        "keys",
+        BrokenState {
+            cause: &[
+                "group create GROUP --plugin test/faulty@1 --limit idempotency_keys_max=5",
+                "!4 submit GROUP time --idempotency-key key-STEP",
+            ],
+            kind: "group_limit",
+            is_critical: false,
+            alert: "QuorateIdempotencyKeysNearlyFull",
+            in_words: ("", &[]),
+        },
+    ),
+    (
+        "sessions",
+        BrokenState {
+            cause: &["group create GROUP --plugin test/faulty@1 --limit sessions_max=1", "!session"],
+            kind: "group_limit",
+            is_critical: true,
+            alert: "QuorateGroupsNearLimit",
+            in_words: ("", &[]),
+        },
+    ),
+    (
+        "backlog",
+        BrokenState {
+            cause: &[
+                "group create GROUP --plugin test/kv@1 --ordered",
+                "group keep-events GROUP --bytes 1KiB",
+                "consumer create GROUP slow",
+                "!fill",
+            ],
+            kind: "consumer_backlog",
+            is_critical: true,
+            alert: "QuorateStreamNearlyFull",
+            in_words: ("delete it", &["consumer delete GROUP slow"]),
+        },
+    ),
+    (
+        "large",
+        BrokenState {
+            // The driver of a test cluster only advises.
+            cause: &["group create GROUP --plugin test/kv@1 --ordered --split-size 16KiB", "!fill"],
+            kind: "range_oversized",
+            is_critical: false,
+            alert: "QuorateRangesOversized",
+            in_words: ("obstacle", &["group shard GROUP --split-size 1MiB"]),
+        },
+    ),
+    (
+        "quorum",
+        BrokenState {
+            cause: &["group create GROUP --plugin test/faulty@1 --nodes 2,3", "submit GROUP time", "!kill"],
+            kind: "no_leader",
+            is_critical: true,
+            alert: "QuorateGroupsWithoutLeader",
+            in_words: ("Start a majority", &["!start"]),
+        },
+    ),
+];
+
+/// Runs a command line, or a step that starts with `!`.
+async fn perform(cluster: &mut Cluster, name: &str, step: &str) {
+    let (group, step) = (format!("test/{name}"), step.replace("GROUP", &format!("test/{name}")));
+    match step.strip_prefix('!') {
+        None => drop(json(cluster, &step)),
+        Some("kill") => cluster.node_mut(3).kill(),
+        Some("start") => cluster.node_mut(3).start(),
+        Some("session") => {
+            let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");
+            let session = wait::until("a session opens", async || {
+                client.open_session(&group, wait::PATIENCE * 10).await.map_err(|error| error.to_string())
+            });
+            // Dropping a session would close it.
+            std::mem::forget(session.await);
+        }
+        Some("fill") => {
+            for key in (0..12).map(|number| format!("key-{number}")) {
+                // A full stream refuses the later ones.
+                let _ = handle(cluster, name)
+                    .for_key(key.clone())
+                    .submit(format!("put {key} {}", "x".repeat(5_000)))
+                    .await;
+            }
+        }
+        Some(repeated) => {
+            let (times, line) = repeated.split_once(' ').expect("a count");
+            for step in 0..times.parse::<u32>().expect("a number") {
+                let _ = run(cluster, &line.replace("STEP", &step.to_string()));
+            }
+        }
+    }
+}
+
+/// The problems of a group and its ranges, from the method that the console calls too.
+async fn problems(cluster: &Cluster, name: &str) -> Vec<Value> {
+    let headers = "content-type: application/json\r\n";
+    let response =
+        plain_http::ask(cluster.node(1).address(), "POST /quorate.v1.Monitor/Problems", headers, b"{}").await;
+    let response: Value = serde_json::from_str(&response.body).expect("JSON");
+    let all = response["problems"].as_array().into_iter().flatten();
+    let group = |problem: &Value| Some(problem["group"].as_str()?.split(':').next()?.to_owned());
+    all.filter(|problem| group(problem) == Some(format!("test/{name}"))).cloned().collect()
+}
+
+/// Whether the alert fires once the nodes' current metrics have lasted for an hour. None without Prometheus.
+async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
+    let mut series = Vec::new();
+    for node in cluster.nodes().iter().filter(|node| node.is_running()) {
+        let page = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
+        let gauges = page
+            .lines()
+            .filter(|line| ["quorate_groups_", "quorate_r"].iter().any(|name| line.starts_with(name)));
+        for (name, value) in
+            gauges.filter_map(|line| line.rsplit_once(' ')).filter(|(_, value)| *value != "0")
+        {
+            let (name, labels) = name.split_once('{').unwrap_or((name, "}"));
+            let name = format!("{name}{{instance=\"{}\",{labels}", node.id());
+            series.push(json!({"series": name, "values": format!("{value}+0x60")}));
+        }
+    }
+    let test = json!({
+        "rule_files": [Path::new(env!("CARGO_MANIFEST_DIR")).join("../../observability/alerts.yml")],
+        "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [{
+            "expr": format!("max(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}})"),
+            "eval_time": "59m",
+            "exp_samples": [{"labels": "{}", "value": 1}],
+        }]}],
+    });
+    let file = cluster.folder().join("alert.yml");
+    fs::write(&file, test.to_string()).expect("it is written");
+    let output = prometheus("promtool")?.args(["test", "rules"]).arg(file).output().expect("promtool runs");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() || text.contains("got: nil"), "{text}");
+    Some(output.status.success())
+}
+
+async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
+    wait::until(&format!("{alert} fires: {expected}"), async || match fires(cluster, alert).await {
+        Some(fires) if fires != expected => Err("not yet".to_owned()),
+        _ => Ok(()),
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_is_reported_until_its_remedy_is_carried_out() {
+    let mut cluster = Cluster::start().await;
+    cluster.upload("faulty").await;
+    cluster.upload("kv").await;
+    for (name, state) in STATES {
+        for step in state.cause {
+            perform(&mut cluster, name, step).await;
+        }
+        let problem = wait::until(&format!("{name} has the problem {}", state.kind), async || {
+            let problems = problems(&cluster, name).await;
+            let is_expected = |problem: &&Value| {
+                problem["kind"] == state.kind && (problem["critical"] == true) == state.is_critical
+            };
+            problems.iter().find(is_expected).cloned().ok_or(format!("{problems:?}"))
+        })
+        .await;
+        let remedy = problem["remedy"].as_str().expect("a remedy");
+        let printed = run(&cluster, "cluster problems").stdout;
+        assert!(printed.contains(remedy) && remedy.contains(state.in_words.0), "{remedy}\n{printed}");
+        await_alert(&cluster, state.alert, true).await;
+
+        // The commands after a condition are the alternative for a permanent loss.
+        let unconditional = remedy.split("If they are permanently lost").next().unwrap_or_default();
+        for command in unconditional.split('`').filter_map(|part| part.strip_prefix("quorate ")) {
+            let output = run(&cluster, command);
+            assert_eq!(output.code, 0, "{command}: {output:?}");
+        }
+        for step in state.in_words.1 {
+            perform(&mut cluster, name, step).await;
+        }
+        wait::until(&format!("{name} has no problem"), async || {
+            let problems = problems(&cluster, name).await;
+            if problems.is_empty() { Ok(()) } else { Err(format!("{problems:?}")) }
+        })
+        .await;
+        await_alert(&cluster, state.alert, false).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn creating_and_splitting_a_group_raises_nothing_critical() {
+    let cluster = Cluster::start().await;
+    cluster.upload("kv").await;
+    let servers = cluster.addresses().join(",");
+    let changes = tokio::task::spawn_blocking(move || {
+        for line in ["group create test/new --plugin test/kv@1 --ordered", "group split test/new --at m"] {
+            let arguments: Vec<_> = line.split(' ').chain(["--timeout", "1min"]).collect();
+            let output = quorate_end_to_end::quorate(&servers, &arguments, "");
+            assert_eq!(output.code, 0, "{output:?}");
+        }
+    });
+    while !changes.is_finished() {
+        let problems = problems(&cluster, "new").await;
+        assert!(problems.iter().all(|problem| problem["critical"] != true), "{problems:?}");
+    }
+    changes.await.expect("both succeed");
+}
