@@ -54,9 +54,13 @@ impl CodeCache {
     /// Opens the directory, and removes the files that its owner cannot use. `build` identifies the engine build.
     pub(crate) fn open(config: &CodeCacheConfig, build: &str) -> io::Result<Self> {
         create_private(&config.folder)?;
-        if config.owner.is_none() {
-            // People say where it is.
-            check_private(&config.folder)?;
+        if let Err(error) = check_private(&config.folder) {
+            // A directory that the user has named is not this program's to delete.
+            if config.owner.is_none() || error.kind() != io::ErrorKind::PermissionDenied {
+                return Err(error);
+            }
+            tracing::warn!(directory = %config.folder.display(), %error, "discarding cached code; plugins will be recompiled");
+            make_private(&config.folder)?;
         }
         let owner = config.owner.as_deref().unwrap_or("all programs of one user");
         let terms = format!("{build}\n{}\n{owner}", processor::features());
@@ -179,6 +183,19 @@ fn create_private(folder: &Path) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.create(folder)
+}
+
+/// Empties a directory and removes the access of other users. It may be a mount point or a link, so it is not replaced.
+fn make_private(directory: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    fs::set_permissions(directory, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if !entry.file_type()?.is_dir() {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a folder that was there before, if others may put code into it.

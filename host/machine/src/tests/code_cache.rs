@@ -257,3 +257,14 @@ fn a_folder_that_cannot_be_is_an_error() {
     let error = Engine::new(&EngineConfig { code_cache, ..small() }).expect_err("no folder");
     assert!(error.to_string().contains("cannot use the code cache directory"), "{error}");
 }
+
+#[test]
+fn code_that_other_users_could_have_written_is_compiled_again() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let folder = folder();
+    compile(&engine(&folder, "node 1", ROOM), 7);
+    fs::set_permissions(folder.path().join("code"), fs::Permissions::from_mode(0o770)).expect("it exists");
+    assert_eq!(compile(&engine(&folder, "node 1", ROOM), 7).origin(), CodeOrigin::Compiled);
+    assert_eq!(compile(&engine(&folder, "node 1", ROOM), 7).origin(), CodeOrigin::Cached);
+}
