@@ -79,7 +79,8 @@ impl Progress {
             .iter()
             .flat_map(|group| group.members.iter().map(|member| (group.id, member.node)))
             .collect();
-        for group in after {
+        // A sharded group has the ID of its first range, but no members.
+        for group in after.iter().filter(|group| !group.members.is_empty()) {
             let Some(known) = self.moves.get_mut(&group.id).filter(|known| known.is_done) else { continue };
             let mut nodes = group.members.iter().map(|member| member.node);
             if !nodes.clone().any(|node| node == known.planned.to_node) {

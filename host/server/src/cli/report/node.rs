@@ -21,7 +21,14 @@ pub(crate) struct NodeRow {
     drain_requested: bool,
     labels: NodeLabels,
     replicas: u64,
+    /// The frozen fingerprint of execution version 1, which does not name the linked wasmtime.
     engine: String,
+    /// The version of the node's binary, if the node responded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+    /// The version of wasmtime in that binary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wasmtime: Option<String>,
     /// Why it takes no part.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Failure>,
@@ -69,6 +76,8 @@ impl From<v1::ListNodesResponse> for NodeList {
             reachable: node.reachable,
             replicas: node.replicas,
             engine: node.engine,
+            version: None,
+            wasmtime: None,
             failure: node.failure.map(failure_of),
             alarms: node.alarms,
         });
@@ -107,9 +116,23 @@ fn pause_paragraph(placement: Option<&DriverStatus>) -> String {
     placement.and_then(DriverStatus::pause_notice).map(|notice| format!("\n\n{notice}")).unwrap_or_default()
 }
 
+impl NodeList {
+    /// Adds the versions that nodes have reported about themselves.
+    pub(crate) fn with_versions(mut self, statuses: impl Iterator<Item = v1::NodeStatusResponse>) -> Self {
+        for status in statuses {
+            if let Some(node) = self.nodes.iter_mut().find(|node| node.id == status.id) {
+                node.version = Some(status.version);
+                node.wasmtime = Some(status.wasmtime).filter(|version| !version.is_empty());
+            }
+        }
+        self
+    }
+}
+
 impl Report for NodeList {
     fn human(&self) -> String {
-        let mut table = table(&["NODE", "ADDRESS", "REACHABLE", "STATE", "REPLICAS", "LABELS", "ENGINE"]);
+        let mut table =
+            table(&["NODE", "ADDRESS", "REACHABLE", "STATE", "REPLICAS", "LABELS", "VERSION", "WASMTIME"]);
         for node in &self.nodes {
             table.add_row([
                 node.id.to_string().as_str(),
@@ -118,7 +141,8 @@ impl Report for NodeList {
                 if node.draining { "draining" } else { "active" },
                 &node.replicas.to_string(),
                 &node.labels.to_string(),
-                &node.engine,
+                node.version.as_deref().unwrap_or("-"),
+                node.wasmtime.as_deref().unwrap_or("-"),
             ]);
         }
         let mut text = table_text(&table);
