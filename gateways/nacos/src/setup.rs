@@ -11,6 +11,8 @@ use tonic::Code;
 /// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
 const VERSION: u32 = 2;
 const PAUSE: Duration = Duration::from_secs(1);
+/// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Longer, because a node compiles the plugin for each attempt.
 const FINALIZATION_PAUSE: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
@@ -33,7 +35,7 @@ impl Data {
     /// Uploads the built-in plugin, and returns its reference.
     pub(crate) async fn upload(self, client: &Client, tenant: &str) -> Result<String, ClientError> {
         let plugin = format!("{tenant}/{}@{VERSION}", self.name());
-        match client.upload_plugin(&plugin, self.component(), |_| {}).await {
+        match client.with_deadline(UPLOAD_TIMEOUT).upload_plugin(&plugin, self.component(), |_| {}).await {
             Err(mut error) if needs_finalization(&error) => {
                 error.message = format!("the cluster cannot run {plugin} yet");
                 error.cure = FINALIZE_REMEDY.to_owned();

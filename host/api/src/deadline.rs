@@ -8,9 +8,20 @@ use tonic::metadata::MetadataMap;
 const ANSWER_MARGIN_PART: u32 = 10;
 const ANSWER_MARGIN_MAX: Duration = Duration::from_millis(500);
 
+/// The longest timeout of a plugin upload. Compiling a large plugin can take longer than `request_max_ms`.
+pub(crate) const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+
 /// Until when a request may take: what the caller says in `grpc-timeout`, within what the node allows.
 pub(super) fn of(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
     Deadline::after(allowed(metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()), config))
+}
+
+/// The deadline for validating and compiling an upload. The deadline of [`of`] applies to receiving it.
+pub(super) fn of_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
+    let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
+    Deadline::after(
+        asked.map_or(config.request_timeout_default, |asked| less_margin(asked.min(UPLOAD_TIMEOUT_MAX))),
+    )
 }
 
 /// How long one request of a stream may take that asks for so many milliseconds; 0: it does not say.
@@ -27,7 +38,10 @@ fn allowed(header: Option<&str>, config: &NodeConfig) -> Duration {
 
 /// What is left of the time that a caller has, within what the node allows.
 fn within(asked: Duration, config: &NodeConfig) -> Duration {
-    let asked = asked.min(config.request_timeout_max);
+    less_margin(asked.min(config.request_timeout_max))
+}
+
+fn less_margin(asked: Duration) -> Duration {
     asked - (asked / ANSWER_MARGIN_PART).min(ANSWER_MARGIN_MAX)
 }
 
@@ -54,6 +68,15 @@ pub(super) fn parse(text: &str) -> Option<Duration> {
 mod tests {
     use super::*;
     use quorate_types::NodeId;
+
+    #[test]
+    fn an_upload_may_take_longer_than_other_requests() {
+        let (config, mut metadata) =
+            (NodeConfig::new("test", NodeId(1), "data".into(), Vec::new()), MetadataMap::new());
+        metadata.insert("grpc-timeout", "14M".parse().unwrap());
+        assert!(of(&metadata, &config).remaining() <= config.request_timeout_max);
+        assert!(of_upload(&metadata, &config).remaining() > 2 * config.request_timeout_max);
+    }
 
     #[test]
     fn what_grpc_writes_is_read() {

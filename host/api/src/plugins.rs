@@ -22,6 +22,7 @@ impl v1::plugins_server::Plugins for Api {
     ) -> Result<Response<v1::UploadPluginResponse>, Status> {
         let _inside = self.gate.enter()?;
         let deadline = deadline::of(request.metadata(), &self.node.config.current());
+        let compiled_by = deadline::of_upload(request.metadata(), &self.node.config.current());
         let asker =
             Asker::find(&self.node, request.metadata(), request.extensions(), Act::UploadPlugin, deadline)
                 .await?;
@@ -47,7 +48,7 @@ impl v1::plugins_server::Plugins for Api {
         // The bytes may have taken long, and the right may have gone meanwhile.
         asker.may(reference.clone())?;
         let note = asker.note_act(&reference).unless_in_catalog();
-        let upload = self.node.plugins.upload(reference, bytes, deadline);
+        let upload = self.node.plugins.upload(reference, bytes, compiled_by);
         let uploaded = on_behalf_of(asker.caller(), upload).await;
         note.end(uploaded.as_ref().err().map(RequestError::reason));
         let plugin = uploaded.map_err(ApiError::from)?;

@@ -191,7 +191,7 @@ node_config! {
     /// Timeout for requests that set no deadline. At most `request_max_ms`.
     request_default_ms = 10_000 in 100..=3_600_000 => request_timeout_default: Duration, reloadable;
     // Checking and compiling an interpreter takes a minute of a slow machine.
-    /// Maximum timeout of any request.
+    /// Maximum timeout of any request. An upload may wait up to an hour for its plugin to compile.
     request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
     /// How long a node keeps accepting tokens while it cannot reach the catalog.
     rights_kept_ms = 86_400_000 in 1_000..=INTERVAL_MS_MAX => rights_kept: Duration;

@@ -37,10 +37,17 @@ fn asked_for(uri: &Uri) -> String {
 }
 
 impl Caller {
-    /// The caller of a request that may take so long if it does not say; none: `request_default_ms`.
-    pub(super) fn of(parts: &Parts, config: &LiveConfig, timeout: Option<Duration>) -> Result<Self, Refused> {
+    /// The caller of a request. `upload_timeout` is the default timeout of an upload, and none for other requests.
+    pub(super) fn of(
+        parts: &Parts,
+        config: &LiveConfig,
+        upload_timeout: Option<Duration>,
+    ) -> Result<Self, Refused> {
         let config = config.current();
-        let timeout = timeout.unwrap_or(config.request_timeout_default);
+        let (timeout, timeout_max) = match upload_timeout {
+            Some(timeout) => (timeout, crate::deadline::UPLOAD_TIMEOUT_MAX),
+            None => (config.request_timeout_default, config.request_timeout_max),
+        };
         let asked = match parts.headers.get(TIMEOUT) {
             None => None,
             Some(value) => match value.to_str().ok().and_then(|value| value.parse().ok()) {
@@ -64,7 +71,7 @@ impl Caller {
         Ok(Self {
             metadata: goes_on.collect(),
             extensions: parts.extensions.clone(),
-            deadline: Deadline::after(asked.unwrap_or(timeout).min(config.request_timeout_max)),
+            deadline: Deadline::after(asked.unwrap_or(timeout).min(timeout_max)),
             redirect,
         })
     }
