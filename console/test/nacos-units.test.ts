@@ -62,6 +62,34 @@ test("repacked archives are read", () => {
   }
 });
 
+test("metadata is read as Nacos and text editors write it", () => {
+  const binary = (text: string) => `!!binary |-\n    ${Buffer.from(text).toString("base64")}`;
+  const metadata = `metadata:\n- dataId: ${binary("𠮷")}\n  desc: ${binary("订单\u0007")}\n  appName: null\n  configTags: 'null'\n  group: G\n`;
+  const utf16 = () => Buffer.from(`\uFEFF${metadata}`, "utf16le");
+  for (const file of [metadata, utf16(), utf16().swap16()]) {
+    assert.deepEqual(readArchive(zip({ "G/𠮷": "a", ".metadata.yml": file })), {
+      items: [{ group: "G", dataId: "𠮷", content: "a", about: { description: "订单\u0007", tags: "null" } }],
+      refused: [],
+    });
+  }
+});
+
+test("unusable metadata refuses only its own file, and names it", () => {
+  const items = ["dataId: good", "dataId: list, desc: [a]", "dataId: bytes, desc: !!binary /w==", "desc: nameless"];
+  const metadata = `metadata: [${items.map((item) => `{group: G, ${item}}`)}]`;
+  const contents = readArchive(zip({ "G/good": "a", "G/list": "a", "G/bytes": "a", ".metadata.yml": metadata }));
+  assert.deepEqual(
+    contents.items.map((item) => item.dataId),
+    ["good"],
+  );
+  assert.deepEqual(contents.refused, [
+    { path: "G/list", reason: "Its desc in .metadata.yml is not text." },
+    { path: "G/bytes", reason: "Its desc in .metadata.yml is not text." },
+    { path: ".metadata.yml #4", reason: "The item needs a group and a dataId." },
+  ]);
+  assert.throws(() => readArchive(zip({ "G/a": "a", ".meta.yml": "# note\r\nG.a.app=x\r\nother" })), /line 3/);
+});
+
 test("each unusable file is refused with its cause", () => {
   for (const [path, content, reason] of [
     ["top", "a", /GROUP\/DATA_ID/],

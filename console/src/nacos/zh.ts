@@ -35,8 +35,8 @@ export const nacosZh: Record<string, string> = {
   "Clients send it as the label or header Vipserver-Tag.": "客户端通过连接标签或请求头 Vipserver-Tag 发送。",
   Compare: "对比",
   Comparison: "版本对比",
-  "Connection {connection}": "连接 {connection}",
   "Configuration count": "配置数",
+  "Connection {connection}": "连接 {connection}",
   Content: "配置内容",
   "Continue with my draft": "继续使用我的草稿",
   Copy: "复制",
@@ -62,9 +62,9 @@ export const nacosZh: Record<string, string> = {
   "Encrypted configurations cannot be transferred in an archive.": "加密配置不能通过压缩包迁移。",
   "Encryption key": "加密密钥",
   Ephemeral: "临时",
+  "Expected GROUP.DATA_ID.app=NAME in line {line}.": "第 {line} 行应为 GROUP.DATA_ID.app=NAME 格式。",
   "Expected a list named metadata, whose items have a group and a dataId.":
     "应包含名为 metadata 的列表，且每一项都有 group 和 dataId。",
-  "Expected lines of the form GROUP.DATA_ID.app=NAME.": "每行的格式应为 GROUP.DATA_ID.app=NAME。",
   Export: "导出",
   Failed: "失败",
   Field: "字段",
@@ -88,6 +88,7 @@ export const nacosZh: Record<string, string> = {
   "Instead, remove all overrides, including the offline status": "改为清除所有覆盖值（包括下线状态）",
   "Its content is discarded. Its clients receive the next matching version.":
     "灰度内容将被丢弃，相关客户端将收到下一个匹配的版本。",
+  "Its {field} in .metadata.yml is not text.": "它在 .metadata.yml 中的 {field} 不是文本。",
   "Keys can be added or changed, but not removed.": "可以添加或修改键，但不能删除。",
   "Keys: {count}": "{count} 个键",
   "Legacy (.meta.yml)": "旧版（.meta.yml）",
@@ -183,6 +184,7 @@ export const nacosZh: Record<string, string> = {
   "The file is not listed in .metadata.yml.": ".metadata.yml 未列出该文件。",
   "The group runs an earlier plugin version.": "该组运行的是旧版插件。",
   "The instance registered with weight {weight}.": "实例注册时的权重为 {weight}。",
+  "The item needs a group and a dataId.": "该条目需要 group 和 dataId。",
   "The legacy format cannot store this application name.": "旧版格式无法保存该应用名。",
   "The legacy format omits types, descriptions and tags.": "旧版格式不包含类型、描述和标签。",
   "The limit is 10,000 configurations and 64 MiB at a time. Split them into smaller sets.":
@@ -210,6 +212,5 @@ export const nacosZh: Record<string, string> = {
   "Zip file": "Zip 文件",
   "line {line}": "第 {line} 行",
   "{count} unchanged lines": "{count} 行未变更",
-  "{field} must be text.": "{field} 必须是文本。",
   "{name} (as stated)": "{name}（未经验证）",
 };

@@ -1,7 +1,7 @@
 // Nacos' two export formats. In both, each configuration is the file GROUP/DATA_ID.
 import { zipSync } from "fflate";
 import { parse, stringify } from "yaml";
-import { type Bytes, fromText } from "../../bytes";
+import { type Bytes, fromText, toHex } from "../../bytes";
 import { t } from "../../i18n";
 import { type About, type Body, invalidity, type Name, typeOf } from "../configs/model";
 import { checkLimits, unzip, utf8 } from "./zip";
@@ -76,37 +76,58 @@ export function writeArchive(items: Item[], format: Format): Bytes {
   return zip;
 }
 
-/** Returns the metadata by path. Like Nacos, it reads every scalar as text, so the data ID `1.10` keeps its zero. */
-function parseMetadata(text: string): Map<string, About> {
-  const document = parse(text, { schema: "failsafe", logLevel: "error" }) as { metadata?: unknown } | null;
-  const malformed = new Error(t("Expected a list named metadata, whose items have a group and a dataId."));
-  if (!Array.isArray(document?.metadata)) throw malformed;
+/** The metadata of each file, or the reason why it is unusable. */
+type Metadata = Map<string, About | string>;
+
+/** Nacos writes text with unprintable characters as `!!binary`. */
+function scalarText(value: unknown): string | undefined {
+  if (value instanceof Uint8Array) return utf8(value);
+  return typeof value === "string" ? value : undefined;
+}
+
+function parseAbout(item: Record<string, unknown>): About | string {
+  const about: About = {};
+  for (const [field, key] of FIELDS) {
+    const value = scalarText(item[field]);
+    if (value !== undefined) about[key] = key === "type" ? typeOf(value) : value;
+    else if (item[field]) return t("Its {field} in .metadata.yml is not text.", { field });
+  }
+  return about;
+}
+
+/** Returns the metadata by path. Like Nacos, it reads numbers as text, so the data ID `1.10` keeps its zero. */
+function parseMetadata(text: string): Metadata {
+  const document = parse(text, { schema: "failsafe", customTags: ["binary", "null"], logLevel: "error" }) as {
+    metadata?: unknown;
+  } | null;
+  if (!Array.isArray(document?.metadata))
+    throw new Error(t("Expected a list named metadata, whose items have a group and a dataId."));
   return new Map(
-    document.metadata.map((item: Record<string, unknown> | null) => {
-      if (typeof item?.group !== "string" || typeof item.dataId !== "string") throw malformed;
-      const about: About = {};
-      for (const [field, key] of FIELDS) {
-        const value = item[field];
-        if (typeof value === "string") about[key] = key === "type" ? typeOf(value) : value;
-        else if (value) throw new Error(t("{field} must be text.", { field }));
-      }
-      return [pathOf({ group: item.group, dataId: item.dataId }), about];
+    document.metadata.map((item: Record<string, unknown> | null, index) => {
+      const [group, dataId] = [scalarText(item?.group), scalarText(item?.dataId)];
+      return item && group && dataId
+        ? [pathOf({ group, dataId }), parseAbout(item)]
+        : [`${METADATA} #${index + 1}`, t("The item needs a group and a dataId.")];
     }),
   );
 }
 
 /** Returns the metadata by `legacyKey`. Despite its name, the file is not YAML. */
-function parseLegacyMetadata(text: string): Map<string, About> {
-  return new Map(
-    text
-      .split(/[\r\n]+/)
-      .filter((line) => line.trim())
-      .map((line) => {
-        const [, key, app] = /^(.+?\.app)=(.*)$/.exec(line) ?? [];
-        if (!key) throw new Error(t("Expected lines of the form GROUP.DATA_ID.app=NAME."));
-        return [key, { app }];
-      }),
-  );
+function parseLegacyMetadata(text: string): Metadata {
+  const metadata: Metadata = new Map();
+  for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
+    if (/^\s*(#|$)/.test(line)) continue;
+    const [, key, app] = /^(.+?\.app)=(.*)$/.exec(line) ?? [];
+    if (!key) throw new Error(t("Expected GROUP.DATA_ID.app=NAME in line {line}.", { line: index + 1 }));
+    metadata.set(key, { app });
+  }
+  return metadata;
+}
+
+/** Windows editors and PowerShell may save a metadata file as UTF-16, with a byte order mark. */
+function decodeMetadata(bytes: Uint8Array): string | undefined {
+  const encoding = { fffe: "utf-16le", feff: "utf-16be" }[toHex(bytes.subarray(0, 2))];
+  return encoding ? new TextDecoder(encoding).decode(bytes) : utf8(bytes)?.replace(/^\uFEFF/, "");
 }
 
 function notUtf8(): string {
@@ -114,18 +135,14 @@ function notUtf8(): string {
 }
 
 /** Removes a metadata file from `files`, and parses it. */
-function takeMetadata(
-  files: Map<string, Uint8Array>,
-  name: string,
-  read: typeof parseMetadata,
-): Map<string, About> | undefined {
+function takeMetadata(files: Map<string, Uint8Array>, name: string, read: typeof parseMetadata): Metadata | undefined {
   const bytes = files.get(name);
   if (!bytes) return undefined;
   files.delete(name);
   try {
-    const text = utf8(bytes);
+    const text = decodeMetadata(bytes);
     if (text === undefined) throw new Error(notUtf8());
-    return read(text.replace(/^\uFEFF/, ""));
+    return read(text);
   } catch (cause) {
     throw new Error(`${name}: ${(cause as Error).message}`, { cause });
   }
@@ -162,10 +179,12 @@ export function readArchive(zip: Uint8Array): Contents {
   if (!files.size) throw new Error(t("The archive contains no configurations."));
   const read = (path: string, bytes?: Uint8Array): Item | string => {
     const [group, dataId, ...deeper] = path.split("/");
+    const listed = metadata?.get(path);
+    if (typeof listed === "string") return listed;
     if (!bytes) return t("The file is listed in .metadata.yml, but missing.");
     if (!group || !dataId || deeper.length) return t("The path does not have the form GROUP/DATA_ID.");
-    const about = metadata ? metadata.get(path) : (legacy?.get(legacyKey({ group, dataId })) ?? {});
-    if (!about) return t("The file is not listed in .metadata.yml.");
+    const about = metadata ? listed : (legacy?.get(legacyKey({ group, dataId })) ?? {});
+    if (typeof about !== "object") return t("The file is not listed in .metadata.yml.");
     const content = utf8(bytes);
     if (content === undefined) return notUtf8();
     const item = { group, dataId, about, content };
