@@ -1,10 +1,11 @@
-import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+import { history } from "@codemirror/commands";
 import { unifiedMergeView } from "@codemirror/merge";
 import { EditorState, type EditorStateConfig, Text } from "@codemirror/state";
-import { EditorView, keymap } from "@codemirror/view";
+import { EditorView } from "@codemirror/view";
 import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { t } from "../../i18n";
+import { keys } from "./keys";
 import { setup } from "./setup";
 
 /** Past these limits, the diff is still correct but marks more text than necessary. */
@@ -33,7 +34,7 @@ interface EditorProps {
   onChange?: (value: string) => void;
 }
 
-/** A code editor that preserves line ends. Tab moves the focus, so that it does not trap keyboard users. */
+/** A code editor that preserves line ends. */
 export function Editor({ value, type, readOnly, onChange }: EditorProps): VNode {
   const latest = useRef({ value, onChange, replacements: 0 }).current;
   // Only a value that the user did not type replaces the document and its undo history.
@@ -46,13 +47,19 @@ export function Editor({ value, type, readOnly, onChange }: EditorProps): VNode 
       latest.value = state.doc.sliceString(0, undefined, separator);
       latest.onChange?.(latest.value);
     });
-    const keys = keymap.of([...defaultKeymap, ...historyKeymap]);
     return {
       doc: Text.of(value.split(separator)),
-      extensions: [setup(t("Content"), readOnly, type), history(), keys, listener],
+      extensions: [setup(t("Content"), readOnly, type), history(), keys(), listener],
     };
   }, [latest.replacements, type, readOnly]);
-  return <div class="nacos-code nacos-editor" ref={host} />;
+  return (
+    <div>
+      <div class="nacos-code nacos-editor" ref={host} />
+      <small>
+        {t("Ctrl+F or ⌘F searches.")} {!readOnly && t("Tab indents. To leave the editor, press Esc and then Tab.")}
+      </small>
+    </div>
+  );
 }
 
 export function Diff({ before, after, type }: { before: string; after: string; type?: string }): VNode {
