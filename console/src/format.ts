@@ -13,6 +13,8 @@ const TIME_UNITS = [
   ["minute", 60_000],
   ["second", 1000],
 ] as const;
+/** Without a bound, the indentation of nested lists would grow quadratically. */
+const INDENT_DEPTH_MAX = 20;
 const INTEGER = new Intl.NumberFormat("en");
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
@@ -53,13 +55,13 @@ export function load(value: Numeric): string {
   return `${Number((number(value) / 10_000).toFixed(1))}%`;
 }
 
-function inLargestUnit(ms: number): [number, Intl.RelativeTimeFormatUnit] {
+function inLargestUnit(ms: number, round = Math.round): [number, Intl.RelativeTimeFormatUnit] {
   const [unit, size] = TIME_UNITS.find(([, size]) => Math.abs(ms) >= size) ?? TIME_UNITS[3];
-  return [Math.round(ms / size), unit];
+  return [round(ms / size), unit];
 }
 
-export function duration(ms: Numeric): string {
-  const [value, unit] = inLargestUnit(number(ms));
+export function duration(ms: Numeric, round = Math.round): string {
+  const [value, unit] = inLargestUnit(number(ms), round);
   return value.toLocaleString(language.get(), { style: "unit", unit, unitDisplay: "long" });
 }
 
@@ -87,4 +89,24 @@ export function variant(value: string | undefined, prefix: string): string {
 export function commandLine(words: string[]): string {
   const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
   return ["quorate", ...words.map(quote)].join(" ");
+}
+
+/** Indents JSON, and returns other text unchanged. Only white space changes, so no number is rounded. */
+export function indentJson(text: string): string {
+  try {
+    JSON.parse(text);
+  } catch {
+    return text;
+  }
+  let depth = 0;
+  const newline = (): string => `\n${"  ".repeat(Math.min(depth, INDENT_DEPTH_MAX))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") {
+      depth--;
+      return newline() + token;
+    }
+    if (token === ":") return ": ";
+    return ["{", "[", ","].includes(token) ? token + newline() : token.trim();
+  });
 }

@@ -23,13 +23,28 @@ function parse(): Route {
 }
 
 export const route = new Store(parse());
-addEventListener("hashchange", () => route.set(parse()));
+/** The last parameters of each screen, by its link without them. */
+const lastQueries = new Map<string, Query>();
+
+function update(): void {
+  const next = parse();
+  lastQueries.set(href(next.path), Object.fromEntries(next.query));
+  route.set(next);
+}
+
+update();
+addEventListener("hashchange", update);
 
 /** Returns a link to a screen. Segments and parameters may contain any text; empty parameters are omitted. */
 export function href(path: string[], query: Query = {}): string {
   const search = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) if (value) search.set(name, value);
   return `#/${path.map(encodeURIComponent).join("/")}${search.size ? `?${search.toString()}` : ""}`;
+}
+
+/** Returns a link to a list with the filters that it last had, except for those in `query`. */
+export function listHref(path: string[], query: Query = {}): string {
+  return href(path, { ...lastQueries.get(href(path)), ...query });
 }
 
 export function navigate(link: string): void {
@@ -41,7 +56,7 @@ export function useParameter(name: string): [string, (value: string) => void] {
   const set = (value: string): void => {
     const { path, query } = route.get();
     history.replaceState(null, "", href(path, { ...Object.fromEntries(query), [name]: value }));
-    route.set(parse());
+    update();
   };
   return [route.use().query.get(name) ?? "", set];
 }

@@ -3,7 +3,21 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
-import { act, button, fill, launch, MARKUP, open, row, sees, signIn, skip, sources, visit } from "./support/browser";
+import {
+  act,
+  button,
+  disabledFor,
+  fill,
+  launch,
+  MARKUP,
+  open,
+  row,
+  sees,
+  signIn,
+  skip,
+  sources,
+  visit,
+} from "./support/browser";
 import { Cluster, component, eventually } from "./support/cluster";
 import { startProxy } from "./support/proxy";
 import { createSample, order, SCREENS } from "./support/sample";
@@ -128,11 +142,11 @@ describe("the console", { skip }, () => {
 
       await open(page, "groups/acme/visits/versions");
       for (const [action, plugin, result] of [
-        ["Upgrade", "acme/visits@bad", "failed"],
-        ["Verify", "acme/visits@2", "passed"],
+        ["Upgrade", "acme/visits@bad", "Verification failed"],
+        ["Verify", "acme/visits@2", "All replayed outcomes match"],
       ]) {
         await act(page, action, { plugin });
-        await sees(page, `Verification ${result}`);
+        await sees(page, result);
         await button(page, "Close").click();
       }
       await act(page, "Upgrade", { plugin: "acme/visits@2" });
@@ -243,8 +257,7 @@ describe("the console", { skip }, () => {
       await sees(page, /^trap$/);
 
       await open(page, "overview");
-      await sees(region(page, "Problems"), /quorate group unfreeze/);
-      await region(page, "Problems").getByRole("link", { name }).first().click();
+      await region(page, "Problems").getByRole("link", { name: "Unfreeze" }).click();
       await act(page, "Unfreeze");
       assert.equal(await cluster.submit(name, "set a"), "ok");
       await open(page, `groups/acme/${encodeURIComponent(MARKUP)}`);
@@ -297,6 +310,167 @@ describe("the console", { skip }, () => {
       await button(page, "中文").click();
       await sees(page, "共 10 项");
     }));
+
+  test("says whether a deletion can be undone", async () => {
+    const publisher = await cluster.token("publish");
+    const remove = async (token: string, before: string | RegExp, after: string) => {
+      await cluster.call("Groups/Create", { name: "acme/doomed", plugin: "acme/kv@1" });
+      await visit(browser, cluster.url(), token, async (page) => {
+        await open(page, "groups/acme/doomed");
+        // The confirmation must not disappear before a slow machine has read it.
+        await page.evaluate(`new MutationObserver(() => {
+          window.confirmation ??= document.querySelector(".toast")?.textContent;
+        }).observe(document, { childList: true, subtree: true })`);
+        await button(page, "Delete").click();
+        await sees(page.getByRole("dialog"), before);
+        await button(page, "Cancel").click();
+        await act(page, "Delete", { confirm: "acme/doomed" });
+        assert.ok(String(await page.waitForFunction("window.confirmation")).includes(after));
+      });
+    };
+    await cluster.call("Groups/DeleteRetention", { retentionMs: "0" });
+    await remove(cluster.root, "The deletion is permanent", "Deleted acme/doomed permanently.");
+    await cluster.call("Groups/DeleteRetention", { retentionMs: "86400000" });
+    await remove(cluster.root, /undeleted until about \d{4}-/, "It can be undeleted until");
+    await remove(publisher, "Treat the deletion as permanent", "It can be undeleted until");
+  });
+
+  test("calls a verification incomplete if it stops early, and does not upgrade", () =>
+    asRoot(async (page) => {
+      const json = { commands: "7", stopped: "the time limit was reached" };
+      await page.route("**/*Groups/VerifyUpgrade", (route) => route.fulfill({ json }));
+      for (const [group, action, commands] of [
+        ["orders", "Upgrade", 7],
+        ["carts", "Verify", 21],
+      ] as const) {
+        await open(page, `groups/acme/${group}/versions`);
+        await act(page, action, { plugin: "acme/other@1" });
+        const text = await page.locator("dialog .notice").first().innerText();
+        assert.match(text, new RegExp(`^Verification incomplete.*replayed: ${commands}\\..*time limit`, "s"));
+        await button(page, "Close").click();
+      }
+    }));
+
+  test("says that a typed plugin's API was not compared", () =>
+    asRoot(async (page) => {
+      await open(page, "groups/acme/orders/versions");
+      await act(page, "Verify", { plugin: "acme/orders@1" });
+      await sees(page.getByRole("dialog"), "quorate group upgrade acme/orders acme/orders@1 --verify-only");
+    }));
+
+  test("offers a rollback only with a target, and names it", () =>
+    asRoot(async (page) => {
+      await cluster.upload("acme/kv@3", "kv");
+      await cluster.call("Groups/Create", { name: "acme/rolled", plugin: "acme/kv@1" });
+      await open(page, "groups/acme/rolled/versions");
+      await disabledFor(page, "Roll back", "no earlier version");
+      await cluster.call("Groups/Upgrade", { name: "acme/rolled", plugin: "acme/kv@3" });
+      await button(page, "Roll back").click();
+      await sees(page.getByRole("dialog"), "returns to acme/kv@1,");
+    }));
+
+  test("indents a JSON response, and clears it when the method changes", () =>
+    asRoot(async (page) => {
+      await open(page, "groups/acme/orders/playground");
+      const reply = await play(page, { call: "echo", "args.text": "a" });
+      await fill(page, { call: "add" });
+      await page.locator('[name="args.amount"]').waitFor();
+      assert.deepEqual(
+        [reply, await region(page, "Response").locator("pre").count()],
+        [JSON.stringify(JSON.parse(reply), null, 2), 0],
+      );
+    }));
+
+  test("plots the traps of a group", () =>
+    asRoot(async (page) => {
+      await open(page, "groups/acme/orders");
+      await eventually(async () => {
+        await order(cluster, "crash");
+        assert.match(await region(page, "Failures per second").innerText(), /Traps [\d.]*[1-9]/);
+      });
+    }));
+
+  test("keeps a list's filters across its tabs and items", () =>
+    asRoot(async (page) => {
+      await open(page, "groups?search=ord&show=troubled");
+      await page.getByRole("link", { name: "All", exact: true }).click();
+      await page.getByRole("link", { name: "acme/orders" }).click();
+      assert.equal(await page.locator("a.parent").getAttribute("href"), "#/groups?search=ord");
+    }));
+
+  test("words the remedies of errors for the console", () =>
+    asRoot(async (page) => {
+      await open(page, "groups/acme/missing");
+      assert.match(await page.getByRole("alert").innerText(), /Check the name on the Groups page/);
+      await open(page, "groups");
+      await assert.rejects(act(page, "Create group", { name: "acme/new", plugin: "acme/missing@1" }));
+      await page.getByRole("alert").getByRole("link", { name: "Upload plugin" }).click();
+      await button(page, "Upload plugin").waitFor();
+    }));
+
+  test("disables the removal of what is in use", () =>
+    asRoot(async (page) => {
+      await open(page, "plugins");
+      await disabledFor(row(page, "acme/orders@1"), "Remove", "A group runs");
+      await open(page, "tenants/acme");
+      await disabledFor(page, "Delete", "groups first");
+    }));
+
+  test("says that a resumed group stays paused with its tenant", async (t) => {
+    await cluster.call("Access/ChangeTenant", { name: "acme", paused: true });
+    t.after(() => cluster.call("Access/ChangeTenant", { name: "acme", paused: false }));
+    await asRoot(async (page) => {
+      await open(page, "groups/acme/orders");
+      await act(page, "Resume");
+      await sees(page.getByRole("dialog"), "stays paused");
+    });
+  });
+
+  test("disables what needs finalization, and explains it once", () =>
+    asRoot(async (page) => {
+      // A cluster that was upgraded from 0.2 has no driver until it is finalized.
+      await page.route("**/*Nodes/List", async (route) =>
+        route.fulfill({ json: { ...(await cluster.call("Nodes/List", {})), placement: undefined } }),
+      );
+      await page.reload();
+      for (const [screen, label] of [
+        ["groups/acme/orders/settings", "Fork"],
+        ["groups/acme/orders/settings", "Change limit"],
+        ["groups/acme/orders/settings", "Enable sharding"],
+        ["nodes/2", "Drain"],
+        ["nodes/2", "Set label"],
+      ]) {
+        await open(page, screen);
+        await disabledFor(page, label, "finalized");
+      }
+      await open(page, "placement");
+      assert.equal(await page.getByText("needs a finalized cluster upgrade").count(), 1);
+      assert.equal(await page.getByRole("alert").count(), 0);
+    }));
+
+  test("shows a lost node's last contact, and why it cannot be drained or removed", async () => {
+    await cluster.kill(3);
+    await asRoot(async (page) => {
+      await open(page, "nodes/3");
+      await sees(page.locator(".facts"), /^At least \d+ \w+ ago$/);
+      await disabledFor(page, "Remove", "still has replicas");
+      await button(page, "Drain").click();
+      await sees(page.getByRole("dialog"), "Replicas that cannot move");
+    });
+  });
+
+  test("describes plugins and lists consumers without a quorum, and disables changes", async () => {
+    await cluster.kill(2);
+    await cluster.kill(3);
+    await asRoot(async (page) => {
+      await open(page, "groups/acme/orders/playground");
+      assert.equal(await page.locator("option[value=echo]").count(), 1);
+      await disabledFor(page, "Delete", "needs a quorum");
+      await open(page, "groups/acme/orders/events");
+      await row(page, "billing").waitFor();
+      await sees(region(page, "Consumers"), "may be stale");
+    });
+  });
 
   test("loads without a quorum, and says what it cannot know", async () => {
     await cluster.kill(2);

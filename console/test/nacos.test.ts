@@ -2,8 +2,21 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { strToU8, zipSync } from "fflate";
 import type { Browser, Page } from "playwright-core";
-import { act, button, fill, launch, MARKUP, open, row, sees, signIn, skip, visit } from "./support/browser";
-import { Cluster } from "./support/cluster";
+import {
+  act,
+  button,
+  disabledFor,
+  fill,
+  launch,
+  MARKUP,
+  open,
+  row,
+  sees,
+  signIn,
+  skip,
+  visit,
+} from "./support/browser";
+import { Cluster, eventually } from "./support/cluster";
 import { append, configPath, editor, type Gateway, startGateway } from "./support/nacos";
 
 const dialog = (page: Page) => page.locator("dialog");
@@ -249,4 +262,73 @@ describe("Nacos screens", { skip }, () => {
       assert.equal(await editor(page).getAttribute("aria-readonly"), "true");
     });
   });
+
+  test("the editor searches and indents, and the keyboard can leave it", () =>
+    asWriter(async (page) => {
+      const lines = () => editor(page).locator(".cm-line").allTextContents();
+      await gateway.publish("keys", "one\r\ntwo");
+      await open(page, configPath("keys"));
+      await editor(page).press("Tab");
+      assert.deepEqual(await lines(), ["  one", "two"]);
+      await page.keyboard.press("Control+f");
+      await page.getByPlaceholder("Find").pressSequentially("two");
+      await page.getByPlaceholder("Replace").pressSequentially("2");
+      await button(page, "Replace all").click();
+      await page.keyboard.press("Escape");
+      for (const key of ["Tab", "Shift+Tab"]) {
+        await editor(page).press("Control+a");
+        await page.keyboard.press("Escape");
+        await page.keyboard.press(key);
+        assert.equal(await page.locator(".cm-content:focus").count(), 0, key);
+      }
+      await act(page, "Publish");
+      assert.equal(await gateway.read("keys"), "  one\r\n2");
+    }));
+
+  test("the link back to a list keeps its filters", () =>
+    asWriter(async (page) => {
+      await gateway.publish("filtered", "a");
+      await open(page, "nacos/configurations");
+      await page.getByPlaceholder("Data ID").fill("filt");
+      await page.getByRole("link", { name: "filtered" }).click();
+      await page.locator("a.parent").click();
+      assert.equal(await page.getByPlaceholder("Data ID").inputValue(), "filt");
+    }));
+
+  // The last two tests stop the gateway, and then the quorum.
+  test("instances that nothing checks are labelled", () =>
+    asWriter(async (page) => {
+      await gateway.publish("outage", "last known");
+      for (const host of ["192.0.2.1", "db.example"]) await gateway.register("orphan", host);
+      await open(page, "nacos/services/DEFAULT_GROUP/orphan");
+      await sees(row(page, "192.0.2.1"), /^Healthy$/);
+      const named = await row(page, "db.example").innerText();
+      // The warning relies on a live gateway advancing the index of an otherwise idle registry.
+      const indexes = new Set<string>();
+      await page.waitForResponse(
+        (response) =>
+          !!response.request().postData()?.includes('"services"') &&
+          indexes.add(response.headers()["quorate-index"]).size > 1,
+      );
+      await gateway.stop();
+      let nowMs = Date.now();
+      await eventually(async () => {
+        await page.clock.setSystemTime((nowMs += 20_000));
+        assert.equal(await page.getByText("No gateway has reported").count(), 1);
+      });
+      await sees(row(page, "192.0.2.1"), "Not checked");
+      assert.match(named, /Not checked/);
+    }));
+
+  test("a configuration is readable without a quorum, and marked as stale", () =>
+    asWriter(async (page) => {
+      await cluster.kill(2);
+      await cluster.kill(3);
+      await open(page, configPath("outage"));
+      await sees(editor(page), "last known");
+      await sees(page, "This data may be stale");
+      await disabledFor(page, "Delete", "quorum");
+      cluster.startNode(2);
+      await page.getByText("This data may be stale").waitFor({ state: "detached" });
+    }));
 });

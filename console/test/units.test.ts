@@ -4,9 +4,11 @@ import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { display, fromHex, fromText } from "../src/bytes";
 import { Interval } from "../src/charts/interval";
-import { bytes, commandLine, count } from "../src/format";
+import { bytes, commandLine, count, indentJson } from "../src/format";
 import { encodeRequest, parseDescription } from "../src/groups/description";
+import { rollbackTarget } from "../src/groups/upgrades";
 import { zh } from "../src/i18n/zh";
+import { placeOf } from "../src/ui/remedies";
 
 test("every text has a Chinese translation with the same placeholders, and none is unused", () => {
   const files = readdirSync("src", { recursive: true, encoding: "utf8" }).filter((file) => /\.tsx?$/.test(file));
@@ -90,4 +92,54 @@ test("malformed and recursive descriptions do not break the form", () => {
     ["json", "json", "json"],
   );
   assert.equal(method.description, "");
+});
+
+test("indenting JSON changes only white space", () => {
+  assert.equal(
+    indentJson(String.raw` {"a, \"b\": {":[9007199254740993, 1.10],"c":{ },"c":"\\"}`),
+    String.raw`{
+  "a, \"b\": {": [
+    9007199254740993,
+    1.10
+  ],
+  "c": { },
+  "c": "\\"
+}`,
+  );
+  assert.equal(indentJson("a, {b}"), "a, {b}");
+  assert.ok(indentJson("[".repeat(2000) + "]".repeat(2000)).length < 200_000);
+});
+
+test("a rollback skips failed, undone and pending upgrades, and reconfigurations", () => {
+  const done = (from: string, to: string, more = {}) => ({ from, to, outcome: {}, ...more });
+  const history = [
+    done("1", "2"),
+    done("2", "3"),
+    done("3", "2", { rollback: true }),
+    done("2", "4", { outcome: { failure: "trapped" } }),
+    done("2", "2", { settings: {} }),
+    { from: "2", to: "5" },
+  ];
+  assert.equal(rollbackTarget({ plugin: "2" }, history), "1");
+  assert.equal(rollbackTarget({ plugin: "1" }, [done("1", "2"), done("2", "1", { rollback: true })]), undefined);
+  const sharded = { plugin: "2", sharding: {} };
+  assert.equal(rollbackTarget(sharded, [done("1", "2")], [{ plugin: "3" }, { plugin: "2" }]), "2");
+  assert.equal(rollbackTarget(sharded, [done("1", "2"), done("2", "2")], [{ plugin: "2" }]), "1");
+});
+
+test("a command in a remedy maps to its button, if there is one", () => {
+  for (const [command, expected] of [
+    ["group upgrade a/b --cancel", "Cancel upgrade: groups/a/b/versions"],
+    ["group upgrade a/b PLUGIN@VERSION", "Upgrade: groups/a/b/versions"],
+    ["group set", "Change limit: groups/shown/group/settings"],
+    ["group fork a/b~7 NEW_NAME", "Fork: groups/a/b~7"],
+    ["node drain 3", "Drain: nodes/3"],
+    ["tenant quota acme", "Set quotas: tenants/acme"],
+    ["group fork", undefined],
+    ["group recover a/b", undefined],
+    ["backup create", undefined],
+  ]) {
+    const place = placeOf(`quorate ${command}`, ["groups", "shown", "group", "playground"]);
+    assert.equal(place && `${place.label}: ${place.path.join("/")}`, expected);
+  }
 });

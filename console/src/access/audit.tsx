@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import type { AuditRecord } from "../api/types";
 import { count, NONE, timestamp } from "../format";
 import { t } from "../i18n";
-import { href, useParameter } from "../router";
+import { listHref, useParameter } from "../router";
 import { Badge, type Column, Empty, Listing, NodeLink, Page, Table, Tabs } from "../ui";
 
 export function AuditScreen(): VNode {
@@ -24,8 +24,8 @@ export function AuditScreen(): VNode {
     <Page title={t("Audit log")} description={t("Management changes and denied requests, newest first.")}>
       <Tabs
         tabs={[
-          { label: t("Changes"), href: href(["audit"]), current: !local },
-          { label: t("Denials and node actions"), href: href(["audit"], { show: "local" }), current: local },
+          { label: t("Changes"), href: listHref(["audit"], { show: "" }), current: !local },
+          { label: t("Denials and node actions"), href: listHref(["audit"], { show: "local" }), current: local },
         ]}
       />
       <Listing

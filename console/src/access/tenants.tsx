@@ -4,7 +4,7 @@ import { useLoad } from "../api/load";
 import type { Tenant } from "../api/types";
 import { GroupList } from "../groups/list";
 import { t } from "../i18n";
-import { href, navigate } from "../router";
+import { href, listHref, navigate } from "../router";
 import { Action, Badge, Card, type Column, Empty, Facts, Input, Listing, Loaded, Page, Table } from "../ui";
 import { EditQuotas, quotaKinds, Usage } from "./quotas";
 
@@ -81,18 +81,19 @@ export function TenantScreen({ name }: { name: string }): VNode {
         label={t("Delete")}
         kind="danger"
         method="Access/DeleteTenant"
+        disabled={!!tenant.groups && t("Delete its groups first.")}
         confirm={name}
         command={() => ["tenant", "delete", name]}
-        run={() => call("Access/DeleteTenant", { name }).then(() => navigate(href(["tenants"])))}
+        run={() => call("Access/DeleteTenant", { name }).then(() => navigate(listHref(["tenants"])))}
       >
-        <p>{t("The tenant's plugins and tokens are deleted too. Delete its groups first.")}</p>
+        <p>{t("The tenant's plugins and tokens are deleted too, and its deleted groups are purged.")}</p>
       </Action>
     </>
   );
   return (
     <Page
       title={name}
-      parent={{ label: t("Tenants"), href: href(["tenants"]) }}
+      parent={{ label: t("Tenants"), href: listHref(["tenants"]) }}
       description={tenant && <TenantState tenant={tenant} />}
       actions={actions}
     >

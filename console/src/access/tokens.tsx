@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { call } from "../api/http";
-import { ownTenant } from "../api/session";
+import { isFinalized, ownTenant } from "../api/session";
 import type { Token, TokenRole } from "../api/types";
 import { duration, variant } from "../format";
 import { t } from "../i18n";
@@ -18,7 +18,7 @@ function RoleSelect({ token }: { token: Token }): VNode {
       name="role"
       label={t("Role")}
       defaultValue={variant(token.role, "TOKEN_ROLE_") || undefined}
-      options={roles.map((role) => [role, role])}
+      options={roles.filter((role) => role !== "backup" || isFinalized()).map((role) => [role, role])}
     />
   );
 }

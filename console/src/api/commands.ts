@@ -48,3 +48,26 @@ export async function query(
 ): Promise<Outcome> {
   return outcome(await request(groupPath(group, "queries", parameters), { body, signal, timeoutMs: READ_TIMEOUT_MS }));
 }
+
+/** Whether a read failed because its group could not confirm that the result is current. */
+export function lacksQuorum(error: unknown): boolean {
+  return hasReason(error, "NO_QUORUM", "NOT_LEADER", "DEADLINE_EXCEEDED");
+}
+
+/** Runs a linearizable query. Without a quorum, it reads the node's own replica, and marks the outcome as stale. */
+export async function queryOrStale(
+  group: string,
+  body: string,
+  parameters: Parameters,
+  signal?: AbortSignal,
+): Promise<Outcome & { stale?: boolean }> {
+  try {
+    return await query(group, body, parameters, signal);
+  } catch (error) {
+    if (!lacksQuorum(error)) throw error;
+    const local = await query(group, body, { ...parameters, consistency: "local" }, signal).catch(() => {
+      throw error;
+    });
+    return { ...local, stale: true };
+  }
+}

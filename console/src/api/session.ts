@@ -6,8 +6,25 @@ import type { GetPermissionsResponse } from "./types";
 /** The signed-in user's token and permissions. */
 export const caller = new Store<GetPermissionsResponse | undefined>(undefined);
 
+/** Methods that fail until an upgrade from release 0.2 or earlier is finalized. */
+const NEED_FINALIZATION =
+  /^(Forks|Placement)\/|^(Nodes\/(Drain|SetLabels)|Groups\/(Reconfigure|Shard)|Consumers\/Create|Monitor\/RecordBackup)$/;
+/** Methods that work without a quorum of the catalog, because they concern only a group's own replicas. */
+const NEED_NO_CATALOG =
+  /^(Commands|Consumers)\/|^Monitor\/(?!RecordBackup)|^Groups\/(Ranges|Snapshot|Transfer|Unfreeze|VerifyUpgrade)$/;
+
+let finalized = false;
+
 export async function loadCaller(signal?: AbortSignal): Promise<void> {
-  caller.set(await call("Monitor/Permissions", {}, signal));
+  const permissions = await call("Monitor/Permissions", {}, signal);
+  // Only operators may read the cluster's level, but every role sees the driver, which came with the same release.
+  finalized ||= !!(await call("Nodes/List", {}, signal)).placement;
+  caller.set(permissions);
+}
+
+/** Whether the cluster is finalized at release 0.3 or later, which has every feature that the console offers. */
+export function isFinalized(): boolean {
+  return finalized;
 }
 
 /** Keeps the token for this tab, if the node accepts it. */
@@ -40,4 +57,13 @@ export function denial(method: Method): string | undefined {
   return permission?.allowed
     ? undefined
     : t("Requires one of these roles: {roles}.", { roles: permission?.roles?.join(", ") });
+}
+
+/** Returns the reason why the cluster cannot serve a method at present, if there is one. */
+export function obstacle(method: Method): string | undefined {
+  if (caller.get()?.coverage?.stale && !NEED_NO_CATALOG.test(method))
+    return t("This needs a quorum of the cluster. Start the stopped nodes, or use another node.");
+  if (!finalized && NEED_FINALIZATION.test(method))
+    return t("This needs a finalized cluster upgrade. An operator finalizes it on the Nodes page.");
+  return undefined;
 }

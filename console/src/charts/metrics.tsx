@@ -100,8 +100,9 @@ export function GroupPlots({ name }: { name: string }): VNode {
   const charts = [
     rates(t("Requests per second"), [t("Commands"), "quorate_group_commands_total"], [t("Queries"), queries]),
     latency(t("Command latency"), "quorate_group_command_duration_seconds"),
-    rates(t("Fuel per second"), [t("Fuel"), "quorate_group_fuel_total"]),
+    rates(t("Failures per second"), [t("Traps"), "quorate_group_traps_total"]),
     latency(t("Query latency"), queries),
+    rates(t("Fuel per second"), [t("Fuel"), "quorate_group_fuel_total"]),
   ];
   return <LivePlots charts={charts} read={(signal) => call("Monitor/GroupMetrics", { name }, signal)} />;
 }

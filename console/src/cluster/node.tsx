@@ -1,13 +1,14 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
-import { denial } from "../api/session";
-import type { NodeSummary } from "../api/types";
+import { useLoad } from "../api/load";
+import { denial, obstacle } from "../api/session";
+import type { Node, NodeSummary } from "../api/types";
 import { NodePlots } from "../charts/metrics";
-import { NONE } from "../format";
+import { count, NONE } from "../format";
 import { GroupList } from "../groups/list";
 import { t } from "../i18n";
 import { href, navigate } from "../router";
-import { Action, Card, Empty, Facts, Input, Loaded, Notice, Page, Prose, Time, type Values } from "../ui";
+import { Action, Card, Empty, Facts, Input, Loaded, Notice, Page, Prose, Remedy, Time, type Values } from "../ui";
 import { nodeFacts, NodesScreen, NodeState, useNodes } from "./nodes";
 
 export function NodeScreen({ id }: { id: string }): VNode {
@@ -30,7 +31,7 @@ function NodePage({ id }: { id: string }): VNode {
           </>
         )
       }
-      actions={summary && <NodeActions node={id} draining={summary.node?.use === "NODE_USE_DRAINING"} />}
+      actions={summary?.node && <NodeActions record={summary.node} />}
     >
       <Loaded load={load}>
         {() =>
@@ -63,6 +64,9 @@ function Details({ summary }: { summary: NodeSummary }): VNode {
           <Prose text={alarm} />
         </Notice>
       ))}
+      {node.drainRequested && !(denial("Placement/Plan") ?? obstacle("Placement/Plan")) && (
+        <DrainObstacles node={node.id ?? ""} />
+      )}
       <Facts
         facts={[
           ...nodeFacts(summary),
@@ -76,7 +80,36 @@ function Details({ summary }: { summary: NodeSummary }): VNode {
   );
 }
 
-function NodeActions({ node, draining }: { node: string; draining: boolean }): VNode {
+/** Says why a drain would not finish. */
+function DrainObstacles({ node }: { node: string }): VNode {
+  const load = useLoad((signal) => call("Placement/Plan", { drainNode: node }, signal), [node]);
+  return (
+    <Loaded load={load}>
+      {({ drain: { moves = [], pausedUntilMs } = {} }) => {
+        const stuck = moves.filter(({ problem }) => problem);
+        return (
+          <>
+            {stuck[0] && (
+              <Notice tone="warning">
+                <strong>
+                  {t("Replicas that cannot move: {count}. The node cannot be removed until they have moved.", {
+                    count: count(stuck.length),
+                  })}
+                </strong>
+                <p>
+                  {stuck[0].group}: <Remedy text={stuck[0].problem} />
+                </p>
+              </Notice>
+            )}
+            {pausedUntilMs && <Notice tone="warning">{t("The driver is paused, so nothing moves yet.")}</Notice>}
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function NodeActions({ record: { id: node = "", use, drainRequested, replicas } }: { record: Node }): VNode {
   const setLabel = (values: Values): Promise<unknown> => {
     const [key, value] = [values.text("key"), values.text("value")];
     return call("Nodes/SetLabels", value ? { node, set: { [key]: value } } : { node, remove: [key] });
@@ -91,9 +124,8 @@ function NodeActions({ node, draining }: { node: string; draining: boolean }): V
           hint={t("Leave empty to remove the label, or to restore its configured value.")}
         />
       </Action>
-      {draining ? (
+      {use === "NODE_USE_DRAINING" && (
         <Action
-          key="activate"
           label={t("Activate")}
           method="Nodes/SetUse"
           command={() => ["node", "activate", node]}
@@ -101,11 +133,12 @@ function NodeActions({ node, draining }: { node: string; draining: boolean }): V
         >
           <p>{t("The drain ends, and the node accepts new replicas again.")}</p>
         </Action>
-      ) : (
+      )}
+      {!drainRequested && (
         <Action
-          key="drain"
           label={t("Drain")}
           method="Nodes/Drain"
+          background
           command={() => ["node", "drain", node]}
           run={() => call("Nodes/Drain", { node })}
         >
@@ -114,17 +147,21 @@ function NodeActions({ node, draining }: { node: string; draining: boolean }): V
               "The placement driver moves this node's replicas to other nodes. The Placement page shows its progress.",
             )}
           </p>
+          <DrainObstacles node={node} />
         </Action>
       )}
       <Action
         label={t("Remove")}
         kind="danger"
         method="Nodes/Remove"
+        disabled={
+          !!replicas && t("The node still has replicas. Drain it, after adding a node if no other can take them.")
+        }
         confirm={`node ${node}`}
         command={() => ["node", "remove", node]}
         run={() => call("Nodes/Remove", { node }).then(() => navigate(href(["nodes"])))}
       >
-        <p>{t("Drain the node first. Its ID can never be used again.")}</p>
+        <p>{t("The node leaves the cluster. Its ID can never be used again.")}</p>
       </Action>
     </>
   );

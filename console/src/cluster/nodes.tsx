@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { call } from "../api/http";
 import { type Load, useLoad } from "../api/load";
-import { caller, denial } from "../api/session";
+import { caller, denial, obstacle } from "../api/session";
 import type { MonitorNodesResponse, NodeSummary } from "../api/types";
 import { count, duration } from "../format";
 import { t } from "../i18n";
@@ -15,14 +15,27 @@ export function NodeState({ summary: { node = {}, status } }: { summary: NodeSum
   if (node.failure ?? status?.failure) return <Badge tone="bad">{t("Failed")}</Badge>;
   if (!status) return <Badge tone="bad">{t("Unreachable")}</Badge>;
   if (node.alarms ?? status.alarms) return <Badge tone="warning">{t("Alarm")}</Badge>;
-  if (node.use === "NODE_USE_DRAINING") return <Badge tone="warning">{t("Draining")}</Badge>;
+  if (node.drainRequested)
+    return <Badge tone="warning">{node.replicas ? t("Draining") : t("No group replicas")}</Badge>;
+  if (node.use === "NODE_USE_DRAINING") return <Badge tone="warning">{t("Closed to new replicas")}</Badge>;
   return <Badge tone="good">{t("Healthy")}</Badge>;
+}
+
+/** The driver counts a node's silence only since it became the catalog's leader, so this is a lower bound. */
+function LastContact({ id }: { id?: string }): VNode {
+  const { data } = useLoad(
+    async (signal) =>
+      (denial("Placement/Plan") ?? obstacle("Placement/Plan")) ? undefined : call("Placement/Plan", {}, signal),
+    [],
+  );
+  const silentMs = data?.cluster?.nodes?.find((node) => node.id === id)?.silentMs;
+  return <>{silentMs ? t("At least {duration} ago", { duration: duration(silentMs, Math.floor) }) : t("Unknown")}</>;
 }
 
 export function nodeFacts({ node, status, leaders }: NodeSummary): [string, ComponentChildren][] {
   return [
     [t("Version"), status?.version ?? t("Unknown")],
-    [t("Uptime"), status ? duration(status.uptimeMs) : t("Unknown")],
+    status ? [t("Uptime"), duration(status.uptimeMs)] : [t("Last contact"), <LastContact id={node?.id} />],
     [t("Replicas"), count(node?.replicas)],
     [t("Leaders"), status ? count(leaders) : t("Unknown")],
   ];

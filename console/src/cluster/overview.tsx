@@ -8,7 +8,7 @@ import { count, NONE, number } from "../format";
 import { GroupList } from "../groups/list";
 import { t } from "../i18n";
 import { href } from "../router";
-import { GroupLink, Loaded, Missing, NodeLink, Notice, Page, Prose, Stat, Time, usePages } from "../ui";
+import { GroupLink, Loaded, Missing, NodeLink, Notice, Page, Prose, Remedy, Stat, Time, usePages } from "../ui";
 
 const PROBLEMS_PER_PAGE = 8;
 const BACKUP_SCOPES_MAX = 1000;
@@ -32,7 +32,7 @@ function ProblemNotice({ problem: { critical, text, remedy, group, node, tenant 
             <Prose text={text} />
           </strong>
           <p>
-            <Prose text={remedy} />
+            <Remedy text={remedy} />
           </p>
         </div>
         {group ? (

@@ -17,7 +17,7 @@ import {
   NodeLink,
   Notice,
   Page,
-  Prose,
+  Remedy,
   Requires,
   Select,
   Stat,
@@ -101,7 +101,7 @@ export function Notes({ notes = [] }: { notes?: PlacementNote[] }): VNode {
     <>
       {notes.map(({ text }) => (
         <Notice tone="info">
-          <Prose text={text} />
+          <Remedy text={text} />
         </Notice>
       ))}
     </>

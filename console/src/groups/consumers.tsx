@@ -1,4 +1,5 @@
 import type { VNode } from "preact";
+import { lacksQuorum } from "../api/commands";
 import { call } from "../api/http";
 import { useLoad } from "../api/load";
 import type { ConsumerLag } from "../api/types";
@@ -14,10 +15,13 @@ import {
   Input,
   Listing,
   Loaded,
+  Notice,
   Page,
   Table,
   Time,
 } from "../ui";
+
+const SEARCH_RESULTS_MAX = 1000;
 
 function lagColumns(): Column<ConsumerLag>[] {
   return [
@@ -55,8 +59,24 @@ export function ConsumersScreen(): VNode {
   );
 }
 
+/** Without a quorum, it uses the reports of the reachable replicas, which cover only whole groups in service. */
+async function listConsumers(
+  group: string,
+  signal: AbortSignal,
+): Promise<{ consumers?: ConsumerLag[]; stale?: boolean }> {
+  try {
+    return await call("Consumers/List", { group }, signal);
+  } catch (error) {
+    if (!lacksQuorum(error)) throw error;
+    const search = { tenant: group.split("/")[0], contains: group, pageSize: SEARCH_RESULTS_MAX };
+    const consumers = (await call("Monitor/Consumers", search, signal)).consumers?.filter((lag) => lag.group === group);
+    if (!consumers?.length) throw error;
+    return { consumers, stale: true };
+  }
+}
+
 export function GroupConsumers({ group, retained }: { group: string; retained: boolean }): VNode {
-  const load = useLoad((signal) => call("Consumers/List", { group }, signal), [group]);
+  const load = useLoad((signal) => listConsumers(group, signal), [group]);
   const obstacle = !retained && t("Consumers need retained events. Set event_retention_ms on the Settings tab.");
   const create = (
     <Action
@@ -97,6 +117,7 @@ export function GroupConsumers({ group, retained }: { group: string; retained: b
   );
   return (
     <Card title={t("Consumers")} actions={create}>
+      {load.data?.stale && <Notice tone="warning">{t("The group has no quorum, so this data may be stale.")}</Notice>}
       <Loaded load={load}>
         {({ consumers }) => (
           <Table

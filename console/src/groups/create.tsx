@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { call } from "../api/http";
-import { ownTenant } from "../api/session";
+import { isFinalized, ownTenant } from "../api/session";
 import type { ShardingOptions } from "../api/types";
 import { fromText, toBase64 } from "../bytes";
 import { Notes } from "../cluster/placement";
@@ -71,17 +71,19 @@ export function CreateGroup({ plugin }: { plugin: string }): VNode {
       <PluginInput initial={plugin} />
       <div class="fields">
         <Input name="replicas" label={t("Replicas")} placeholder={t("Automatic")} {...DIGITS} />
-        <Select
-          name="sharding"
-          label={t("Sharding")}
-          value={partitioning}
-          onChange={setPartitioning}
-          options={[
-            ["", t("None")],
-            ["ordered", t("Ordered")],
-            ["hashed", t("Hashed")],
-          ]}
-        />
+        {isFinalized() && (
+          <Select
+            name="sharding"
+            label={t("Sharding")}
+            value={partitioning}
+            onChange={setPartitioning}
+            options={[
+              ["", t("None")],
+              ["ordered", t("Ordered")],
+              ["hashed", t("Hashed")],
+            ]}
+          />
+        )}
       </div>
       {partitioning === "ordered" && (
         <Input

@@ -6,6 +6,7 @@ import type { Event } from "../api/types";
 import { fromBase64 } from "../bytes";
 import { count, timestamp } from "../format";
 import { t } from "../i18n";
+import { useParameter } from "../router";
 import { Badge, Button, Card, Checkbox, Empty, Failure, Search, Table } from "../ui";
 import { Payload } from "./payload";
 
@@ -15,7 +16,7 @@ const PREVIEW_CHARACTERS_MAX = 500;
 const RENDER_MS = 200;
 
 export function Events({ name, retained }: { name: string; retained: boolean }): VNode {
-  const [topicInput, setTopic] = useState("");
+  const [topicInput, setTopic] = useParameter("topic");
   const [fromOldest, setFromOldest] = useState(false);
   const [paused, setPaused] = useState(false);
   const topic = useDebounced(topicInput);

@@ -1,11 +1,11 @@
 import type { VNode } from "preact";
-import { call } from "../api/http";
+import { call, hasReason } from "../api/http";
 import { useLoad } from "../api/load";
 import { denial } from "../api/session";
 import type { DescribeGroupResponse } from "../api/types";
 import { GroupPlots } from "../charts/metrics";
 import { t } from "../i18n";
-import { href } from "../router";
+import { listHref } from "../router";
 import { Badge, groupHref, Loaded, Notice, Page, Prose, Requires, Tabs } from "../ui";
 import { GroupConsumers } from "./consumers";
 import { Events } from "./events";
@@ -21,7 +21,9 @@ import { Versions } from "./versions";
 const CATALOG = "quorate/catalog";
 
 export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: string }): VNode {
-  const load = useLoad((signal) => call("Groups/Describe", { name }, signal), [name]);
+  const latest = useLoad((signal) => call("Groups/Describe", { name }, signal), [name]);
+  // The last data of a group that is gone would offer actions that can only fail.
+  const load: typeof latest = hasReason(latest.error, "GROUP_NOT_FOUND") ? { error: latest.error } : latest;
   const group = load.data?.group;
   const [logical = name, range] = name.split(":");
   const tabs = {
@@ -37,6 +39,9 @@ export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: st
       {group.plugin}
       <Badge>{machineKind(group.kind)}</Badge>
       {group.paused && <Badge tone="warning">{t("Paused")}</Badge>}
+      {group.phase && (
+        <Badge tone="warning">{group.phase === "GROUP_PHASE_IMPORTING" ? t("Importing") : t("Deleted")}</Badge>
+      )}
       {group.source && <Badge>{t("Copied from {name}", { name: group.source.name })}</Badge>}
     </>
   );
@@ -44,7 +49,7 @@ export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: st
     <Page
       title={name}
       description={description}
-      parent={range ? { label: logical, href: groupHref(logical) } : { label: t("Groups"), href: href(["groups"]) }}
+      parent={range ? { label: logical, href: groupHref(logical) } : { label: t("Groups"), href: listHref(["groups"]) }}
       actions={
         group &&
         !range &&
@@ -52,7 +57,7 @@ export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: st
         (group.phase ? <DetachedActions group={group} /> : <GroupActions group={group} />)
       }
     >
-      {name !== CATALOG && (
+      {name !== CATALOG && !group?.phase && (
         <Tabs
           tabs={Object.entries(tabs).map(([id, label]) => ({ label, href: groupHref(name, id), current: id === tab }))}
         />
@@ -75,7 +80,7 @@ function Tab({
     case "playground":
       return (
         <Requires method="Commands/Query">
-          <Playground name={name} routed={!!group.sharding || name.includes(":")} plugin={group.plugin} />
+          <Playground group={group} />
         </Requires>
       );
     case "events": {
@@ -96,7 +101,7 @@ function Tab({
     case "versions":
       return <Versions group={group} upgrades={upgrades} />;
     case "settings":
-      return <Settings group={group} />;
+      return <Settings group={group} upgrades={upgrades} />;
     default:
       return (
         <>

@@ -1,9 +1,12 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
+import { useLoad } from "../api/load";
+import { denial, isFinalized } from "../api/session";
 import type { ForkGroupResponse, Group } from "../api/types";
+import { number, timestamp } from "../format";
 import { t } from "../i18n";
-import { href, navigate } from "../router";
-import { Action, Checkbox, groupHref, Input, Notice, Prose, type Values } from "../ui";
+import { listHref, navigate } from "../router";
+import { Action, Checkbox, groupHref, Input, Loaded, Notice, Prose, type Values } from "../ui";
 import { Created } from "./create";
 
 async function fork(source: string, values: Values): Promise<VNode> {
@@ -43,6 +46,51 @@ function Fork({ name }: { name: string }): VNode {
   );
 }
 
+/** Says whether a deletion can be undone, and until when. */
+function Retention(): VNode {
+  const read = async (signal: AbortSignal): Promise<number | undefined> => {
+    if (!isFinalized()) return 0;
+    if (denial("Groups/DeleteRetention")) return undefined;
+    return number((await call("Groups/DeleteRetention", {}, signal)).retentionMs);
+  };
+  return (
+    <Loaded load={useLoad(read, [])}>
+      {(ms) =>
+        ms ? (
+          <p>
+            {t("The group can be undeleted until about {time}. After that, its data is lost.", {
+              time: timestamp(Date.now() + ms).replace(/:\d+$/, ""),
+            })}
+          </p>
+        ) : (
+          <Notice tone="warning">
+            {ms === 0
+              ? t("The deletion is permanent, because this cluster does not retain deleted groups.")
+              : t("Treat the deletion as permanent. Your role cannot see whether this cluster retains deleted groups.")}
+          </Notice>
+        )
+      }
+    </Loaded>
+  );
+}
+
+async function remove(name: string): Promise<string> {
+  const { retainedUntilMs } = await call("Groups/Delete", { name });
+  navigate(listHref(["groups"]));
+  return retainedUntilMs
+    ? t("Deleted {name}. It can be undeleted until {time}.", { name, time: timestamp(retainedUntilMs) })
+    : t("Deleted {name} permanently.", { name });
+}
+
+async function setPaused(name: string, paused: boolean): Promise<VNode | undefined> {
+  await call("Access/PauseGroup", { name, paused });
+  if (paused) return undefined;
+  const { tenants } = await call("Monitor/Tenants", { tenant: name.split("/")[0] });
+  return tenants?.[0]?.paused ? (
+    <Notice tone="warning">{t("The group stays paused until a cluster admin resumes its tenant.")}</Notice>
+  ) : undefined;
+}
+
 /** The actions on a group in service. */
 export function GroupActions({ group: { name = "", paused } }: { group: Group }): VNode {
   return (
@@ -53,7 +101,7 @@ export function GroupActions({ group: { name = "", paused } }: { group: Group })
         label={paused ? t("Resume") : t("Pause")}
         method="Access/PauseGroup"
         command={() => ["group", paused ? "resume" : "pause", name]}
-        run={() => call("Access/PauseGroup", { name, paused: !paused })}
+        run={() => setPaused(name, !paused)}
       >
         <p>{t("A paused group refuses commands and queries.")}</p>
       </Action>
@@ -63,13 +111,9 @@ export function GroupActions({ group: { name = "", paused } }: { group: Group })
         method="Groups/Delete"
         confirm={name}
         command={() => ["group", "delete", name]}
-        run={() => call("Groups/Delete", { name }).then(() => navigate(href(["groups"])))}
+        run={() => remove(name)}
       >
-        <p>
-          {t(
-            "The group can be undeleted during the cluster's retention period, if there is one. After that, its data is lost.",
-          )}
-        </p>
+        <Retention />
       </Action>
     </>
   );
@@ -98,7 +142,9 @@ export function DetachedActions({ group: { name = "", phase } }: { group: Group 
         method="Groups/Delete"
         confirm={name}
         command={() => ["group", "delete", name, "--purge"]}
-        run={() => call("Groups/Delete", { name, purge: true })}
+        run={() =>
+          call("Groups/Delete", { name, purge: true }).then(() => navigate(listHref(["groups"], { show: "deleted" })))
+        }
       >
         <p>{t("The group's data is removed permanently.")}</p>
       </Action>

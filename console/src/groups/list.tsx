@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from "preact";
 import type { GroupSummary, SearchGroupsRequest } from "../api/types";
 import { count, nodeIds, stateSize } from "../format";
 import { t } from "../i18n";
-import { href, useParameter } from "../router";
+import { href, listHref, useParameter } from "../router";
 import { Badge, Button, Empty, GroupLink, Listing, NodeLink, Page, Table, Tabs, Time } from "../ui";
 import { CreateGroup } from "./create";
 import { DetachedActions } from "./lifecycle";
@@ -36,6 +36,8 @@ export function GroupList(props: {
     <Empty icon="good" title={t("No unhealthy groups")}>
       {t("A group appears here when it loses a replica or its leader, or freezes.")}
     </Empty>
+  ) : props.filters?.plugin || props.filters?.node ? (
+    <Empty icon="groups" title={t("No groups here")} />
   ) : (
     <Empty icon="groups" title={t("No groups here")}>
       <a href={href(["plugins"])}>{t("Upload a plugin, and create a group that runs it.")}</a>
@@ -71,7 +73,9 @@ export function GroupList(props: {
 
 function DeletedGroups(): VNode {
   const empty = (
-    <Empty title={t("No deleted groups")}>{t("You can undelete a group here until its retention period ends.")}</Empty>
+    <Empty title={t("No deleted groups")}>
+      {t("If the cluster retains deleted groups, they can be undeleted here.")}
+    </Empty>
   );
   return (
     <Listing method="Monitor/Groups" filters={{ detached: true }} empty={empty}>
@@ -114,7 +118,7 @@ export function GroupsScreen(): VNode {
       <Tabs
         tabs={tabs.map(([value, label]) => ({
           label,
-          href: href(["groups"], { show: value }),
+          href: listHref(["groups"], { show: value }),
           current: value === show,
         }))}
       />

@@ -1,21 +1,22 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { call } from "../api/http";
 import { useLoad } from "../api/load";
 import { count, timestamp } from "../format";
 import { t } from "../i18n";
+import { useParameter } from "../router";
 import { Badge, Card, Checkbox, Empty, Loaded, Missing, NodeLink, Search, Table, type Tone } from "../ui";
 
 const RECORDS_MAX = 500;
 const TONES: Record<string, Tone> = { warn: "warning", error: "bad", trap: "bad" };
 
 export function Logs({ name }: { name: string }): VNode {
-  const [traps, setTraps] = useState(false);
-  const [search, setSearch] = useState("");
+  const [show, setShow] = useParameter("show");
+  const traps = show === "traps";
+  const [search, setSearch] = useParameter("search");
   const load = useLoad((signal) => call("Monitor/Logs", { name, traps, count: RECORDS_MAX }, signal), [name, traps]);
   const filters = (
     <>
-      <Checkbox label={t("Traps only")} checked={traps} onInput={() => setTraps(!traps)} />
+      <Checkbox label={t("Traps only")} checked={traps} onInput={() => setShow(traps ? "" : "traps")} />
       <Search label={t("Search")} value={search} onChange={setSearch} />
     </>
   );

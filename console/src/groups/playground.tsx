@@ -1,7 +1,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Outcome, query, submit } from "../api/commands";
+import { type Outcome, query, queryOrStale, submit } from "../api/commands";
 import { useLoad } from "../api/load";
+import type { Group } from "../api/types";
 import { fromHex } from "../bytes";
 import { bytes, count } from "../format";
 import { t } from "../i18n";
@@ -16,12 +17,18 @@ const RAW_QUERY = "raw-query";
 /** The prefix keeps a plugin's names from shadowing the properties of the form element. */
 const fieldName = (argument: string): string => `args.${argument}`;
 
-async function describe(group: string, routed: boolean, signal: AbortSignal): Promise<TypedMethod[]> {
+/** Whether the requests of a group or range carry a routing key. */
+function isRouted({ name = "", sharding }: Group): boolean {
+  return !!sharding || name.includes(":");
+}
+
+/** Returns the methods of a group's plugin, or none if it is not typed. */
+export async function typedMethods(group: Group, signal?: AbortSignal): Promise<TypedMethod[]> {
   // The description belongs to the empty key, which a given range may not own.
-  const { kind, payload } = await query(
-    group.replace(/:.*/, ""),
+  const { kind, payload } = await queryOrStale(
+    group.name?.replace(/:.*/, "") ?? "",
     '{"method":"$describe"}',
-    routed ? { key: "" } : {},
+    isRouted(group) ? { key: "" } : {},
     signal,
   );
   return kind === "reply" ? parseDescription(new TextDecoder().decode(payload)) : [];
@@ -32,9 +39,11 @@ function rawBody(values: Values): BodyInit {
   return values.text("encoding") === "hex" ? fromHex(values.raw("body")) : values.raw("body");
 }
 
-/** Calls a group's typed methods, or sends it raw bytes. `routed` requests carry a routing key. */
-export function Playground({ name, routed, plugin }: { name: string; routed: boolean; plugin?: string }): VNode {
-  const description = useLoad((signal) => describe(name, routed, signal), [name, plugin], 0);
+/** Calls a group's typed methods, or sends it raw bytes. */
+export function Playground({ group }: { group: Group }): VNode {
+  const { name = "", plugin, paused } = group;
+  const routed = isRouted(group);
+  const description = useLoad((signal) => typedMethods(group, signal), [name, plugin, paused], 0);
   const methods = description.data ?? [];
   const options: [string, string][] = [
     ...methods.map(({ name, kind }): [string, string] => [
@@ -51,7 +60,9 @@ export function Playground({ name, routed, plugin }: { name: string; routed: boo
   const derivesKey = method && methods.some(({ routingKey }) => routingKey);
   const isQuery = method ? method.kind === "query" : selected === RAW_QUERY;
 
-  const { busy, result, error, onSubmit } = useSubmit(async (values) => {
+  const [called, setCalled] = useState<string>();
+  const { busy, onSubmit, ...response } = useSubmit(async (values) => {
+    setCalled(selected);
     const body = method ? encodeRequest(method, (argument) => values.raw(fieldName(argument))) : rawBody(values);
     const route = routed ? { key: values.raw(derivesKey ? fieldName(method.routingKey) : "key") } : undefined;
     const started = performance.now();
@@ -60,6 +71,9 @@ export function Playground({ name, routed, plugin }: { name: string; routed: boo
       : submit(name, body, route));
     return <Answer outcome={outcome} elapsedMs={performance.now() - started} />;
   });
+
+  // A response is shown only beside the method that produced it.
+  const { result, error } = called === selected ? response : {};
 
   if (!description.data && !description.error) return <div class="loading" aria-busy="true" />;
   return (
@@ -72,7 +86,10 @@ export function Playground({ name, routed, plugin }: { name: string; routed: boo
             label={t("Method")}
             options={options}
             value={selected}
-            onChange={choose}
+            onChange={(next) => {
+              choose(next);
+              setCalled(undefined);
+            }}
             hint={method?.description}
           />
           {routed && !derivesKey && <Input name="key" label={t("Routing key")} required />}
@@ -167,7 +184,7 @@ function Answer({ outcome: { kind, index, payload }, elapsedMs }: { outcome: Out
         </small>
       </div>
       <pre>
-        <Payload bytes={payload} charactersMax={REPLY_CHARACTERS_MAX} />
+        <Payload bytes={payload} charactersMax={REPLY_CHARACTERS_MAX} indent />
       </pre>
     </>
   );

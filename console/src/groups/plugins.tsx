@@ -11,7 +11,7 @@ import { href } from "../router";
 import { Action, Empty, Input, Listing, Page, Prose, Table, type Values } from "../ui";
 
 /** An upload includes compilation, which takes minutes for large components. */
-const UPLOAD_TIMEOUT_MS = 300_000;
+const UPLOAD_TIMEOUT_MS = 900_000;
 const DIGEST_DIGITS = 12;
 
 export function machineKind(kind?: MachineKind): string {
@@ -52,19 +52,20 @@ function upload(values: Values): Promise<unknown> {
   });
 }
 
-function RemovePlugin({ reference = "" }: { reference?: string }): VNode {
+function RemovePlugin({ reference = "", groups }: { reference?: string; groups?: number }): VNode {
   const foreign = ![undefined, reference.split("/")[0]].includes(ownTenant());
   return (
     <Action
       label={t("Remove")}
       kind="danger"
       method="Plugins/Remove"
-      disabled={foreign && t("This plugin belongs to another tenant.")}
+      disabled={foreign ? t("This plugin belongs to another tenant.") : !!groups && t("A group runs this version.")}
       confirm={reference}
       command={() => ["plugin", "remove", reference]}
       run={() => call("Plugins/Remove", { reference })}
     >
       <p>{t("A version can be removed only if no group runs it or can roll back to it.")}</p>
+      <p>{t("A deleted group that ran it can no longer be undeleted.")}</p>
     </Action>
   );
 }
@@ -112,7 +113,7 @@ export function PluginsScreen(): VNode {
                 ({ reference, groups }) => <a href={href(["groups"], { plugin: reference })}>{count(groups)}</a>,
                 "number",
               ],
-              ["", ({ reference }) => <RemovePlugin reference={reference} />, "actions"],
+              ["", ({ reference, groups }) => <RemovePlugin reference={reference} groups={groups} />, "actions"],
             ]}
           />
         )}

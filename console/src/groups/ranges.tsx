@@ -4,7 +4,20 @@ import type { ListRangesResponse, Range, Resharding } from "../api/types";
 import { display, fromBase64, fromText, toBase64, toHex } from "../bytes";
 import { bytes, count, load, nodeIds, number } from "../format";
 import { t } from "../i18n";
-import { Action, Card, groupHref, GroupLink, Input, Loaded, NodeLink, Notice, Prose, Table, usePages } from "../ui";
+import {
+  Action,
+  Card,
+  groupHref,
+  GroupLink,
+  Input,
+  Loaded,
+  NodeLink,
+  Notice,
+  Prose,
+  Table,
+  Time,
+  usePages,
+} from "../ui";
 
 const RANGES_PER_MAP = 1000;
 /** The lowest load that gets the strongest color, so that an idle group does not look hot. */
@@ -52,7 +65,7 @@ export function Ranges({ name }: { name: string }): VNode {
             ))}
             {last?.reason && (
               <Notice tone="warning">
-                {t("The last split or merge failed:")} {last.failure}
+                {t("The last split or merge failed:")} {last.failure} (<Time ms={last.endedMs} />)
               </Notice>
             )}
             <Table
@@ -65,11 +78,7 @@ export function Ranges({ name }: { name: string }): VNode {
                 [t("Nodes"), (range) => nodeIds(range.nodes)],
                 [t("Size"), sizeOf, "number"],
                 [t("CPU load"), loadOf, "number"],
-                [
-                  "",
-                  (range) => range.bounds && <RangeActions range={range} busy={isResharding(range, page)} />,
-                  "actions",
-                ],
+                ["", (range) => range.bounds && <RangeActions range={range} page={page} hashed={hashed} />, "actions"],
               ]}
             />
           </>
@@ -133,6 +142,7 @@ function Progress({
         <Action
           label={t("Stop")}
           method="Groups/StopResharding"
+          background
           disabled={stopping}
           command={() => ["group", "stop-resharding", source]}
           run={() => call("Groups/StopResharding", { name: source })}
@@ -144,13 +154,17 @@ function Progress({
   );
 }
 
-function RangeActions({ range: { name = "", bounds }, busy }: { range: Range; busy: boolean }): VNode {
-  const disabled = busy && t("The range is already splitting or merging.");
+function RangeActions({ range, page, hashed }: { range: Range; page: ListRangesResponse; hashed: boolean }): VNode {
+  const { name = "", bounds } = range;
+  const disabled = isResharding(range, page) && t("The range is already splitting or merging.");
+  const next = page.ranges?.[page.ranges.indexOf(range) + 1];
+  const nextBusy = !!next && isResharding(next, page) && t("The next range is splitting or merging.");
   return (
     <>
       <Action
         label={t("Split")}
         method="Groups/Split"
+        background
         disabled={disabled}
         command={(values) => ["group", "split", name, ...(values.raw("at") ? ["--at", values.raw("at")] : [])]}
         run={(values) => call("Groups/Split", { name, at: toBase64(fromText(values.raw("at"))) || undefined })}
@@ -158,13 +172,20 @@ function RangeActions({ range: { name = "", bounds }, busy }: { range: Range; bu
         <Input
           name="at"
           label={t("Split at")}
-          hint={t("The first key of the new range. Leave empty to move half of the data.")}
+          hint={
+            hashed
+              ? t("A key at whose hash the new range starts. Leave empty to move half of the data.")
+              : t("The first key of the new range. Leave empty to move half of the data.")
+          }
         />
       </Action>
       <Action
         label={t("Merge")}
         method="Groups/Merge"
-        disabled={bounds?.end === undefined ? t("The last range has no next range to merge into.") : disabled}
+        background
+        disabled={
+          bounds?.end === undefined ? t("The last range has no next range to merge into.") : disabled || nextBusy
+        }
         command={() => ["group", "merge", name]}
         run={() => call("Groups/Merge", { name })}
       >

@@ -4,7 +4,7 @@ import { useLoad } from "../api/load";
 import type { Group, MemberRole, ReplicaStatus } from "../api/types";
 import { bytes, count, NONE, variant } from "../format";
 import { t } from "../i18n";
-import { Action, Badge, Card, Input, Loaded, NodeLink, Notice, Prose, Select, Table, type Values } from "../ui";
+import { Action, Badge, Card, Input, Loaded, NodeLink, Notice, Prose, Remedy, Select, Table, type Values } from "../ui";
 
 const MEMBER_FIELDS = ["voters", "learners", "witnesses"];
 
@@ -16,7 +16,9 @@ function ReplicaState({ status }: { status?: ReplicaStatus }): VNode {
   return (
     <>
       <Badge tone={failed ? "bad" : "warning"}>{failed ? t("Failed") : t("Starting")}</Badge>
-      <small>{status.stateReason}</small>
+      <small>
+        <Remedy text={status.stateReason} />
+      </small>
     </>
   );
 }
@@ -38,7 +40,7 @@ export function Replicas({ group }: { group: Group }): VNode {
     progress: leader?.members?.find(({ member }) => member?.node === node),
   }));
   return (
-    <Card title={t("Replicas")} actions={<ReplicaActions group={group} leader={leader?.node} />}>
+    <Card title={t("Replicas")} actions={<ReplicaActions group={group} leader={leader?.node} replicas={replicas} />}>
       <Loaded load={load}>
         {() => (
           <>
@@ -113,13 +115,17 @@ function LeaderNotices({ name, leader }: { name: string; leader: ReplicaStatus }
 function ReplicaActions({
   group: { name = "", members = [], change },
   leader,
+  replicas,
 }: {
   group: Group;
   leader?: string;
+  replicas: ReplicaStatus[];
 }): VNode {
   const nodes = (role: MemberRole): string[] =>
     (change?.wanted ?? members).filter((member) => member.role === role).map(({ node = "" }) => node);
-  const followers = nodes("MEMBER_ROLE_VOTER").filter((node) => node !== leader);
+  const running = replicas.filter(({ state }) => state === "REPLICA_STATE_RUNNING").map(({ node }) => node);
+  const followers = nodes("MEMBER_ROLE_VOTER").filter((node) => node !== leader && running.includes(node));
+  const leaderless = !leader && t("The group has no reachable leader.");
   const wanted = (values: Values): [string, string[]][] =>
     MEMBER_FIELDS.filter((field) => values.text(field)).map((field) => [field, values.list(field)]);
   return (
@@ -127,7 +133,7 @@ function ReplicaActions({
       <Action
         label={t("Transfer leadership")}
         method="Groups/Transfer"
-        disabled={!followers.length && t("The group has no other voter.")}
+        disabled={leaderless || (!followers.length && t("The group has no other running voter."))}
         command={(values) => ["group", "transfer", name, "--to", values.text("node")]}
         run={(values) => call("Groups/Transfer", { name, toNode: values.text("node") })}
       >
@@ -136,6 +142,7 @@ function ReplicaActions({
       <Action
         label={t("Change members")}
         method="Groups/ChangeMembers"
+        background
         command={(values) => [
           "group",
           "members",
@@ -155,6 +162,7 @@ function ReplicaActions({
       <Action
         label={t("Take snapshot")}
         method="Groups/Snapshot"
+        disabled={leaderless}
         command={() => ["group", "snapshot", name]}
         run={() => call("Groups/Snapshot", { name })}
       />

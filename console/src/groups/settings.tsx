@@ -1,12 +1,13 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
 import { useLoad } from "../api/load";
-import type { Group } from "../api/types";
+import type { Group, Upgrade } from "../api/types";
 import { Decisions, Notes } from "../cluster/placement";
 import { bytes, count, load, NONE, stateSize, sum } from "../format";
 import { t } from "../i18n";
 import { navigate } from "../router";
 import { Action, Card, DIGITS, Facts, groupHref, Input, Loaded, Requires, Select } from "../ui";
+import { pendingChange } from "./upgrades";
 
 /** Converts a JSON field name to the name that the CLI and the manual use. */
 export function limitName(field: string): string {
@@ -34,12 +35,20 @@ function Placement({ name }: { name: string }): VNode {
   );
 }
 
-export function Settings({ group: { name = "", limits, sharding } }: { group: Group }): VNode {
+export function Settings({
+  group: { name = "", limits, sharding },
+  upgrades,
+}: {
+  group: Group;
+  upgrades?: Upgrade[];
+}): VNode {
+  const busy = !!pendingChange(upgrades) && t("Another change is in progress. See the upgrade history.");
   const entries = Object.entries({ ...limits }).sort();
   const shard = !name.includes(":") && (
     <Action
       label={t("Enable sharding")}
       method="Groups/Shard"
+      disabled={busy}
       confirm={name}
       command={() => ["group", "shard", name]}
       run={() => call("Groups/Shard", { name })}
@@ -55,6 +64,8 @@ export function Settings({ group: { name = "", limits, sharding } }: { group: Gr
     <Action
       label={t("Change limit")}
       method="Groups/Reconfigure"
+      disabled={busy}
+      background
       command={(values) => [
         "group",
         "set",

@@ -1,35 +1,48 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
-import type { Group, Outcome, Upgrade, VerifyUpgradeResponse } from "../api/types";
+import { useLoad } from "../api/load";
+import type { Group, Outcome, Range, Upgrade, VerifyUpgradeResponse } from "../api/types";
 import { display, fromBase64 } from "../bytes";
-import { count, NONE, number } from "../format";
+import { commandLine, count, NONE, number, sum } from "../format";
 import { t } from "../i18n";
-import { Action, Badge, Card, Checkbox, Empty, Notice, Prose, Table, Time, type Values } from "../ui";
+import { Action, Badge, Card, Checkbox, Empty, Notice, Table, Time, type Tone, type Values } from "../ui";
+import { typedMethods } from "./playground";
 import { PluginInput } from "./plugins";
 import { limitName } from "./settings";
+import { pendingChange, rollbackTarget } from "./upgrades";
 
-function passed({ activationFailure, differing, stopped }: VerifyUpgradeResponse): boolean {
-  return (activationFailure ?? differing ?? stopped) === undefined;
+const RANGES_PER_PAGE = 1000;
+
+/** A verification. For a sharded group, `range` names the range that failed. */
+type Report = VerifyUpgradeResponse & { range?: string };
+
+function failed({ activationFailure, differing }: Report): boolean {
+  return (activationFailure ?? differing) !== undefined;
 }
 
-function verifyGroup(name: string, plugin: string): Promise<VerifyUpgradeResponse> {
-  return call("Groups/VerifyUpgrade", { name, plugin });
-}
-
-/** Verifies the ranges of a sharded group in turn, up to the first that fails. */
-async function verifyRanges(name: string, plugin: string): Promise<VerifyUpgradeResponse> {
-  let commands = 0;
+async function listRanges({ name, sharding }: Group, signal?: AbortSignal): Promise<Range[]> {
+  const ranges: Range[] = [];
+  if (!sharding) return ranges;
   let pageToken: string | undefined;
   do {
-    const { ranges = [], nextPageToken } = await call("Groups/Ranges", { name, pageToken });
-    for (const range of ranges.filter(({ bounds }) => bounds)) {
-      const report = await verifyGroup(range.name ?? "", plugin);
-      commands += number(report.commands);
-      if (!passed(report)) return { ...report, commands: String(commands) };
-    }
-    pageToken = nextPageToken;
+    const page = await call("Groups/Ranges", { name, pageToken, pageSize: RANGES_PER_PAGE }, signal);
+    ranges.push(...(page.ranges ?? []));
+    pageToken = page.nextPageToken;
   } while (pageToken);
-  return { commands: String(commands) };
+  return ranges;
+}
+
+/** Verifies a group, or its ranges in turn, up to the first that fails. */
+async function verify(group: Group, plugin: string): Promise<Report> {
+  if (!group.sharding) return call("Groups/VerifyUpgrade", { name: group.name, plugin });
+  const total: Report = {};
+  for (const { name } of (await listRanges(group)).filter(({ bounds }) => bounds)) {
+    const report = await call("Groups/VerifyUpgrade", { name, plugin });
+    total.commands = String(sum([total.commands, report.commands]));
+    total.stopped ??= report.stopped;
+    if (failed(report)) return { ...report, ...total, range: name };
+  }
+  return total;
 }
 
 function outcomeText(outcome?: Outcome): string {
@@ -38,24 +51,45 @@ function outcomeText(outcome?: Outcome): string {
   return `${outcome.reply === undefined ? t("Rejection") : t("Reply")}: ${display(fromBase64(outcome.reply ?? outcome.rejection))}`;
 }
 
-function Verification({ report }: { report: VerifyUpgradeResponse }): VNode {
+/** Nodes do not compare the APIs of two versions. Only the CLI does, by running the new one. */
+function UncheckedApi({ group, plugin }: { group: Group; plugin: string }): VNode | null {
+  const read = async (signal: AbortSignal): Promise<boolean> => (await typedMethods(group, signal)).length > 0;
+  const { data: typed, error } = useLoad(read, [], 0);
+  if (!typed && !error) return null;
+  return (
+    <Notice tone="warning">
+      <p>{t("The console cannot check a typed plugin for breaking API changes. Before you upgrade, run:")}</p>
+      <pre class="command">{commandLine(["group", "upgrade", group.name ?? "", plugin, "--verify-only"])}</pre>
+    </Notice>
+  );
+}
+
+function verdict(report: Report): [Tone, string] {
+  if (failed(report)) return ["bad", t("Verification failed. The group is unchanged.")];
+  if (report.stopped) return ["warning", t("Verification incomplete. The group is unchanged.")];
+  if (!number(report.commands))
+    return ["warning", t("Only the migration was verified, because there are no commands since the last snapshot.")];
+  return ["good", t("All replayed outcomes match. The group is unchanged.")];
+}
+
+function Verification({ report, group, plugin }: { report: Report; group: Group; plugin: string }): VNode {
+  const [tone, headline] = verdict(report);
   return (
     <>
-      <Notice tone={passed(report) ? "good" : "bad"}>
-        <strong>
-          {passed(report)
-            ? t("Verification passed. The group is unchanged.")
-            : t("Verification failed. The group is unchanged.")}
-        </strong>
+      <Notice tone={tone}>
+        <strong>{headline}</strong>
         <p>
+          {report.range && `${report.range}: `}
           {report.activationFailure ??
             t("Commands replayed: {commands}. Different outcomes: {differing}.", {
               commands: count(report.commands),
               differing: count(report.differing),
             })}
         </p>
-        <p>{report.stopped}</p>
+        {report.stopped && <p>{t("The replay stopped early: {reason}.", { reason: report.stopped })}</p>}
+        {report.stopped && !failed(report) && <p>{t("To accept this result, upgrade without the replay.")}</p>}
       </Notice>
+      <UncheckedApi group={group} plugin={plugin} />
       <Table
         rows={report.differences}
         id={(_, index) => index}
@@ -69,43 +103,41 @@ function Verification({ report }: { report: VerifyUpgradeResponse }): VNode {
   );
 }
 
-function VersionActions({ group: { name = "", plugin = "", sharding } }: { group: Group }): VNode {
-  const input = (
-    <>
-      <PluginInput initial={plugin.replace(/@.*/, "@")} />
-      <small>
-        <Prose
-          text={t(
-            "For a typed plugin, also check for breaking API changes with `quorate group upgrade --verify-only`.",
-          )}
-        />
-      </small>
-    </>
-  );
-  const verify = (values: Values): Promise<VerifyUpgradeResponse> =>
-    (sharding ? verifyRanges : verifyGroup)(name, values.text("plugin"));
+function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[] }): VNode {
+  const { name = "", plugin: current = "", sharding } = group;
+  const ranges = useLoad((signal) => listRanges(group, signal), [name, !!sharding]).data;
+  const target = rollbackTarget(group, upgrades, ranges);
+  const pending = pendingChange(upgrades);
+  const busy = t("Another change is in progress. See the upgrade history.");
+  const input = <PluginInput initial={current.replace(/@.*/, "@")} />;
   const upgrade = async (values: Values): Promise<unknown> => {
-    const report = values.checked("verify") ? await verify(values) : {};
-    return passed(report) ? (
-      call("Groups/Upgrade", { name, plugin: values.text("plugin") })
-    ) : (
-      <Verification report={report} />
-    );
+    const plugin = values.text("plugin");
+    if (plugin === current && !pending && !sharding) throw new Error(t("The group already runs this version."));
+    const report = values.checked("verify") ? await verify(group, plugin) : {};
+    if (failed(report) || report.stopped) return <Verification report={report} group={group} plugin={plugin} />;
+    return call("Groups/Upgrade", { name, plugin });
   };
   return (
     <>
+      {/* The key closes the dialog if its target changes. */}
       <Action
+        key={target}
         label={t("Roll back")}
         method="Groups/Rollback"
+        disabled={!ranges || (pending ? busy : !target && t("The group has no earlier version."))}
+        background
         command={() => ["group", "rollback", name]}
         run={() => call("Groups/Rollback", { name })}
       >
-        <p>{t("The group returns to its previous plugin version, and keeps its current state.")}</p>
+        <p>{t("The group returns to {plugin}, and keeps its current state.", { plugin: target })}</p>
       </Action>
       <Action
         label={t("Verify")}
         method="Groups/VerifyUpgrade"
-        run={async (values) => <Verification report={await verify(values)} />}
+        run={async (values) => {
+          const plugin = values.text("plugin");
+          return <Verification report={await verify(group, plugin)} group={group} plugin={plugin} />;
+        }}
       >
         <p>{t("Replays recent commands on a copy of the group, and compares the outcomes of both versions.")}</p>
         {input}
@@ -114,6 +146,9 @@ function VersionActions({ group: { name = "", plugin = "", sharding } }: { group
         label={t("Upgrade")}
         kind="primary"
         method="Groups/Upgrade"
+        // Only the pending upgrade of an unsharded group can be replaced.
+        disabled={!!pending && !!(pending.settings ?? sharding) && busy}
+        background
         run={upgrade}
         command={(values) => [
           "group",
@@ -124,7 +159,12 @@ function VersionActions({ group: { name = "", plugin = "", sharding } }: { group
         ]}
       >
         {input}
-        <Checkbox name="verify" label={t("Upgrade only if verification passes")} defaultChecked />
+        <Checkbox
+          name="verify"
+          label={t("Replay recent commands first, and upgrade only if their outcomes match")}
+          defaultChecked
+        />
+        <UncheckedApi group={group} plugin="PLUGIN" />
       </Action>
     </>
   );
@@ -170,7 +210,7 @@ export function Versions({ group, upgrades }: { group: Group; upgrades?: Upgrade
     />
   );
   return (
-    <Card title={t("Upgrade history")} actions={<VersionActions group={group} />}>
+    <Card title={t("Upgrade history")} actions={<VersionActions group={group} upgrades={upgrades} />}>
       <Table
         rows={upgrades?.toReversed()}
         id={(upgrade) => upgrade.number}

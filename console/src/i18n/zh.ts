@@ -3,11 +3,15 @@ import { nacosZh } from "../nacos/zh";
 /** Simplified Chinese, by English text. The translations are model-generated. */
 export const zh: Record<string, string> = {
   ...nacosZh,
+  "A deleted group that ran it can no longer be undeleted.": "运行过此版本的已删除组将无法撤销删除。",
   "A fork is an independent copy of the group's current state.": "克隆是该组当前状态的独立副本。",
   "A group appears here when it loses a replica or its leader, or freezes.":
     "组失去副本或 Leader，或被冻结时，会显示在这里。",
   "A group retains each event until all its consumers have acknowledged it.":
     "组会保留每个事件，直到所有消费者都已确认。",
+  "A group runs this version.": "有组正在运行此版本。",
+  "A key at whose hash the new range starts. Leave empty to move half of the data.":
+    "新分片从该键的哈希值开始。留空则迁移一半数据。",
   "A paused driver starts nothing, including repairs.": "暂停期间，调度器不会启动任何操作，包括修复。",
   "A paused group refuses commands and queries.": "暂停的组会拒绝命令和查询。",
   "A paused tenant's groups refuse commands and queries.": "租户暂停后，其所有组都会拒绝命令和查询。",
@@ -30,11 +34,14 @@ export const zh: Record<string, string> = {
   Alarm: "告警",
   All: "全部",
   "All keys of this range move to the next range.": "该分片的所有键将迁移到下一个分片。",
+  "All replayed outcomes match. The group is unchanged.": "所有重放结果均一致。该组未被更改。",
   "An admin creates tokens with `quorate token create`. The token is kept in this tab only.":
     "管理员可通过 `quorate token create` 创建令牌。令牌仅保存在当前标签页中。",
+  "Another change is in progress. See the upgrade history.": "另一项变更正在进行，请查看升级历史。",
   Applications: "应用",
   "Applied index": "已应用索引",
   "Archived up to": "已归档至",
+  "At least {duration} ago": "至少 {duration}前",
   "Audit log": "审计日志",
   Automatic: "自动",
   Backups: "备份",
@@ -53,11 +60,15 @@ export const zh: Record<string, string> = {
   Changes: "变更记录",
   "Check the connection, or use another node. A submitted change may have been applied.":
     "请检查连接，或改用其他节点。已提交的变更可能已经生效。",
+  "Check the name on the Groups page. Its Deleted tab lists the groups that can be undeleted.":
+    "请在“组”页面核对名称。“已删除”标签页列出了可撤销删除的组。",
   "Choose a page from the menu.": "请从菜单中选择页面。",
+  "Choose a running replica with little lag.": "请选择运行中且延迟较小的副本。",
   Clear: "清除",
   "Clear the filters, or run a command that writes to the log.": "请清除筛选条件，或执行一条会写日志的命令。",
   "Clients that use this token lose access within 5 seconds.": "使用该令牌的客户端将在 5 秒内失去访问权限。",
   Close: "关闭",
+  "Closed to new replicas": "不接收新副本",
   Cluster: "集群",
   "Cluster upgrade": "集群升级",
   "Cluster {name}": "集群 {name}",
@@ -94,18 +105,23 @@ export const zh: Record<string, string> = {
   "Data format": "数据格式",
   Degraded: "降级",
   Delete: "删除",
+  "Delete its groups first.": "请先删除其下的组。",
   Deleted: "已删除",
+  "Deleted {name} permanently.": "已永久删除 {name}。",
+  "Deleted {name}. It can be undeleted until {time}.": "已删除 {name}。在 {time} 之前可撤销删除。",
   "Denials and node actions": "拒绝记录与节点操作",
   Disk: "磁盘",
   "Done: {action}": "已完成：{action}",
   "Download all": "下载全部",
   Drain: "排空",
-  "Drain the node first. Its ID can never be used again.": "请先排空节点。节点 ID 不能再次使用。",
+  "Drain the node, and wait until the drain ends. Add a node first if no other can take its place.":
+    "请排空该节点并等待完成。若没有其他节点可以接替，请先添加节点。",
   Draining: "排空中",
   "Each group is a replicated state machine that runs one plugin.": "每个组都是运行一个插件的复制状态机。",
   "Each tenant has its own groups, plugins, tokens and quotas.": "每个租户拥有独立的组、插件、令牌和配额。",
   "Enable sharding": "启用分片",
   Encoding: "编码",
+  "Enter a routing key.": "请输入路由键。",
   "Enter node IDs, separated by commas. The placement driver then stops balancing this group.":
     "请输入节点 ID，以英文逗号分隔。此后调度器不再对该组做负载均衡。",
   "Enter pairs of hexadecimal digits.": "请输入成对的十六进制数字。",
@@ -120,8 +136,6 @@ export const zh: Record<string, string> = {
   Finalized: "已完成",
   "Finalizing enables the new features and formats. Nodes can no longer run the previous release.":
     "完成升级后将启用新功能和新格式，节点不能再运行旧版本。",
-  "For a typed plugin, also check for breaking API changes with `quorate group upgrade --verify-only`.":
-    "对于类型化插件，还请使用 `quorate group upgrade --verify-only` 检查不兼容的 API 变更。",
   Fork: "克隆",
   "From the oldest": "从最早的事件开始",
   Fuel: "燃料",
@@ -134,6 +148,7 @@ export const zh: Record<string, string> = {
   Healthy: "健康",
   Hexadecimal: "十六进制",
   Hibernating: "休眠中",
+  "If the cluster retains deleted groups, they can be undeleted here.": "若集群保留已删除的组，可在此撤销删除。",
   Importing: "导入中",
   "In progress": "进行中",
   "Incomplete: no data from {nodes}.": "数据不完整：缺少 {nodes} 的数据。",
@@ -145,6 +160,7 @@ export const zh: Record<string, string> = {
   Label: "标签",
   Labels: "标签",
   "Lag (entries)": "落后条目数",
+  "Last contact": "最后联系",
   "Latest backup": "最近备份",
   Leader: "Leader",
   Leaders: "Leader 数",
@@ -183,6 +199,7 @@ export const zh: Record<string, string> = {
   "No consumers": "暂无消费者",
   "No decisions yet": "暂无决策",
   "No deleted groups": "暂无已删除的组",
+  "No group replicas": "已无组副本",
   "No groups here": "暂无组",
   "No matches": "没有匹配项",
   "No plugins yet": "暂无插件",
@@ -203,11 +220,14 @@ export const zh: Record<string, string> = {
   Nodes: "节点",
   "Nodes keep recent records in memory only.": "节点仅在内存中保留最近的记录。",
   None: "无",
+  "Not available now": "当前不可用",
   "Not available to your role": "当前角色无权访问",
   "Not finalized": "未完成",
   "Not found": "未找到",
   "Not healthy": "异常",
   "Oldest pending": "最早待处理",
+  "Only the migration was verified, because there are no commands since the last snapshot.":
+    "上次快照之后没有命令，因此只验证了状态迁移。",
   Optional: "可选",
   "Optional keys, separated by commas.": "可选的键，以英文逗号分隔。",
   Ordered: "有序",
@@ -243,14 +263,20 @@ export const zh: Record<string, string> = {
   "Raw query": "原始查询",
   "Reachable nodes": "可达节点",
   Reason: "原因",
+  "Reduce the usage, or ask a cluster admin to raise the quota on the Tenants page.":
+    "请减少用量，或请集群管理员在“租户”页面提高配额。",
   Reference: "名称与版本",
   Rejection: "拒绝",
   Remove: "移除",
+  "Replay recent commands first, and upgrade only if their outcomes match": "先重放最近的命令，仅在结果一致时升级",
   "Replays recent commands on a copy of the group, and compares the outcomes of both versions.":
     "在组的副本上重放最近的命令，并比较两个版本的结果。",
   Replicas: "副本",
+  "Replicas that cannot move: {count}. The node cannot be removed until they have moved.":
+    "无法迁移的副本：{count} 个。迁移完成前无法移除该节点。",
   Reply: "应答",
   Request: "请求",
+  "Requested: {action}": "已提交请求：{action}",
   "Requests per second": "每秒请求数",
   "Requires a cluster-scoped token.": "需要集群范围的令牌。",
   "Requires one of these roles: {roles}.": "需要以下角色之一：{roles}。",
@@ -258,6 +284,8 @@ export const zh: Record<string, string> = {
   Result: "结果",
   Resume: "恢复",
   "Resume stream": "恢复事件流",
+  "Resume the group on its page, or its tenant on the Tenants page.":
+    "请在组的页面恢复该组，或在“租户”页面恢复其租户。",
   Resumes: "恢复时间",
   Revoke: "吊销",
   Role: "角色",
@@ -269,6 +297,7 @@ export const zh: Record<string, string> = {
   Scope: "范围",
   Search: "搜索",
   Services: "服务管理",
+  "Set event_retention_ms on the Settings tab.": "请在“设置”标签页中设置 event_retention_ms。",
   "Set label": "设置标签",
   "Set mode": "设置模式",
   "Set quotas": "设置配额",
@@ -287,6 +316,7 @@ export const zh: Record<string, string> = {
   "Split at": "分裂位置",
   "Splitting {target} from {source}: {size} moved.": "正在从 {source} 分裂出 {target}：已迁移 {size}。",
   "Spread over": "分布维度",
+  "Start more nodes, or request fewer replicas.": "请启动更多节点，或减少副本数。",
   "Start one with `quorate plugin new`, build it with `quorate plugin build`, and upload it here.":
     "使用 `quorate plugin new` 创建插件，用 `quorate plugin build` 构建后在此上传。",
   Started: "开始时间",
@@ -308,29 +338,42 @@ export const zh: Record<string, string> = {
   Term: "任期",
   Text: "文本",
   "The cluster's servers, by zone.": "按可用区列出集群的服务器。",
+  "The console cannot check a typed plugin for breaking API changes. Before you upgrade, run:":
+    "控制台无法检查类型化插件的 API 是否有破坏性变更。升级前请运行：",
   "The consumer's position is lost, and its pending events may be removed.":
     "消费者的位置将丢失，其待处理事件可能被删除。",
+  "The deletion is permanent, because this cluster does not retain deleted groups.":
+    "此集群不保留已删除的组，删除后无法恢复。",
   "The drain ends, and the node accepts new replicas again.": "排空将结束，节点重新接受新副本。",
+  "The driver is paused, so nothing moves yet.": "调度器已暂停，暂不会迁移。",
   "The driver plans no changes.": "调度器没有计划中的变更。",
   "The first key of the new range. Leave empty to move half of the data.": "新分片的第一个键。留空则迁移一半数据。",
-  "The group can be undeleted during the cluster's retention period, if there is one. After that, its data is lost.":
-    "如果集群设置了保留期，可在保留期内撤销删除。此后数据将永久丢失。",
-  "The group has no other voter.": "该组没有其他投票成员。",
+  "The group already runs this version.": "该组已在运行此版本。",
+  "The group can be undeleted until about {time}. After that, its data is lost.":
+    "约在 {time} 之前可撤销删除，此后数据将丢失。",
+  "The group has no earlier version.": "该组没有更早的版本。",
+  "The group has no other running voter.": "该组没有其他运行中的投票成员。",
+  "The group has no quorum, so this data may be stale.": "该组已失去多数派，数据可能已过期。",
+  "The group has no reachable leader.": "该组没有可达的 Leader。",
   "The group is frozen after repeated traps, and refuses commands. Check its logs.":
     "该组因连续运行异常被冻结，拒绝接受命令。请查看其日志。",
   "The group is ready:": "组已就绪：",
   "The group permanently becomes sharded, with one ordered range. After a split, commands need a routing key.":
     "该组将永久变为分片组，包含一个有序分片。分裂后，命令必须带有路由键。",
-  "The group returns to its previous plugin version, and keeps its current state.":
-    "该组将回到上一个插件版本，并保留当前状态。",
   "The group returns to service under its former name.": "该组将以原名称恢复服务。",
+  "The group returns to {plugin}, and keeps its current state.": "该组将回到 {plugin}，并保留当前状态。",
+  "The group stays paused until a cluster admin resumes its tenant.": "在集群管理员恢复其租户之前，该组仍保持暂停。",
   "The group's data is removed permanently.": "该组的数据将被永久删除。",
   "The last range has no next range to merge into.": "最后一个分片之后没有可合并的分片。",
   "The last split or merge failed:": "上一次分裂或合并失败：",
   "The latest backup of each scope, as reported by the backup client.": "各范围的最近一次备份，由备份客户端上报。",
   "The latest {count} events, newest first.": "最近 {count} 个事件，按时间倒序排列。",
+  "The next range is splitting or merging.": "下一个分片正在拆分或合并。",
   "The node did not respond.": "节点没有响应。",
+  "The node leaves the cluster. Its ID can never be used again.": "该节点将离开集群，其 ID 不能再次使用。",
   "The node may have been removed.": "该节点可能已被移除。",
+  "The node still has replicas. Drain it, after adding a node if no other can take them.":
+    "该节点仍有副本。请先排空；若没有其他节点可接收副本，请先添加节点。",
   "The placement driver moves this node's replicas to other nodes. The Placement page shows its progress.":
     "调度器会将该节点的副本迁移到其他节点。可在“调度”页查看进度。",
   "The placement driver repairs, balances, splits and merges groups.": "调度器负责组的修复、均衡、分裂与合并。",
@@ -338,19 +381,25 @@ export const zh: Record<string, string> = {
   "The range is already splitting or merging.": "该分片正在分裂或合并。",
   "The record is removed until the next backup of this scope. The archive is not changed.":
     "该记录将被移除，直到此范围再次备份。归档不受影响。",
+  "The replay stopped early: {reason}.": "重放提前结束：{reason}。",
   "The tenant may have been deleted.": "该租户可能已被删除。",
-  "The tenant's plugins and tokens are deleted too. Delete its groups first.":
-    "租户的插件和令牌也将被删除。请先删除其所有组。",
+  "The tenant's plugins and tokens are deleted too, and its deleted groups are purged.":
+    "租户的插件和令牌将一并删除，其已删除的组将被彻底删除。",
   "This cluster grants full access without a token. Require tokens with `quorate cluster secure`.":
     "该集群无需令牌即可完全访问。请使用 `quorate cluster secure` 启用认证。",
   "This connection is not encrypted, so tokens and data can be read in transit. Enable TLS.":
     "当前连接未加密，令牌和数据可能在传输中被读取。请启用 TLS。",
+  "This needs a finalized cluster upgrade. An operator finalizes it on the Nodes page.":
+    "此功能需要先完成集群升级。运维人员可在“节点”页面完成升级。",
+  "This needs a quorum of the cluster. Start the stopped nodes, or use another node.":
+    "此功能需要集群的多数派。请启动已停止的节点，或改用其他节点。",
   "This page does not exist": "页面不存在",
   "This plugin belongs to another tenant.": "该插件属于其他租户。",
   "This screen could not be loaded. Reload the page.": "无法加载此页面，请刷新后重试。",
   Time: "时间",
   Timer: "定时器",
   "Timer {id} trapped.": "定时器 {id} 运行异常。",
+  "To accept this result, upgrade without the replay.": "若接受此结果，请在升级时跳过重放。",
   Token: "令牌",
   Tokens: "令牌",
   Topic: "主题",
@@ -358,6 +407,12 @@ export const zh: Record<string, string> = {
   Trap: "运行异常",
   Traps: "运行异常",
   "Traps only": "仅运行异常",
+  "Treat the deletion as permanent. Your role cannot see whether this cluster retains deleted groups.":
+    "请视为永久删除。你的角色无法查看此集群是否保留已删除的组。",
+  "Try again in a moment, take a snapshot first, or upgrade without verification.":
+    "请稍后重试、先创建快照，或跳过验证直接升级。",
+  "Try again. If it keeps failing, check the problems on the Overview page.":
+    "请重试。若持续失败，请查看“概览”页面中的问题。",
   "Type {name} to confirm": "输入 {name} 以确认",
   Unavailable: "不可用",
   Undelete: "撤销删除",
@@ -369,15 +424,15 @@ export const zh: Record<string, string> = {
   "Up to date": "最新",
   Upgrade: "升级",
   "Upgrade history": "升级历史",
-  "Upgrade only if verification passes": "仅在验证通过后升级",
   "Upload a new plugin version, and upgrade the group without downtime.": "上传新的插件版本，即可不停机升级该组。",
   "Upload a plugin, and create a group that runs it.": "请上传插件，并创建运行该插件的组。",
   "Upload plugin": "上传插件",
   Uptime: "运行时长",
   "Usage and quotas": "用量与配额",
+  "Use a valid token. An admin can create one on the Tokens page.": "请使用有效的令牌。管理员可在“令牌”页面创建。",
   Value: "值",
   "Verification failed. The group is unchanged.": "验证失败。该组未被修改。",
-  "Verification passed. The group is unchanged.": "验证通过。该组未被修改。",
+  "Verification incomplete. The group is unchanged.": "验证未完成。该组未被更改。",
   Verify: "验证",
   Version: "版本",
   Versions: "版本",
@@ -394,7 +449,6 @@ export const zh: Record<string, string> = {
   "Without quorum": "失去多数派",
   Witnesses: "见证者",
   "Working…": "处理中…",
-  "You can undelete a group here until its retention period ends.": "在保留期结束前，可在此撤销删除。",
   "Zone {zone}": "可用区 {zone}",
   "{count} in total": "共 {count} 项",
   "{count} not healthy": "{count} 个异常",

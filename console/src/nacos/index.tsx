@@ -14,6 +14,7 @@ import { Namespaces } from "./namespaces";
 import type { ListProps } from "./scope";
 import { Service } from "./services/detail";
 import { Services } from "./services/list";
+import { Status } from "./status";
 
 const DISCOVERY_REFRESH_MS = 15_000;
 const DISCOVERY_PAGE_SIZE = 1000;
@@ -66,7 +67,11 @@ function Discovered(): VNode {
   const scope = selectScope(layouts, query);
   if (scope) {
     const tenants = layouts.map((layout) => layout.tenant).sort();
-    return <Fragment key={JSON.stringify([scope, path])}>{screen(path, { scope, tenants })}</Fragment>;
+    return (
+      <Status scope={scope} plugin={path[1] === "services" ? "naming" : "config"}>
+        <Fragment key={JSON.stringify([scope, path])}>{screen(path, { scope, tenants })}</Fragment>
+      </Status>
+    );
   }
   return (
     <Page title="Nacos">

@@ -1,10 +1,13 @@
 // Requests to the config and naming plugins: a line of JSON, followed by raw content.
-import { type Outcome, query, submit } from "../api/commands";
+import { type Outcome, query, queryOrStale, submit } from "../api/commands";
 import { ApiError } from "../api/http";
 import { t } from "../i18n";
+import { Store } from "../store";
 
 /** The method that every change calls. */
 export const WRITE = "Commands/Submit";
+
+export type Answer<T> = [reply: T, content: string, stale: boolean];
 
 function decode({ kind, payload }: Outcome): [unknown, string] {
   const text = new TextDecoder().decode(payload);
@@ -16,9 +19,35 @@ function decode({ kind, payload }: Outcome): [unknown, string] {
   return [JSON.parse(line), text.slice(line.length + 1)];
 }
 
-/** Returns a query's reply and its content. */
-export async function ask<T>(group: string, request: unknown, signal?: AbortSignal): Promise<[T, string]> {
-  return decode(await query(group, JSON.stringify(request), {}, signal)) as [T, string];
+/** The groups that lacked a quorum. They are read locally, so that not every query waits for its deadline. */
+export const staleGroups = new Store<string[]>([]);
+
+function markStale(group: string, stale: boolean): void {
+  const others = staleGroups.get().filter((name) => name !== group);
+  staleGroups.set(stale ? [...others, group] : others);
+}
+
+/** Checks the stale groups one at a time, and returns whether one of them has a quorum again. */
+export async function recheckQuorums(signal: AbortSignal): Promise<boolean> {
+  let recovered = false;
+  for (const group of staleGroups.get()) {
+    if (await query(group, '"namespaces"', {}, signal).catch(() => undefined)) {
+      markStale(group, false);
+      recovered = true;
+    }
+  }
+  return recovered;
+}
+
+/** Returns a query's reply, its content, and whether they may be stale. */
+export async function ask<T>(group: string, request: unknown, signal?: AbortSignal): Promise<Answer<T>> {
+  const body = JSON.stringify(request);
+  if (staleGroups.get().includes(group)) {
+    return [...decode(await query(group, body, { consistency: "local" }, signal)), true] as Answer<T>;
+  }
+  const { stale = false, ...outcome } = await queryOrStale(group, body, {}, signal);
+  if (stale) markStale(group, true);
+  return [...decode(outcome), stale] as Answer<T>;
 }
 
 /** The plugin refused a command, and changed nothing. */

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useLoad } from "../api/load";
 import { t } from "../i18n";
-import { href, navigate } from "../router";
+import { href, listHref, navigate } from "../router";
 import { Select } from "../ui";
 import { DEFAULT_NAMESPACE, groupName, type Layout, type Scope } from "./layout";
 import { ask } from "./protocol";
@@ -22,6 +22,11 @@ export interface ListProps {
 
 export function link({ tenant, namespace }: Scope, ...path: string[]): string {
   return href(["nacos", ...path], { tenant, namespace });
+}
+
+/** Returns a link to the list of a section, with the filters that it last had. */
+export function listLink({ tenant, namespace }: Scope, section: string): string {
+  return listHref(["nacos", section], { tenant, namespace });
 }
 
 /** Lists the created namespaces and those that are in use, with the default one first. */
@@ -53,7 +58,8 @@ export function useNamespaceOptions(scope: Scope): [string, string][] {
 
 export function TenantPicker({ scope, tenants, section }: ListProps & { section: string }): VNode | null {
   if (tenants.length < 2) return null;
-  const open = (tenant: string): void => navigate(link({ ...scope, tenant, namespace: DEFAULT_NAMESPACE }, section));
+  const open = (tenant: string): void =>
+    navigate(listLink({ ...scope, tenant, namespace: DEFAULT_NAMESPACE }, section));
   return (
     <Select label={t("Tenant")} value={scope.tenant} options={tenants.map((name) => [name, name])} onChange={open} />
   );
@@ -68,7 +74,7 @@ export function ScopePicker(props: ListProps & { section: string }): VNode {
         label={t("Namespace")}
         value={scope.namespace}
         options={useNamespaceOptions(scope)}
-        onChange={(namespace) => navigate(link({ ...scope, namespace }, section))}
+        onChange={(namespace) => navigate(listLink({ ...scope, namespace }, section))}
       />
     </div>
   );

@@ -7,6 +7,8 @@ export const nacosZh: Record<string, string> = {
     "Data ID 长度为 1 至 256 个字符，分组为 1 至 128 个字符，只能包含文字、数字和 - _ . :",
   "A gateway has reached its reporting limit, so clients may be missing.":
     "有网关已达到上报上限，客户端列表可能不完整。",
+  "A persistent instance is checked only if it is in a gateway's --check-network. Otherwise, it keeps its reported status.":
+    "仅当持久实例位于某个网关的 --check-network 内时才会被检查，否则保持其上报的状态。",
   "A running client registers again with its next heartbeat.": "运行中的客户端会在下次心跳时重新注册。",
   Address: "地址",
   "Address or metadata": "地址或元数据",
@@ -25,6 +27,7 @@ export const nacosZh: Record<string, string> = {
   "By tag": "按标签",
   "Change the filters or the namespace. Searches are case-sensitive.": "请调整筛选条件或切换命名空间。搜索区分大小写。",
   Changed: "有变更",
+  "Changes need a quorum of the group.": "变更需要该组的多数派。",
   "Clear selection ({count})": "清除选择（{count}）",
   "Clear the filter to see all instances.": "清除筛选条件以查看所有实例。",
   Clients: "客户端",
@@ -41,6 +44,7 @@ export const nacosZh: Record<string, string> = {
   "Continue with my draft": "继续使用我的草稿",
   Copy: "复制",
   "Copy to another namespace": "复制到其他命名空间",
+  "Create another namespace first": "请先创建其他命名空间",
   "Create configuration": "创建配置",
   "Create namespace": "创建命名空间",
   "Create one, or import a zip file from Nacos.": "请创建配置，或导入 Nacos 的 zip 文件。",
@@ -109,12 +113,17 @@ export const nacosZh: Record<string, string> = {
   "No clients reported": "暂无客户端",
   "No configurations in this namespace": "该命名空间暂无配置",
   "No configurations match the filters.": "没有符合筛选条件的配置。",
+  "No gateway has reported since {time} or earlier.": "至少自 {time} 起没有网关上报。",
   "No gray releases": "暂无灰度发布",
   "No instances": "暂无实例",
   "No matches": "没有匹配项",
   "No services in this namespace": "该命名空间暂无服务",
   "No versions": "暂无版本",
   "Not attempted after an earlier failure.": "因之前的失败而未执行。",
+  "Not checked": "未检查",
+  "Not checked (last status: {status})": "未检查（最后状态：{status}）",
+  "Nothing checks or expires instances, and clients receive no changes. Start a gateway, or check its log.":
+    "实例不会被检查或过期，客户端也收不到变更。请启动网关，或查看其日志。",
   "Nothing was deleted, because another user has changed a gray release.":
     "未删除任何内容，因为其他用户修改了灰度版本。",
   "Nothing was saved: this name is already in use, or another user has changed or deleted the version.":
@@ -209,6 +218,8 @@ export const nacosZh: Record<string, string> = {
   "This configuration is not published. Write its content, or restore a version from its history.":
     "该配置尚未发布。请填写内容，或从历史版本恢复。",
   "This content becomes the published version, and the gray release stops.": "此内容将成为正式版本，灰度发布随即停止。",
+  "This data may be stale. It comes from this node's replicas, because these groups have no quorum: {groups}.":
+    "数据可能已过期。以下组已失去多数派，数据来自本节点的副本：{groups}。",
   "This service does not exist": "该服务不存在",
   "This version no longer exists.": "该版本已不存在。",
   Time: "时间",

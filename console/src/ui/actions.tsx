@@ -1,16 +1,19 @@
-import { type ComponentChildren, isValidElement, type VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { type ComponentChildren, createContext, isValidElement, type VNode } from "preact";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Method } from "../api/http";
 import { refresh } from "../api/load";
-import { denial } from "../api/session";
+import { denial, obstacle } from "../api/session";
 import { commandLine } from "../format";
 import { t } from "../i18n";
 import { Failure, toast } from "./feedback";
 import { Input, Values } from "./fields";
 
+/** A reason that disables every button with a `method` in a part of the screen. */
+export const Blocked = createContext<string | undefined>(undefined);
+
 interface ButtonProps {
   kind?: "primary" | "danger";
-  /** The method that the button calls. The button is disabled if the role may not call it. */
+  /** The method that the button calls. The button is disabled if the role or the cluster's state rules it out. */
   method?: Method;
   /** Whether the button is disabled, preferably as the reason. */
   disabled?: string | boolean;
@@ -24,7 +27,8 @@ export function Button({
   onClick,
   children,
 }: ButtonProps & { onClick?: () => void; children: ComponentChildren }): VNode {
-  const blocked = (method && denial(method)) ?? disabled;
+  const inherited = useContext(Blocked);
+  const blocked = (method && (denial(method) ?? obstacle(method) ?? inherited)) ?? disabled;
   const reason = typeof blocked === "string" ? blocked : undefined;
   const click = (event: Event): void => {
     if (reason) toast(reason);
@@ -103,7 +107,9 @@ interface ActionProps extends ButtonProps {
   /** The arguments of the equivalent `quorate` command. */
   command?: (values: Values) => string[];
   wide?: boolean;
-  /** Performs the action. If it returns an element, the dialog stays open and shows it. */
+  /** Whether `run` only records a request, which the cluster then carries out. */
+  background?: boolean;
+  /** Performs the action. If it returns an element, the dialog stays open and shows it. A string is the confirmation. */
   run: (values: Values) => Promise<unknown>;
   children?: ComponentChildren;
 }
@@ -128,6 +134,7 @@ function ActionDialog({
   confirm,
   command,
   wide,
+  background,
   run,
   close,
   children,
@@ -139,7 +146,8 @@ function ActionDialog({
   const { busy, result, error, onSubmit } = useSubmit(async (values) => {
     const result = await run(values).finally(refresh);
     if (isValidElement(result)) return result;
-    toast(t("Done: {action}", { action: title }));
+    if (typeof result === "string") toast(result);
+    else toast(background ? t("Requested: {action}", { action: title }) : t("Done: {action}", { action: title }));
     close();
   });
   return (

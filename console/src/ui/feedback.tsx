@@ -1,12 +1,13 @@
 import type { ComponentChildren, VNode } from "preact";
 import { ApiError, type Method } from "../api/http";
 import type { Load } from "../api/load";
-import { denial } from "../api/session";
+import { denial, obstacle } from "../api/session";
 import { clock } from "../format";
 import { t } from "../i18n";
 import { Store } from "../store";
 import { Icon, type IconName } from "./icon";
-import { Prose, type Tone } from "./values";
+import { errorRemedy } from "./remedies";
+import { Prose, Remedy, type Tone } from "./values";
 
 const TOAST_MS = 4000;
 
@@ -29,7 +30,7 @@ export function Failure({ error, children }: { error: unknown; children?: Compon
       </strong>
       {error instanceof ApiError && (
         <p>
-          <Prose text={error.remedy} /> <small class="mono">{error.reason}</small>
+          <Remedy text={errorRemedy(error.reason) ?? error.remedy} /> <small class="mono">{error.reason}</small>
         </p>
       )}
       {children}
@@ -45,7 +46,7 @@ export function Empty({
 }: {
   title: string;
   icon?: IconName;
-  children: ComponentChildren;
+  children?: ComponentChildren;
 }): VNode {
   return (
     <div class="empty">
@@ -77,10 +78,11 @@ export function Denied({ reason }: { reason: string }): VNode {
   );
 }
 
-/** Renders its children only if the role may call `method`, so that polling does not fill the audit log with denials. */
+/** Renders its children only if `method` can succeed, so that polling does not fill the audit log with denials. */
 export function Requires({ method, children }: { method: Method; children: ComponentChildren }): VNode {
-  const reason = denial(method);
-  return reason ? <Denied reason={reason} /> : <>{children}</>;
+  const [denied, blocked] = [denial(method), obstacle(method)];
+  if (denied) return <Denied reason={denied} />;
+  return blocked ? <Empty title={t("Not available now")}>{blocked}</Empty> : <>{children}</>;
 }
 
 const message = new Store("");

@@ -1,7 +1,8 @@
 import type { ComponentChildren, VNode } from "preact";
 import { NONE, number, type Numeric, relative, timestamp } from "../format";
 import { t } from "../i18n";
-import { href } from "../router";
+import { href, route } from "../router";
+import { placeOf } from "./remedies";
 
 export type Tone = "good" | "warning" | "bad" | "info";
 
@@ -37,8 +38,29 @@ export function Meter({
 }
 
 /** A message from the server, in which backticks enclose commands. */
-export function Prose({ text = "" }: { text?: string }): VNode {
-  return <>{text.split("`").map((part, index) => (index % 2 ? <code>{part}</code> : part))}</>;
+export function Prose({
+  text = "",
+  command = (line) => <code>{line}</code>,
+}: {
+  text?: string;
+  command?: (line: string) => VNode;
+}): VNode {
+  return <>{text.split("`").map((part, index) => (index % 2 ? command(part) : part))}</>;
+}
+
+/** Advice from the server. A command that has an equivalent in the console becomes a link to it. */
+export function Remedy({ text }: { text?: string }): VNode {
+  const command = (line: string): VNode => {
+    const place = placeOf(line, route.get().path);
+    return place ? (
+      <a href={href(place.path, place.query)} title={line}>
+        {place.label}
+      </a>
+    ) : (
+      <code>{line}</code>
+    );
+  };
+  return <Prose text={text} command={command} />;
 }
 
 export function groupHref(name: string, ...tab: string[]): string {

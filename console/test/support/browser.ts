@@ -98,6 +98,10 @@ export const row = (scope: Page | Locator, hasText: string | RegExp) => scope.lo
 export const sees = (scope: Page | Locator, text: string | RegExp) =>
   scope.getByText(text).filter({ visible: true }).first().waitFor();
 
+/** Waits until a button is disabled for this reason. */
+export const disabledFor = (scope: Page | Locator, name: string, reason: string) =>
+  scope.locator(`button[aria-disabled=true][title*="${reason}"]:text-is("${name}")`).waitFor();
+
 /** Fills in fields by their `name`. */
 export async function fill(scope: Page | Locator, fields: Record<string, string>) {
   for (const [name, value] of Object.entries(fields)) {

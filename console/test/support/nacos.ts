@@ -41,7 +41,7 @@ export async function startGateway(cluster: Cluster) {
     assert.equal(response.status, 200, text);
     return text;
   }
-  const stop = async () => child.kill("SIGKILL") && once(child, "exit");
+  const stop = async () => !child.killed && child.kill("SIGKILL") && once(child, "exit");
   await eventually(() => call("GET", "console/health/readiness")).catch(async (error) => {
     await stop();
     throw error;

@@ -5,7 +5,8 @@ import { count, timestamp } from "../../format";
 import { t } from "../../i18n";
 import { Action, Badge, Button, Checkbox, Input, Notice, Select, Table, type Tone, type Values } from "../../ui";
 import { Changes } from "../configs/parts";
-import type { Scope } from "../layout";
+import { groupOf, type Scope } from "../layout";
+import { staleGroups } from "../protocol";
 import { ReviewedAction } from "../review";
 import { useNamespaceOptions } from "../scope";
 import { exportObstacle, type Format, pathOf, readArchive, writeArchive } from "./format";
@@ -138,7 +139,7 @@ function Destination({ selection, onChoice }: { selection: Selection; onChoice: 
       name="namespace"
       label={t("Target namespace")}
       hint={describe(selection)}
-      options={[["", t("Select a namespace")], ...others]}
+      options={[["", others.length ? t("Select a namespace") : t("Create another namespace first")], ...others]}
       onChange={onChoice}
     />
   );
@@ -184,6 +185,9 @@ export function Export({ selection, disabled }: Props): VNode {
   return (
     <Action label={t("Export")} disabled={disabled} run={run}>
       <p>{describe(selection)}</p>
+      {staleGroups.use().includes(groupOf(selection.scope, "config")) && (
+        <Notice tone="warning">{t("The group has no quorum, so this data may be stale.")}</Notice>
+      )}
       <Select
         name="format"
         label={t("Format")}

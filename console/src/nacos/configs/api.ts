@@ -1,5 +1,5 @@
 import { groupOf, type Scope } from "../layout";
-import { ask, change, fillPage, type PageRequest, type Rows } from "../protocol";
+import { type Answer, ask, change, fillPage, type PageRequest, type Rows } from "../protocol";
 import { type Attribution, type Body, grayName, type GrayName, type Head, type Target, type Version } from "./model";
 
 export type Gray = Attribution & { head: Required<Head> };
@@ -14,7 +14,7 @@ function expected(head?: Head): unknown {
 }
 
 /** Runs a query about one configuration. */
-export function askAbout<T>(target: Target, query: string, fields: object, signal?: AbortSignal): Promise<[T, string]> {
+export function askAbout<T>(target: Target, query: string, fields: object, signal?: AbortSignal): Promise<Answer<T>> {
   return ask<T>(groupOf(target, "config"), { [query]: { config: config(target), ...fields } }, signal);
 }
 

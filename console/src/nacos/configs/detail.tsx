@@ -5,7 +5,7 @@ import { navigate } from "../../router";
 import { Loaded, Notice, Page, Tabs } from "../../ui";
 import { DEFAULT_GROUP, type Scope } from "../layout";
 import { ReviewedAction } from "../review";
-import { link, Location } from "../scope";
+import { listLink, Location } from "../scope";
 import { askAbout, get, type Gray, remove } from "./api";
 import { ConfigForm } from "./form";
 import { GrayEditor, Grays } from "./grays";
@@ -15,7 +15,7 @@ import { type Target, typeOf, type Version } from "./model";
 import { configLink } from "./parts";
 
 function parent(scope: Scope): { label: string; href: string } {
-  return { label: t("Configurations"), href: link(scope, "configurations") };
+  return { label: t("Configurations"), href: listLink(scope, "configurations") };
 }
 
 export function NewConfiguration({ scope }: { scope: Scope }): VNode {
@@ -33,11 +33,12 @@ export function NewConfiguration({ scope }: { scope: Scope }): VNode {
 function Delete({ target, published, grays }: { target: Target; published: Version; grays: Gray[] }): VNode {
   const run = async (seen: { published: Version; grays: Gray[] }): Promise<void> => {
     // The plugin compares only the published version, and gray releases have no history to restore them from.
-    const [current] = await askAbout<Gray[]>(target, "grays", {});
+    const [current, , stale] = await askAbout<Gray[]>(target, "grays", {});
+    if (stale) throw new Error(t("Changes need a quorum of the group."));
     if (JSON.stringify(current) !== JSON.stringify(seen.grays))
       throw new Error(t("Nothing was deleted, because another user has changed a gray release."));
     await remove(target, seen.published);
-    navigate(link(target, "configurations"));
+    navigate(listLink(target, "configurations"));
   };
   return (
     <ReviewedAction

@@ -80,7 +80,9 @@ export function Configurations(props: ListProps): VNode {
   ];
   const transfer = {
     selection: { scope, filters, selected },
-    disabled: !!show && t("Only published configurations can be exported or copied."),
+    disabled: show
+      ? t("Only published configurations can be exported or copied.")
+      : !selected.length && load.data?.rows.length === 0 && t("No configurations match the filters."),
   };
   const actions = (
     <>

@@ -7,7 +7,7 @@ import { Action, Card, Empty, Facts, Loaded, Page } from "../../ui";
 import { type Clients, ClientTable } from "../clients";
 import { groupOf, type Scope } from "../layout";
 import { ask, change, WRITE } from "../protocol";
-import { link, Location } from "../scope";
+import { listLink, Location } from "../scope";
 import { Instances, type Operate } from "./instances";
 import { effective, type Inspection, type ServiceName } from "./model";
 import { Health, kindLabel, MetadataList, readSettings, SettingsFields } from "./parts";
@@ -41,7 +41,7 @@ export function Service({ scope, service }: { scope: Scope; service: ServiceName
   );
   const operate: Operate = (operation, fields) =>
     change(groupOf(scope, "naming"), { [operation]: { service, ...fields } });
-  const list = link(scope, "services");
+  const list = listLink(scope, "services");
   const found = load.data?.[0];
   const actions = found && (
     <>

@@ -1,9 +1,11 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useContext } from "preact/hooks";
 import { t } from "../../i18n";
+import { useParameter } from "../../router";
 import { Action, Badge, Card, Checkbox, type Column, Empty, Input, Search, Table, type Values } from "../../ui";
 import { WRITE } from "../protocol";
 import { ReviewedAction } from "../review";
+import { NoGateway } from "../status";
 import { effective, endpoint, type Instance, parseMetadata, type Registration, WEIGHT_MAX } from "./model";
 import { MetadataField, MetadataList } from "./parts";
 
@@ -95,8 +97,19 @@ function Publisher({ publisher }: Registration): VNode {
   );
 }
 
+function InstanceHealth({ healthy, publisher, ip }: Row): VNode {
+  const label = healthy ? t("Healthy") : t("Unhealthy");
+  // Gateways never resolve the host name of a persistent instance.
+  const unchecked = useContext(NoGateway) || (publisher === "persistent" && !/^[\d.]+$|:/.test(ip));
+  return unchecked ? (
+    <Badge tone="warning">{t("Not checked (last status: {status})", { status: label })}</Badge>
+  ) : (
+    <Badge tone={healthy ? "good" : "bad"}>{label}</Badge>
+  );
+}
+
 export function Instances({ registrations, operate }: { registrations: Registration[]; operate: Operate }): VNode {
-  const [filter, setFilter] = useState("");
+  const [filter, setFilter] = useParameter("search");
   const matches = (row: Row): boolean =>
     [endpoint(row), row.cluster, ...Object.entries(row.metadata).map((pair) => pair.join("="))].some((text) =>
       text.includes(filter.trim()),
@@ -119,8 +132,7 @@ export function Instances({ registrations, operate }: { registrations: Registrat
       t("Status"),
       (row) => (
         <>
-          <Badge tone={row.healthy ? "good" : "bad"}>{row.healthy ? t("Healthy") : t("Unhealthy")}</Badge>{" "}
-          {!row.enabled && <Badge tone="warning">{t("Offline")}</Badge>}
+          <InstanceHealth {...row} /> {!row.enabled && <Badge tone="warning">{t("Offline")}</Badge>}
           {overridden(row.overrides.enabled)}
         </>
       ),
@@ -141,6 +153,12 @@ export function Instances({ registrations, operate }: { registrations: Registrat
   return (
     <Card
       title={t("Instances")}
+      description={
+        registrations.some(({ publisher }) => publisher === "persistent") &&
+        t(
+          "A persistent instance is checked only if it is in a gateway's --check-network. Otherwise, it keeps its reported status.",
+        )
+      }
       actions={<Search label={t("Address or metadata")} value={filter} onChange={setFilter} />}
     >
       <Table

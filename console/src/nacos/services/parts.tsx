@@ -1,8 +1,10 @@
 // Small pieces that the service screens share.
 import type { VNode } from "preact";
+import { useContext } from "preact/hooks";
 import { NONE } from "../../format";
 import { t } from "../../i18n";
 import { Badge, Input, TextArea, type Values } from "../../ui";
+import { NoGateway } from "../status";
 import { type Metadata, parseMetadata, type Settings } from "./model";
 
 /** Longer metadata starts collapsed. Dubbo, for example, registers kilobytes of it. */
@@ -13,7 +15,14 @@ export function kindLabel(persistent: boolean): string {
 }
 
 export function Health({ healthy, instances }: { healthy: number; instances: number }): VNode {
+  const unchecked = useContext(NoGateway);
   if (!instances) return <Badge>{t("No instances")}</Badge>;
+  if (unchecked)
+    return (
+      <Badge>
+        {t("Not checked")} · {healthy} / {instances}
+      </Badge>
+    );
   return (
     <Badge tone={healthy === instances ? "good" : healthy ? "warning" : "bad"}>
       {healthy} / {instances}
