@@ -49,7 +49,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
-          <argLine>-XX:TieredStopAtLevel=1</argLine>
+          <argLine>-XX:TieredStopAtLevel=1 -Djdk.net.hosts.file=src/test/hosts</argLine>
         </configuration>
       </plugin>
       <plugin>
@@ -64,6 +64,25 @@
             <goals>
               <goal>copy-dependencies</goal>
             </goals>
+          </execution>
+          <!-- The oldest Gson that the client supports, for EnvironmentTest. -->
+          <execution>
+            <id>old-gson</id>
+            <phase>compile</phase>
+            <goals>
+              <goal>copy</goal>
+            </goals>
+            <configuration>
+              <artifactItems>
+                <artifactItem>
+                  <groupId>com.google.code.gson</groupId>
+                  <artifactId>gson</artifactId>
+                  <version>2.8.9</version>
+                  <destFileName>gson.jar</destFileName>
+                </artifactItem>
+              </artifactItems>
+              <outputDirectory>${project.build.directory}/old</outputDirectory>
+            </configuration>
           </execution>
         </executions>
       </plugin>

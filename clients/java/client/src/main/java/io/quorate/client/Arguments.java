@@ -50,9 +50,12 @@ final class Arguments {
     static Optional<String> address(String text) {
         String bare = trim(text).replaceAll("^http://|/$", "");
         try {
-            URI uri = new URI("//" + bare);
-            boolean valid =
-                    bare.equals(uri.getHost() + ":" + uri.getPort()) && uri.getPort() > 0 && uri.getPort() <= PORT_MAX;
+            // URI does not accept an underscore in a host name, but DNS and Docker Compose do.
+            String checked = bare.replace('_', 'x');
+            URI uri = new URI("//" + checked);
+            boolean valid = checked.equals(uri.getHost() + ":" + uri.getPort())
+                    && uri.getPort() > 0
+                    && uri.getPort() <= PORT_MAX;
             return valid ? Optional.of(bare) : Optional.empty();
         } catch (URISyntaxException e) {
             return Optional.empty();

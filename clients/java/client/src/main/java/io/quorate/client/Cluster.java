@@ -24,7 +24,8 @@ final class Cluster {
             Duration timeout,
             Duration sessionTimeout,
             Duration watchIdleTimeout,
-            boolean batching) {}
+            boolean batching,
+            boolean useProxy) {}
 
     final EventLoop loop = new EventLoop();
     final Settings settings;
@@ -47,6 +48,7 @@ final class Cluster {
     private final CompletableFuture<Void> terminated = new CompletableFuture<>();
 
     Cluster(Settings settings) {
+        Channels.prepare(settings);
         this.settings = settings;
     }
 

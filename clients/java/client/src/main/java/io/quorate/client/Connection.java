@@ -2,9 +2,7 @@ package io.quorate.client;
 
 import io.grpc.CallOptions;
 import io.grpc.ConnectivityState;
-import io.grpc.Grpc;
 import io.grpc.ManagedChannel;
-import java.net.URI;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
@@ -34,8 +32,7 @@ final class Connection {
         Supplier<String> tokens = cluster.settings.tokens();
         options =
                 CallOptions.DEFAULT.withCallCredentials(tokens == null ? null : new Credentials(tokens, loop.workers));
-        URI uri = URI.create("//" + address);
-        channel = Grpc.newChannelBuilderForAddress(uri.getHost(), uri.getPort(), cluster.settings.security())
+        channel = Channels.builder(cluster.settings, address)
                 .executor(loop)
                 .disableRetry()
                 .disableServiceConfigLookUp()

@@ -161,6 +161,7 @@ public final class QuorateClient implements AutoCloseable {
         private Duration sessionTimeout = Duration.ZERO; // the node chooses
         private Duration watchIdleTimeout = Duration.ofSeconds(15);
         private boolean batching = true;
+        private boolean useProxy;
 
         private Builder(List<String> addresses) {
             this.addresses = addresses;
@@ -217,10 +218,20 @@ public final class QuorateClient implements AutoCloseable {
             return this;
         }
 
-        /** Creates the client, which connects when it is first used. */
+        /** Sets whether to use the JVM's proxy, such as {@code https.proxyHost}. By default, connections are direct. */
+        public Builder useProxy(boolean enabled) {
+            useProxy = enabled;
+            return this;
+        }
+
+        /**
+         * Creates the client, which connects when it is first used.
+         *
+         * @throws QuorateException if the application was packaged without gRPC's service files
+         */
         public QuorateClient build() {
             return new QuorateClient(new Cluster.Settings(
-                    addresses, security, tokens, timeout, sessionTimeout, watchIdleTimeout, batching));
+                    addresses, security, tokens, timeout, sessionTimeout, watchIdleTimeout, batching, useProxy));
         }
     }
 }

@@ -1,15 +1,17 @@
 package io.quorate.client.typed;
 
 import com.google.gson.Gson;
-import com.google.gson.GsonBuilder;
 import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonNull;
 import com.google.gson.JsonObject;
-import com.google.gson.JsonParseException;
 import com.google.gson.JsonPrimitive;
-import com.google.gson.Strictness;
+import com.google.gson.TypeAdapter;
+import com.google.gson.stream.JsonReader;
+import com.google.gson.stream.JsonToken;
 import com.google.protobuf.ByteString;
+import java.io.IOException;
+import java.io.StringReader;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.time.DateTimeException;
@@ -40,8 +42,8 @@ public final class Codec<T> {
     private static final Pattern PLAIN_NUMBER = Pattern.compile("-?(0|[1-9][0-9]*)(\\.[0-9]+)?");
     private static final DateTimeFormatter MILLISECONDS =
             new DateTimeFormatterBuilder().appendInstant(3).toFormatter();
-    private static final Gson PARSER =
-            new GsonBuilder().setStrictness(Strictness.STRICT).create();
+    // This package uses only the API of Gson 2.8.9, because Spring Boot imposes its own version.
+    private static final TypeAdapter<JsonElement> PARSER = new Gson().getAdapter(JsonElement.class);
 
     /** Any JSON value. Encoding sorts the keys of objects, as {@link #map} does. */
     public static final Codec<JsonElement> JSON =
@@ -124,7 +126,7 @@ public final class Codec<T> {
                 },
                 value -> {
                     var array = new JsonArray();
-                    record.encode(value).getAsJsonObject().asMap().values().forEach(array::add);
+                    record.encode(value).getAsJsonObject().entrySet().forEach(field -> array.add(field.getValue()));
                     return array;
                 });
     }
@@ -196,12 +198,14 @@ public final class Codec<T> {
     /** Decodes a plugin's payload, or throws a {@link DecodeException} about {@code what}. */
     T parse(ByteString payload, String what) {
         try {
-            JsonElement json = PARSER.fromJson(payload.toStringUtf8(), JsonElement.class);
-            if (json == null) {
+            // Unlike Gson's parsing methods, an adapter leaves the reader strict.
+            var reader = new JsonReader(new StringReader(payload.toStringUtf8()));
+            JsonElement json = PARSER.read(reader);
+            if (reader.peek() != JsonToken.END_DOCUMENT) {
                 throw new Mismatch("JSON");
             }
             return decode(json);
-        } catch (JsonParseException | Mismatch e) {
+        } catch (IOException | Mismatch e) {
             throw new DecodeException(what, e instanceof Mismatch ? e.getMessage() : "expected JSON", payload);
         }
     }
@@ -239,9 +243,16 @@ public final class Codec<T> {
 
     private static JsonElement sorted(JsonElement json) {
         if (json instanceof JsonObject object) {
-            return JSON.map().encode(object.asMap());
+            var members = new HashMap<String, JsonElement>();
+            object.entrySet().forEach(member -> members.put(member.getKey(), member.getValue()));
+            return JSON.map().encode(members);
         }
-        return json instanceof JsonArray array ? JSON.list().encode(array.asList()) : json;
+        if (json instanceof JsonArray array) {
+            var items = new ArrayList<JsonElement>();
+            array.forEach(items::add);
+            return JSON.list().encode(items);
+        }
+        return json;
     }
 
     private static JsonElement number(JsonElement json) {
