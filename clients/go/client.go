@@ -50,6 +50,9 @@ type Config struct {
 	// DisableBatch sends each command and query as a separate gRPC call, which is slower.
 	// Use it with a proxy that inspects individual calls.
 	DisableBatch bool
+	// UseProxy connects through the proxy in HTTPS_PROXY, except to the hosts in NO_PROXY.
+	// By default, connections are direct.
+	UseProxy bool
 }
 
 // StaticToken returns a [Config.Token] for a token that never changes.

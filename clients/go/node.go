@@ -54,10 +54,9 @@ func newNode(address string, config *Config) (*node, *Error) {
 	if config.TLS != nil {
 		transport = credentials.NewTLS(config.TLS)
 	}
-	// With passthrough, every connection attempt resolves the name again.
-	conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(address),
+	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
-		grpc.WithUserAgent("quorate-go/"+Version),
+		grpc.WithUserAgent("quorate-go/" + Version),
 		grpc.WithDisableRetry(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
 		grpc.WithStaticStreamWindowSize(windowBytes),
@@ -67,7 +66,12 @@ func newNode(address string, config *Config) (*node, *Error) {
 			Backoff:           grpcbackoff.Config{BaseDelay: minBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxBackoff},
 			MinConnectTimeout: connectTimeout,
 		}),
-	)
+	}
+	if !config.UseProxy {
+		options = append(options, grpc.WithNoProxy())
+	}
+	// With passthrough, every connection attempt resolves the name again.
+	conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(address), options...)
 	if err != nil {
 		return nil, invalid("invalid node address %.200q: %v", address, err)
 	}
