@@ -2,6 +2,7 @@
 
 import importlib.metadata
 import re
+import socket
 import subprocess
 import sys
 import textwrap
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_client import Group
+from quorate_client import Client, Group, QuorateError
 from quorate_client.testing import DevServer
 
 PRELUDE = """
@@ -19,8 +20,8 @@ address, name = sys.argv[1:]
 """
 
 
-def run(server: DevServer, group: Group, script: str) -> list[str]:
-    source = PRELUDE + textwrap.dedent(script)
+def run(server: DevServer, group: Group, script: str, setup: str = "") -> list[str]:
+    source = setup + PRELUDE + textwrap.dedent(script)
     command = [
         sys.executable,
         "-Iu",
@@ -101,6 +102,41 @@ def test_both_apis_run_at_the_same_time(quorate_server: DevServer, counter: Grou
             print(client.group(name).query("get").text)
     """
     assert run(quorate_server, counter, script) == ["1"]
+
+
+def test_gevent_keeps_running_during_calls(quorate_server: DevServer, counter: Group) -> None:
+    script = """
+        import gevent
+        with Client(address) as client, client.group(name).watch() as watch:
+            waiting = gevent.spawn(next, watch)
+            gevent.sleep(0.05)
+            calls = [gevent.spawn(client.group(name).submit, "add 1") for _ in range(50)]
+            print(max(int(call.get().text) for call in calls), waiting.get().text)
+            # Django refuses database access in a thread with a running event loop.
+            print(asyncio._get_running_loop())
+        with Client(address, token=lambda: "unused") as client, client.group(name).watch() as watch:
+            with gevent.Timeout(0.05, False):
+                next(watch)
+            print(client.group(name).submit("add 1").text, next(watch).text)
+    """
+    setup = "from gevent import monkey; monkey.patch_all()"
+    assert run(quorate_server, counter, script, setup) == ["50", "1", "None", "51", "51"]
+
+
+def test_a_proxy_is_used_only_on_request(
+    quorate_server: DevServer, counter: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(10)
+        for name in ("grpc_proxy", "no_grpc_proxy", "no_proxy"):
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{proxy.getsockname()[1]}")
+        with Client(quorate_server.address) as client:
+            assert client.group(counter.name).query("get").text == "0"
+        with Client(quorate_server.address, use_proxy=True) as client, pytest.raises(QuorateError):
+            client.group(counter.name).query("get", timeout=0.5)
+        with proxy.accept()[0] as connection:
+            assert connection.recv(1024).startswith(f"CONNECT {quorate_server.address} ".encode())
 
 
 def test_a_server_that_cannot_start_explains_why(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
-from . import _fork
+from . import _fork, _gevent
 from ._client import TIMEOUT_S, WATCH_IDLE_TIMEOUT_S, AsyncClient
 from ._credentials import FilePath
 from ._group import AsyncGroup
@@ -27,11 +27,15 @@ def _run(function: Callable[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwar
     global _loop
     _fork.enter()
     with _lock:
-        if _loop is None:
+        if _loop is None and _gevent.is_active():
+            _loop = _gevent.start_event_loop()
+        elif _loop is None:
             _loop = asyncio.new_event_loop()
             threading.Thread(target=_loop.run_forever, name="quorate-client", daemon=True).start()
     future = asyncio.run_coroutine_threadsafe(function(*args, **kwargs), _loop)
     try:
+        if _gevent.is_active():
+            _gevent.wait(future)
         return future.result()
     finally:
         # After a `KeyboardInterrupt`, the call must not continue in the background.
@@ -160,6 +164,7 @@ class Client:
         timeout: float = TIMEOUT_S,
         watch_idle_timeout: float = WATCH_IDLE_TIMEOUT_S,
         batch: bool = True,
+        use_proxy: bool = False,
     ) -> None:
         self._inner = AsyncClient(
             addresses,
@@ -169,6 +174,7 @@ class Client:
             timeout=timeout,
             watch_idle_timeout=watch_idle_timeout,
             batch=batch,
+            use_proxy=use_proxy,
         )
         atexit.register(self.close)
 

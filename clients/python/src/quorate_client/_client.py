@@ -37,6 +37,7 @@ class AsyncClient:
         watch_idle_timeout: The silence after which a watch reconnects, in seconds. A healthy node sends a
             message every 5 seconds.
         batch: Whether commands and queries share one stream per node, instead of using one gRPC call each.
+        use_proxy: Whether to connect through the proxy in `grpc_proxy`, `https_proxy` or `http_proxy`.
 
     Raises:
         QuorateError: An argument is invalid.
@@ -52,6 +53,7 @@ class AsyncClient:
         timeout: float = TIMEOUT_S,
         watch_idle_timeout: float = WATCH_IDLE_TIMEOUT_S,
         batch: bool = True,
+        use_proxy: bool = False,
     ) -> None:
         given = addresses.split(",") if isinstance(addresses, str) else addresses
         nodes = Nodes(list(dict.fromkeys(map(_validate.address, given))))
@@ -59,7 +61,7 @@ class AsyncClient:
             raise invalid("at least one node address is required")
         self._cluster = Cluster(
             nodes,
-            Credentials(token, tls, ca_file),
+            Credentials(token, tls, ca_file, use_proxy),
             _validate.seconds("timeout", timeout),
             _validate.seconds("watch_idle_timeout", watch_idle_timeout),
             batch,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import grpc
 
-from . import _validate
+from . import _gevent, _validate
 from ._errors import QuorateError, invalid, local_error
 
 TokenSource = str | Callable[[], str | Awaitable[str]]
@@ -21,7 +21,6 @@ _CHANNEL_OPTIONS = (
     # Only the client knows which requests are safe to repeat.
     ("grpc.enable_retries", 0),
     ("grpc.service_config_disable_resolution", 1),
-    ("grpc.enable_http_proxy", 0),
     # A new channel must not reuse the connection that it replaces.
     ("grpc.use_local_subchannel_pool", 1),
     # Despite its name, this is the connect timeout.
@@ -34,20 +33,22 @@ _CHANNEL_OPTIONS = (
 
 
 class Credentials:
-    def __init__(self, token: TokenSource | None, tls: bool | None, ca_file: FilePath | None) -> None:
+    def __init__(
+        self, token: TokenSource | None, tls: bool | None, ca_file: FilePath | None, use_proxy: bool
+    ) -> None:
         if tls is False and ca_file is not None:
             raise invalid("`ca_file` cannot be combined with `tls=False`")
         self._token = token if token is None or callable(token) else _validate.token(token)
         self._roots = None if ca_file is None else _read_roots(Path(ca_file))
         self._tls = tls or ca_file is not None
+        self._options = (*_CHANNEL_OPTIONS, ("grpc.enable_http_proxy", int(use_proxy)))
 
     def channel(self, address: str) -> grpc.aio.Channel:
+        _gevent.start_grpc()
         target = f"dns:///{address}"
         if self._tls:
-            return grpc.aio.secure_channel(
-                target, grpc.ssl_channel_credentials(self._roots), _CHANNEL_OPTIONS
-            )
-        return grpc.aio.insecure_channel(target, _CHANNEL_OPTIONS)
+            return grpc.aio.secure_channel(target, grpc.ssl_channel_credentials(self._roots), self._options)
+        return grpc.aio.insecure_channel(target, self._options)
 
     async def metadata(self) -> Metadata:
         token = self._token
