@@ -59,7 +59,7 @@ export class Cluster {
     this.#timeoutMs = duration("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     this.watchIdleMs = duration("watchIdleMs", options.watchIdleMs ?? WATCH_IDLE_MS);
     this.closed = closed;
-    this.http = createHttp(typeof options.tls === "object" ? options.tls.ca : undefined);
+    this.http = createHttp(typeof options.tls === "object" ? options.tls.ca : undefined, options.useProxy ?? false);
     this.#watchesMax = tls ? Infinity : this.http.plainWatchesMax;
   }
 

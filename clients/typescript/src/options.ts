@@ -14,6 +14,8 @@ export interface ClientOptions {
   timeoutMs?: number | undefined;
   /** The silence after which a watch reconnects: 15 seconds by default. A node sends a message every 5 seconds. */
   watchIdleMs?: number | undefined;
+  /** In Node.js, connects through the proxy in `HTTP_PROXY` or `HTTPS_PROXY`. By default, connections are direct. */
+  useProxy?: boolean | undefined;
 }
 
 /** Settings of any call. */

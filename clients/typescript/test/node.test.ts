@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { createServer } from "node:http";
+import { connect } from "node:net";
 import { test } from "node:test";
-import { inspect } from "node:util";
+import { inspect, promisify } from "node:util";
 import {
   Client,
   type FollowItem,
@@ -35,6 +37,39 @@ await test("in Node.js", { timeout: 120_000 }, async (t) => {
     proxy.loseNext = "quorate-outcome";
     await assert.rejects(proxied.group(group.name).submit("add 1", { atMostOnce: true }), OutcomeUnknownError);
     assert.equal((await group.query("get")).text, "3");
+  });
+
+  /** Runs a CommonJS script that has `client` and `group`, and returns its output. */
+  const run = async (group: string, options: string, script: string, flags: string[], env = {}) => {
+    const source = `const client = new (require("quorate-client").Client)("${node.address}", ${options});
+      const group = client.group("${group}");
+      (async () => console.log(${script}))().finally(() => client.close());`;
+    const line = [...flags, "--input-type=commonjs", "--eval", source];
+    return (await promisify(execFile)(process.execPath, line, { env, timeout: 30_000 })).stdout.trim();
+  };
+
+  await t.test("CommonJS can load the package", async () => {
+    const { name } = await node.deploy("test/commonjs", COUNTER);
+    const script = `(await group.query("get")).text, require("quorate-client/typed").TypedGroup.name,
+      require("quorate-client/testing").startDevNode.name`;
+    // Jest, and Node.js before 20.19, cannot require an ES module.
+    assert.equal(await run(name, "{}", script, ["--no-experimental-require-module"]), "0 TypedGroup startDevNode");
+    assert.equal(await run(name, "{}", 'client instanceof (await import("quorate-client")).Client', []), "true");
+  });
+
+  await t.test("a proxy is used only on request", async (t) => {
+    const { name } = await node.deploy("test/proxy", COUNTER);
+    const targets = new Set<string | undefined>();
+    const server = createServer().on("connect", (request, socket) => {
+      targets.add(request.url);
+      const target = connect(Number(node.address.split(":")[1]), "127.0.0.1");
+      socket.on("error", () => target.destroy()).write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.pipe(target.on("error", () => socket.destroy())).pipe(socket);
+    });
+    const env = { HTTP_PROXY: `http://${await listen(t, server)}` };
+    const add = (options: string) => run(name, options, '(await group.submit("add 1")).text', [], env);
+    assert.deepEqual([await add("{}"), [...targets]], ["1", []]);
+    assert.deepEqual([await add("{ useProxy: true }"), [...targets]], ["2", [node.address]]);
   });
 
   await t.test("a retry sends the original bytes and is applied once", async () => {

@@ -1,7 +1,7 @@
 // Node.js has undici's `fetch` built in, but not its `Agent`, which is needed for a custom CA.
 
 import { X509Certificate } from "node:crypto";
-import { Agent, fetch } from "undici";
+import { Agent, EnvHttpProxyAgent, fetch } from "undici";
 import { invalid } from "../errors.js";
 import type { Http } from "./http.js";
 
@@ -18,9 +18,10 @@ function certificates(ca: string | Uint8Array): string {
   return pem;
 }
 
-export function createHttp(ca: string | Uint8Array | undefined): Http {
+export function createHttp(ca: string | Uint8Array | undefined, useProxy: boolean): Http {
   const connect = { timeout: CONNECT_TIMEOUT_MS, ...(ca !== undefined && { ca: certificates(ca) }) };
-  const agent = new Agent({ connect, headersTimeout: 0, bodyTimeout: 0 });
+  const settings = { connect, requestTls: connect, headersTimeout: 0, bodyTimeout: 0 };
+  const agent = useProxy ? new EnvHttpProxyAgent(settings) : new Agent(settings);
   return {
     resends: false,
     plainWatchesMax: Infinity,

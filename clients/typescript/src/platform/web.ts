@@ -4,7 +4,9 @@ import type { Http } from "./http.js";
 /** The limit of all major browsers for HTTP/1. */
 const CONNECTIONS_PER_HOST_MAX = 6;
 
-export function createHttp(ca: string | Uint8Array | undefined): Http {
+export function createHttp(ca: string | Uint8Array | undefined, useProxy: boolean): Http {
+  if (useProxy)
+    throw invalid("`useProxy` requires Node.js", "omit it, because this platform has its own proxy settings");
   if (ca !== undefined) throw invalid("`tls.ca` requires Node.js", "add the CA to the system's trust store");
   return {
     resends: true,
