@@ -52,6 +52,7 @@ fn build(workspace: &Workspace) -> Result<PathBuf> {
     workspace.if_changed("build", &["."], || {
         // tsc does not remove the output of deleted sources.
         workspace::recreate(&source.join("dist"))?;
+        workspace::recreate(&source.join("cjs/dist"))?;
         workspace::recreate(&source.join("build"))?;
         cargo::run(&mut npm(&source, &["run", "build"]))
     })?;
