@@ -56,3 +56,16 @@ func TestInvalidArgumentsAreNotSent(t *testing.T) {
 		equal(t, strings.Contains(as[*quorate.Error](t, err).Message, "args."+field), true)
 	}
 }
+
+func TestNullIsDistinctFromAbsentAndEmpty(t *testing.T) {
+	args := func(values any) string {
+		return string(parse[map[string]json.RawMessage](must(typed.EncodeRequest("m", values)))["args"])
+	}
+	equal(t, args(probe.Values{
+		Bytes: typed.Null[[]byte](), Color: typed.Null[*probe.Color](), List: typed.Null[[]int64](),
+		Map: typed.Null[map[string]int64](), Text: typed.Null[*string](),
+	}), `{"bytes":null,"color":null,"list":null,"map":null,"text":null}`)
+	equal(t, args(probe.Values{Bytes: []byte{}, List: []int64{}, Map: map[string]int64{}, Text: new("")}),
+		`{"bytes":"","list":[],"map":{},"text":""}`)
+	equal(t, args([]*struct{}{typed.Null[*struct{}](), {}}), `[null,{}]`)
+}

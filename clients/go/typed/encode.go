@@ -20,6 +20,9 @@ func expect(ok bool, path, what string) error {
 
 // encode converts a value of a generated type to one that encoding/json writes in the typed plugin format.
 func encode(from reflect.Value, path string, depth int) (any, error) {
+	if isNull(from) {
+		return nil, nil
+	}
 	switch value := from.Interface().(type) {
 	case None:
 		return nil, nil

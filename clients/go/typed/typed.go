@@ -3,8 +3,10 @@
 package typed
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -18,6 +20,7 @@ type Group struct {
 	events      map[string]func(quorate.Event) (quorate.Item, error)
 	rejections  map[string]func(*Rejection) error
 	routingKeys map[string]string
+	canonical   bool
 }
 
 // NewGroup returns a Group that knows only the rejection codes that every typed plugin has.
@@ -40,6 +43,10 @@ func (g *Group) Untyped() *quorate.Group { return g.untyped }
 // empty key.
 func DefineRoutingKey(g *Group, method, argument string) { g.routingKeys[method] = argument }
 
+// UseCanonicalRequests makes commands use the encoding that all languages share. Clients that release 0.3.0 generated
+// do not call it, and keep that release's encoding.
+func UseCanonicalRequests(g *Group) { g.canonical = true }
+
 // routed returns the handle for a request. It reads the key from the JSON, as the plugin does.
 func (g *Group) routed(method string, request []byte) *quorate.Group {
 	if len(g.routingKeys) == 0 {
@@ -56,7 +63,16 @@ func (g *Group) routed(method string, request []byte) *quorate.Group {
 // Submit calls a command. It fails like [quorate.Group.Submit], or with a [*DecodeError].
 func Submit[R any](ctx context.Context, g *Group, method string, args any, options ...quorate.SubmitOption) (R, error) {
 	return call[R](g, method, args, "the result of the applied command ", func(request []byte) (quorate.Reply, error) {
-		return g.routed(method, request).Submit(ctx, request, options...)
+		group, other := g.routed(method, request), canonical(request)
+		if g.canonical {
+			request, other = other, request
+		}
+		reply, err := group.Submit(ctx, request, options...)
+		// The idempotency key may have been used with the other encoding of this call.
+		if e, ok := errors.AsType[*quorate.Error](err); ok && e.Reason == "IDEMPOTENCY_KEY_REUSED" && !bytes.Equal(request, other) {
+			return group.Submit(ctx, other, options...)
+		}
+		return reply, err
 	})
 }
 

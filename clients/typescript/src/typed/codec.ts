@@ -23,15 +23,29 @@ function replace(this: Record<string, unknown>, key: string, json: unknown): unk
   // `json` has been through `toJSON`, which turns an invalid date into null and a Buffer into an object.
   const value = this[key];
   if (typeof value === "bigint") return value.toString();
-  if (value instanceof Uint8Array) return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(""));
-  if ((typeof value === "number" || value instanceof Date) && !Number.isFinite(Number(value))) {
+  // Unlike `instanceof`, the tag also identifies values from another realm, such as an iframe or Jest's sandbox.
+  const tag = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (tag === "Uint8Array") return btoa(Array.from(value as Uint8Array, (byte) => String.fromCharCode(byte)).join(""));
+  if ((tag === "Number" || tag === "Date") && !Number.isFinite(Number(value))) {
     throw new TypeError(`${key} is ${String(value)}`);
   }
-  if (value instanceof Map || value instanceof Set || typeof value === "function") {
-    throw new TypeError(`${key} is a ${value.constructor.name}`);
-  }
+  if (tag === "Map" || tag === "Set" || typeof value === "function") throw new TypeError(`${key} is a ${tag}`);
   // A repeat with an idempotency key must have the same bytes, however its objects were built.
   return isObject(json) ? Object.fromEntries(Object.entries(json).sort(([a], [b]) => (a < b ? -1 : 1))) : json;
+}
+
+/** Rewrites a request with `method` first, and `args` in the form of RFC 8785, which is the same in every language. */
+export function canonical(request: string): string {
+  const { method, args } = JSON.parse(request) as Record<string, unknown>;
+  return `{"method":${sorted(method)},"args":${sorted(args)}}`;
+}
+
+/** `JSON.stringify` cannot sort keys, because objects list integer keys first. */
+function sorted(json: unknown): string {
+  if (Array.isArray(json)) return `[${json.map(sorted).join()}]`;
+  if (!isObject(json)) return JSON.stringify(json);
+  const keys = Object.keys(json).sort();
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${sorted(json[key])}`).join()}}`;
 }
 
 function text<T>(pattern: RegExp, convert: (text: string) => T) {
@@ -54,67 +68,86 @@ const SCALARS: Record<string, (json: unknown) => unknown> = {
   ),
 };
 
-/** Converts parsed JSON to native values, and drops unknown fields. Throws an error that names the invalid field. */
-export function decode(types: Schema["types"], shape: Shape, json: unknown, path: string): unknown {
+/**
+ * Converts parsed JSON to native values, and drops unknown fields. Throws an error that names the invalid field.
+ * Unless `exact` is set, it passes on the enum values and alternatives that a newer plugin has added.
+ */
+export function decode(types: Schema["types"], shape: Shape, json: unknown, path: string, exact = false): unknown {
   const mismatch = (expected: string) => new TypeError(`${path}: expected ${expected}`);
   if (shape === "json") return json;
   if (typeof shape === "string") {
     const named = own(types, shape);
-    const value = named ? decode(types, named, json, path) : own(SCALARS, shape)?.(json);
+    const value = named ? decode(types, named, json, path, exact) : own(SCALARS, shape)?.(json);
     if (value === undefined) throw mismatch(shape);
     return value;
   }
   if ("nullable" in shape)
-    return json === null || json === undefined ? null : decode(types, shape.nullable, json, path);
-  if ("union" in shape) return decodeUnion(types, shape.union, json, path);
+    return json === null || json === undefined ? null : decode(types, shape.nullable, json, path, exact);
+  if ("union" in shape) return decodeUnion(types, shape.union, json, path, exact);
   if ("enum" in shape) {
-    if (typeof json !== "string" || !shape.enum.includes(json)) throw mismatch(`one of ${JSON.stringify(shape.enum)}`);
+    if (typeof json !== "string" || (exact && !shape.enum.includes(json)))
+      throw mismatch(`one of ${JSON.stringify(shape.enum)}`);
     return json;
   }
   if ("list" in shape) {
     if (!Array.isArray(json)) throw mismatch("an array");
-    return json.map((item, at) => decode(types, shape.list, item, `${path}[${at}]`));
+    return json.map((item, at) => decode(types, shape.list, item, `${path}[${at}]`, exact));
   }
   if ("tuple" in shape) {
     if (!Array.isArray(json) || json.length !== shape.tuple.length) throw mismatch(`${shape.tuple.length} elements`);
-    return shape.tuple.map((part, at) => decode(types, part, json[at], `${path}[${at}]`));
+    return shape.tuple.map((part, at) => decode(types, part, json[at], `${path}[${at}]`, exact));
   }
   if (!isObject(json)) throw mismatch("an object");
-  const fields =
-    "map" in shape
-      ? Object.keys(json).map((key) => [key, shape.map] as const)
-      : shape.fields.filter(([key, , optional]) => !optional || (own(json, key) ?? null) !== null);
-  return Object.fromEntries(
-    fields.map(([key, field]) => [key, decode(types, field, own(json, key), `${path}.${key}`)]),
-  );
+  const fields = "map" in shape ? Object.keys(json).map((key) => [key, shape.map, undefined] as const) : shape.fields;
+  const entries = fields.flatMap(([key, field, presence]): [string, unknown][] => {
+    const value = own(json, key);
+    if (presence === "nullish" && value === null) return [[key, null]];
+    if (presence && (value === null || value === undefined)) return [];
+    return [[key, decode(types, field, value, `${path}.${key}`, exact)]];
+  });
+  return Object.fromEntries(entries);
 }
 
-/** Picks the first of the matching alternatives that keep the most fields. */
-function decodeUnion(types: Schema["types"], members: Shape[], json: unknown, path: string): unknown {
+function decodeUnion(types: Schema["types"], members: Shape[], json: unknown, path: string, exact: boolean): unknown {
+  for (const mode of exact ? [true] : [true, false]) {
+    const value = pick(types, members, json, path, mode);
+    if (value !== undefined) return value;
+  }
+  const isTagged = (member: Shape) => {
+    const tags = matchTags(types, member, json, false);
+    return tags.length > 0 && !tags.includes(false);
+  };
+  // A new alternative stays plain JSON, as every union does in the other languages.
+  if (!exact && json !== undefined && !members.some(isTagged)) return json;
+  throw new TypeError(`${path}: expected one of ${JSON.stringify(members)}`);
+}
+
+/** Decodes the first of the matching alternatives that keep the most fields. Returns `undefined` if none matches. */
+function pick(types: Schema["types"], members: Shape[], json: unknown, path: string, exact: boolean): unknown {
   const size = (value: unknown) => (isObject(json) && isObject(value) ? Object.keys(value).length : 0);
   let best: unknown;
   for (const member of members) {
     // Checking the tag first keeps a recursive union from taking exponential time.
-    if (!hasTags(types, member, json)) continue;
+    if (matchTags(types, member, json, exact).includes(false)) continue;
     try {
-      const value = decode(types, member, json, path);
+      const value = decode(types, member, json, path, exact);
       if (size(value) >= size(json)) return value;
       if (best === undefined || size(value) > size(best)) best = value;
     } catch {
       // Another alternative may match.
     }
   }
-  if (best === undefined) throw new TypeError(`${path}: expected one of ${JSON.stringify(members)}`);
   return best;
 }
 
-/** Whether the required enum fields match, if `shape` is a record. */
-function hasTags(types: Schema["types"], shape: Shape, json: unknown): boolean {
+/** Whether each tag of a record matches. Tags are required enum fields: all if `exact`, or else those with one value. */
+function matchTags(types: Schema["types"], shape: Shape, json: unknown, exact: boolean): boolean[] {
   const definition = (name: Shape) => (typeof name === "string" ? own(types, name) : name);
   const record = definition(shape);
-  if (typeof record !== "object" || !("fields" in record) || !isObject(json)) return true;
-  return record.fields.every(([key, field, optional]) => {
+  if (typeof record !== "object" || !("fields" in record) || !isObject(json)) return [];
+  return record.fields.flatMap(([key, field, optional]) => {
     const tag = optional ? undefined : definition(field);
-    return typeof tag !== "object" || !("enum" in tag) || tag.enum.some((value) => value === json[key]);
+    const isTag = typeof tag === "object" && "enum" in tag && (exact || tag.enum.length === 1);
+    return isTag ? [tag.enum.some((value) => value === json[key])] : [];
   });
 }

@@ -1,8 +1,8 @@
-import { RejectionError } from "../errors.js";
+import { reasonOf, RejectionError } from "../errors.js";
 import type { Group } from "../group.js";
 import type { FollowOptions, QueryOptions, SubmitOptions, WatchOptions } from "../options.js";
 import type { Content, GroupEvent } from "../results.js";
-import { decode, encodeRequest, isObject, own } from "./codec.js";
+import { canonical, decode, encodeRequest, isObject, own } from "./codec.js";
 import { DecodeError, TypedRejectionError } from "./errors.js";
 import type { Api, Code, Rejection, Schema, Shape, Topic, TypedEvent, TypedSnapshot, TypedWatch } from "./types.js";
 
@@ -87,8 +87,16 @@ export abstract class TypedGroup<A extends Api> {
 
   // A plugin's method names cannot start with `$`.
   protected async $submit<R>(method: string, args: unknown, options?: SubmitOptions): Promise<R> {
-    const request = encodeRequest(method, args);
-    const reply = this.#routed(method, request).submit(request, options);
+    const released = encodeRequest(method, args);
+    const rewritten = options?.idempotencyKey === undefined ? released : canonical(released);
+    const [request, other] = this.#schema.canonical ? [rewritten, released] : [released, rewritten];
+    const group = this.#routed(method, request);
+    const kept = { ...options };
+    const reply = group.submit(request, kept).catch((error: unknown) => {
+      // The key may have been used with the other encoding of this call.
+      if (reasonOf(error) !== "IDEMPOTENCY_KEY_REUSED" || other === request) throw error;
+      return group.submit(other, kept);
+    });
     return this.#result(method, await reply.catch((error: unknown) => this.#rethrow(error))) as R;
   }
 

@@ -1,7 +1,10 @@
 import type { Gap, GroupEvent, Progress, Snapshot } from "../results.js";
 import type { TypedRejectionError } from "./errors.js";
 
-/** How to decode a value. A string names a scalar such as `int64`, or an entry of `Schema.types`. */
+/**
+ * How to decode a value. A string names a scalar such as `int64`, or an entry of `Schema.types`.
+ * An `optional` field reads null as absent, and a `nullish` one keeps it.
+ */
 export type Shape =
   | string
   | { list: Shape }
@@ -10,12 +13,14 @@ export type Shape =
   | { tuple: Shape[] }
   | { union: Shape[] }
   | { enum: string[] }
-  | { fields: [name: string, shape: Shape, presence?: "optional"][] };
+  | { fields: [name: string, shape: Shape, presence?: "optional" | "nullish"][] };
 
 /** The shapes of everything that a plugin sends. */
 export type Schema = Record<"results" | "events" | "rejections" | "types", Record<string, Shape>> & {
   /** The argument that holds each method's routing key. If this is set, other methods use the empty key. */
   keys?: Record<string, string>;
+  /** Clients that release 0.3.0 generated leave this unset, and keep that release's encoding. */
+  canonical?: boolean;
 };
 
 /** A plugin's static types, by the name of the query, event or rejection code. */

@@ -5,9 +5,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Unpack
 
 from .._blocking import Group
-from .._errors import invalid
+from .._errors import QuorateError, invalid
 from .._group import AsyncGroup
 from .._types import Consistency
+from ._canonical import canonical
 from ._messages import Decoder, Event, Method, Rejection, Snapshot
 from ._streams import AsyncStream, AsyncWatch, Stream, Watch
 
@@ -58,6 +59,8 @@ class _Base(Generic[G]):
     _rejections: ClassVar[Iterable[type[Rejection[Any]]]] = ()
     # The argument that holds each method's routing key. If there is any, other methods use the empty key.
     _routing_keys: ClassVar[Mapping[str, str]] = {}
+    # Clients that release 0.3.0 generated leave this unset, and keep that release's encoding.
+    _canonical: ClassVar[bool] = False
 
     def __init__(self, group: G) -> None:
         self.group: G = group
@@ -65,6 +68,15 @@ class _Base(Generic[G]):
         if not isinstance(group, self._group_type):
             expected, found = self._group_type.__name__, type(group).__name__
             raise invalid(f"{type(self).__name__} takes a group of type {expected}, not {found}")
+
+    def _command(self, method: Method[T], args: object, options: CommandOptions) -> tuple[bytes, bytes]:
+        """Returns a request, and the other encoding with which its idempotency key may have been used."""
+        request = method.encode(args)
+        if options.get("idempotency_key") is None:
+            return request, request
+        if self._canonical:
+            return canonical(request), method._encode(args, nulls=False)
+        return request, canonical(request)
 
     def _routed(self, method: Method[T], request: bytes) -> G:
         if not self._routing_keys:
@@ -87,9 +99,15 @@ class Client(_Base[Group], Generic[E]):
         return Watch(AsyncWatch[E](self.group.watch(topics, **options)._inner, self._decoder))
 
     def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
-        request = method.encode(args)
+        request, other = self._command(method, args, options)
+        group = self._routed(method, request)
         with self._decoder.rejections():
-            return method.decode(self._routed(method, request).submit(request, **options).payload)
+            try:
+                return method.decode(group.submit(request, **options).payload)
+            except QuorateError as error:
+                if error.reason != "IDEMPOTENCY_KEY_REUSED" or other == request:
+                    raise
+            return method.decode(group.submit(other, **options).payload)
 
     def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
         request = method.encode(args)
@@ -113,9 +131,15 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
         return AsyncWatch(await self.group.watch(topics, **options), self._decoder)
 
     async def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
-        request = method.encode(args)
+        request, other = self._command(method, args, options)
+        group = self._routed(method, request)
         with self._decoder.rejections():
-            return method.decode((await self._routed(method, request).submit(request, **options)).payload)
+            try:
+                return method.decode((await group.submit(request, **options)).payload)
+            except QuorateError as error:
+                if error.reason != "IDEMPOTENCY_KEY_REUSED" or other == request:
+                    raise
+            return method.decode((await group.submit(other, **options)).payload)
 
     async def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
         request = method.encode(args)

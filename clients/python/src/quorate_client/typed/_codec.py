@@ -11,6 +11,8 @@ from decimal import Decimal
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin, get_type_hints
 
+from ._record import ABSENT, is_absent
+
 T = TypeVar("T")
 
 Int64 = Annotated[int, "int64"]
@@ -108,16 +110,22 @@ _SCALARS: dict[object, _Scalar] = {
 }
 
 
-def encode(hint: Any, value: object, path: str = "") -> Any:
-    """Returns the JSON form of a value. Raises `ValueError`, which names the invalid field."""
+def encode(hint: Any, value: object, path: str = "", *, nulls: bool = True) -> Any:
+    """Returns the JSON form of a value. Raises `ValueError`, which names the invalid field.
+
+    Without `nulls`, optional fields that are None are omitted, as in release 0.3.0.
+    """
+    nested = encode if nulls else functools.partial(encode, nulls=False)
     if not _is_record(hint):
-        return _convert(encode, hint, value, path)
+        return _convert(nested, hint, value, path)
     if not isinstance(value, hint):
         raise _mismatch(path, hint.__name__)
     return {
-        field.key: encode(field.hint, item, f"{path}.{field.name}")
+        field.key: nested(field.hint, item, f"{path}.{field.name}")
         for field in _fields(hint)
-        if (item := getattr(value, field.name)) is not None or not field.optional
+        if (item := getattr(value, field.name)) is not None
+        or not field.optional
+        or (nulls and field.nullable and not is_absent(value, field.name))
     }
 
 
@@ -127,7 +135,8 @@ def decode(hint: Any, value: object, path: str = "") -> Any:
         return _convert(decode, hint, value, path)
     if not isinstance(value, dict):
         raise _mismatch(path, "an object")
-    return hint(**{f.name: decode(f.hint, value.get(f.key), f"{path}.{f.name}") for f in _fields(hint)})
+    fields = (field for field in _fields(hint) if field.key in value or not field.nullable)
+    return hint(**{f.name: decode(f.hint, value.get(f.key), f"{path}.{f.name}") for f in fields})
 
 
 def _convert(convert: Callable[[Any, object, str], Any], hint: Any, value: object, path: str) -> Any:
@@ -150,7 +159,7 @@ def _convert(convert: Callable[[Any, object, str], Any], hint: Any, value: objec
     # Only the plugin checks enum values, because a newer version may have more of them.
     scalar = _SCALARS[str if origin is Literal else hint or NoneType]
     try:
-        return scalar.encode(value) if convert is encode else scalar.decode(value)
+        return scalar.decode(value) if convert is decode else scalar.encode(value)
     except (TypeError, ValueError, OverflowError):
         raise _mismatch(path, scalar.expected) from None
 
@@ -160,6 +169,8 @@ class _Field(NamedTuple):
     key: str
     hint: object
     optional: bool
+    # Whether an optional field distinguishes null from absent.
+    nullable: bool
 
 
 def _is_record(hint: object) -> bool:
@@ -170,7 +181,13 @@ def _is_record(hint: object) -> bool:
 def _fields(cls: Any) -> list[_Field]:
     hints = get_type_hints(cls, include_extras=True)
     return [
-        _Field(field.name, field.metadata.get("json", field.name), hints[field.name], field.default is None)
+        _Field(
+            field.name,
+            field.metadata.get("json", field.name),
+            hints[field.name],
+            optional=field.default is None or field.default is ABSENT,
+            nullable=field.default is ABSENT,
+        )
         for field in dataclasses.fields(cls)
     ]
 

@@ -68,8 +68,11 @@ class Method(Generic[T]):
 
     def encode(self, args: object) -> bytes:
         """Returns the request. Raises `QuorateError` if an argument has no JSON form."""
+        return self._encode(args, nulls=True)
+
+    def _encode(self, args: object, *, nulls: bool) -> bytes:
         try:
-            request = {"method": self.name, "args": _codec.encode(self.args, args)}
+            request = {"method": self.name, "args": _codec.encode(self.args, args, nulls=nulls)}
             # A retry with an idempotency key must have the same bytes, however its dicts were built.
             return json.dumps(
                 request, ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True

@@ -1,14 +1,21 @@
 package io.quorate.client.typed;
 
+import com.google.gson.JsonArray;
+import com.google.gson.JsonElement;
+import com.google.gson.JsonNull;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonPrimitive;
 import io.quorate.client.Group;
 import io.quorate.client.QueryOptions;
+import io.quorate.client.QuorateException;
 import io.quorate.client.RejectionException;
+import io.quorate.client.Reply;
 import io.quorate.client.SubmitOptions;
 import io.quorate.client.Watch;
 import io.quorate.client.WatchItem;
 import io.quorate.client.WatchOptions;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -29,6 +36,8 @@ public final class TypedGroup {
     private final Map<String, Function<WatchItem.Event, TypedItem>> events = new ConcurrentHashMap<>();
     private final Map<String, UnaryOperator<TypedRejectionException>> rejections = new ConcurrentHashMap<>();
     private final Map<String, String> routingKeys = new ConcurrentHashMap<>();
+    private final List<List<String>> nulls = new ArrayList<>();
+    private volatile boolean canonical;
 
     /** Wraps a handle, with no events or rejection codes defined. */
     public TypedGroup(Group group) {
@@ -55,12 +64,42 @@ public final class TypedGroup {
         routingKeys.put(method, argument);
     }
 
+    /**
+     * Makes commands use the encoding that all languages share. Clients that release 0.3.0 generated do not call this,
+     * and keep that release's encoding.
+     */
+    public void useCanonicalRequests() {
+        canonical = true;
+    }
+
+    /**
+     * Returns a handle whose calls send null for one argument. A record omits an optional field that is null.
+     *
+     * @param path the field's name in JSON, after the names or list indexes of the values that contain it
+     */
+    public TypedGroup withNull(String... path) {
+        if (path.length == 0) {
+            throw new IllegalArgumentException("the path is empty");
+        }
+        var copy = new TypedGroup(group);
+        copy.events.putAll(events);
+        copy.rejections.putAll(rejections);
+        copy.routingKeys.putAll(routingKeys);
+        copy.canonical = canonical;
+        copy.nulls.addAll(nulls);
+        copy.nulls.add(List.of(path));
+        return copy;
+    }
+
     /** Calls a command. */
     public <A, R> CompletableFuture<R> submit(
             String method, Codec<A> codec, A args, Codec<R> result, SubmitOptions options) {
         JsonObject request = request(method, codec, args);
+        Group target = routed(method, request);
+        String released = request.toString();
+        String rewritten = Canonical.request(request);
         return convert(
-                routed(method, request).submit(request.toString(), options),
+                canonical ? submit(target, rewritten, released, options) : submit(target, released, rewritten, options),
                 reply -> result.parse(reply.payload(), "the result of the applied command " + method));
     }
 
@@ -99,11 +138,53 @@ public final class TypedGroup {
         });
     }
 
-    private static <A> JsonObject request(String method, Codec<A> codec, A args) {
-        return new Fields(new JsonObject())
+    /** Repeats a command in its other encoding, with which its idempotency key may have been used. */
+    private static CompletableFuture<Reply> submit(Group target, String request, String other, SubmitOptions options) {
+        CompletableFuture<Reply> first = target.submit(request, options);
+        if (request.equals(other)) {
+            return first;
+        }
+        var result = new CompletableFuture<Reply>();
+        first.whenComplete((reply, error) -> {
+            boolean reused =
+                    error instanceof QuorateException known && known.reason().equals("IDEMPOTENCY_KEY_REUSED");
+            CompletableFuture<Reply> last = reused && !result.isDone() ? target.submit(other, options) : first;
+            result.whenComplete((value, failure) -> last.cancel(false));
+            last.whenComplete((value, failure) -> {
+                if (failure == null) {
+                    result.complete(value);
+                } else {
+                    result.completeExceptionally(failure);
+                }
+            });
+        });
+        result.whenComplete((reply, error) -> first.cancel(false));
+        return result;
+    }
+
+    private <A> JsonObject request(String method, Codec<A> codec, A args) {
+        JsonObject request = new Fields(new JsonObject())
                 .required("method", Codec.TEXT, method)
                 .required("args", codec, args)
                 .json;
+        nulls.forEach(path -> setNull(request.get("args"), path));
+        return request;
+    }
+
+    private static void setNull(JsonElement args, List<String> path) {
+        JsonElement parent = args;
+        for (String step : path.subList(0, path.size() - 1)) {
+            if (parent instanceof JsonArray array && step.matches("[0-9]{1,9}")) {
+                int index = Integer.parseInt(step);
+                parent = index < array.size() ? array.get(index) : null;
+            } else {
+                parent = parent instanceof JsonObject object ? object.get(step) : null;
+            }
+        }
+        if (!(parent instanceof JsonObject object)) {
+            throw new IllegalArgumentException("args." + String.join(".", path) + ": expected a field of an object");
+        }
+        object.add(path.get(path.size() - 1), JsonNull.INSTANCE);
     }
 
     private Group routed(String method, JsonObject request) {
