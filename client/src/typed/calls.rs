@@ -1,5 +1,5 @@
-use super::{Error, Follow, Plugin, error::decode};
-use crate::{ClientError, Consistency, GroupHandle, Queried, Submitted, WatchOptions};
+use super::{Error, Follow, Plugin, Value, canonical::canonical, error::decode};
+use crate::{ClientError, Consistency, GroupHandle, Queried, Submitted, WatchOptions, reason};
 use futures::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{marker::PhantomData, time::Duration};
@@ -45,12 +45,63 @@ fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serializ
     Ok(format!(r#"{{"method":{},"args":{args}}}"#, serde_json::Value::from(method)))
 }
 
+/// Sets one argument of an encoded request to `null`.
+fn set_null(request: &str, path: &[&str]) -> Result<String, String> {
+    let invalid = || format!("{} is not a field of an object in the arguments", path.join("."));
+    let mut request: Value = serde_json::from_str(request).map_err(|error| error.to_string())?;
+    let (field, parents) = path.split_last().ok_or_else(invalid)?;
+    let parent = parents.iter().try_fold(&mut request["args"], |value, step| match value {
+        Value::Array(items) => items.get_mut(step.parse::<usize>().ok()?),
+        _ => value.get_mut(*step),
+    });
+    parent.and_then(Value::as_object_mut).ok_or_else(invalid)?.insert((*field).to_owned(), Value::Null);
+    Ok(format!(r#"{{"method":{},"args":{}}}"#, request["method"], request["args"]))
+}
+
+/// Submits a typed request in its canonical encoding, so that a client in any language can repeat it.
+///
+/// If the key was used with other bytes, this also tries `request` as it is.
+///
+/// # Errors
+/// Fails like [`GroupHandle::submit_with_key`].
+pub async fn submit_with_key(
+    group: &GroupHandle,
+    key: &str,
+    request: &str,
+) -> Result<Submitted, ClientError> {
+    submit_either(group, key, request, true).await
+}
+
+/// Submits one encoding of a request, and then the other one if the key was used with other bytes.
+async fn submit_either(
+    group: &GroupHandle,
+    key: &str,
+    request: &str,
+    canonical_first: bool,
+) -> Result<Submitted, ClientError> {
+    let given = request.to_owned();
+    let rewritten = canonical(request).unwrap_or_else(|| given.clone());
+    let (first, other) = if canonical_first { (rewritten, given) } else { (given, rewritten) };
+    let differs = first != other;
+    match group.submit_with_key(key, first).await {
+        Err(error) if differs && error.reason == reason::IDEMPOTENCY_KEY_REUSED => {}
+        result => return result,
+    }
+    group.submit_with_key(key, other).await
+}
+
 impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
     /// Prepares a command. `args` is a record, or `()` for none.
     pub fn new(group: &GroupHandle, method: &str, args: &impl Serialize) -> Self {
         let mut group = group.clone();
         let request = encode::<P>(&mut group, method, args);
         Self { group, request, delivery: Delivery::Session, types: PhantomData }
+    }
+
+    /// Sends `null` for an optional argument, which `None` would omit. `path` is the field's name in JSON, after the
+    /// names or list indexes of the values that contain it.
+    pub fn with_null(self, path: &[&str]) -> Self {
+        Self { request: self.request.and_then(|request| set_null(&request, path)), ..self }
     }
 
     /// Uses [`GroupHandle::submit_with_key`]. Replaces an earlier [`Command::at_most_once`].
@@ -76,7 +127,7 @@ impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
         let request = self.request.map_err(ClientError::invalid)?;
         let response = match &self.delivery {
             Delivery::Session => self.group.submit(request).await?,
-            Delivery::Key(key) => self.group.submit_with_key(key, request).await?,
+            Delivery::Key(key) => submit_either(&self.group, key, &request, P::CANONICAL_REQUESTS).await?,
             Delivery::AtMostOnce => self.group.submit_at_most_once(request).await?,
         };
         Ok((decode(&response.outcome)?, response))
@@ -89,6 +140,11 @@ impl<P: Plugin, T: DeserializeOwned> Query<P, T> {
         let mut group = group.clone();
         let request = encode::<P>(&mut group, method, args);
         Self { group, request, consistency: Consistency::default(), types: PhantomData }
+    }
+
+    /// Like [`Command::with_null`].
+    pub fn with_null(self, path: &[&str]) -> Self {
+        Self { request: self.request.and_then(|request| set_null(&request, path)), ..self }
     }
 
     /// Sets how stale the result may be.

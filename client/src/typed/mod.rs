@@ -3,10 +3,11 @@
 //! A generated method returns a [`Command`] or a [`Query`]. Set its options, and await it.
 
 mod calls;
+mod canonical;
 mod error;
 mod streams;
 
-pub use calls::{Command, Query};
+pub use calls::{Command, Query, submit_with_key};
 pub use error::{Error, Rejection};
 pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
 pub use serde_json::Value;
@@ -24,6 +25,9 @@ pub trait Plugin: 'static {
     /// Each method that has a routing key, with the name of that argument. If there is any, all other methods use the
     /// empty key.
     const ROUTING_KEYS: &[(&str, &str)] = &[];
+    /// Whether commands with an idempotency key use the encoding that all languages share. Clients that release 0.3.0
+    /// generated keep that release's encoding.
+    const CANONICAL_REQUESTS: bool = false;
 }
 
 /// A generated enum of events or rejections.
