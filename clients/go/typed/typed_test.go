@@ -132,6 +132,35 @@ func TestProbe(t *testing.T) {
 		equal(t, as[*released.NegativeError](t, err).Data.Total, -1)
 	})
 
+	isRepeat := func(t *testing.T, request, key string) {
+		t.Helper()
+		reply, err := client.Group().ForKey([]byte{}).Submit(ctx, []byte(request), quorate.IdempotencyKey(key))
+		if err != nil || !reply.Repeated {
+			t.Errorf("%s was not sent: %v", request, err)
+		}
+	}
+
+	t.Run("canonical requests", func(t *testing.T) {
+		file := filepath.Join(filepath.Dir(os.Getenv("QUORATE_VECTORS")), "requests.json")
+		for i, request := range parse[[]string](must(os.ReadFile(file))) {
+			args := parse[map[string]json.RawMessage]([]byte(request))["args"]
+			key := "vector-" + strconv.Itoa(i)
+			must(client.Echo(ctx, must(typed.Unmarshal[probe.Values](string(args))), quorate.IdempotencyKey(key)))
+			isRepeat(t, request, key)
+		}
+	})
+
+	t.Run("a key works across both encodings", func(t *testing.T) {
+		old := released.NewProbe(client.Group())
+		must(old.Echo(ctx, released.Values{Text: new("<")}, quorate.IdempotencyKey("old")))
+		isRepeat(t, `{"method":"echo","args":{"text":"\u003c"}}`, "old")
+		must(client.Echo(ctx, probe.Values{Text: new("<")}, quorate.IdempotencyKey("old")))
+		must(client.Echo(ctx, probe.Values{Text: new("<")}, quorate.IdempotencyKey("new")))
+		must(old.Echo(ctx, released.Values{Text: new("<")}, quorate.IdempotencyKey("new")))
+		_, err := client.Echo(ctx, probe.Values{Text: new(">")}, quorate.IdempotencyKey("old"))
+		equal(t, as[*quorate.Error](t, err).Reason, "IDEMPOTENCY_KEY_REUSED")
+	})
+
 	t.Run("errors", func(t *testing.T) {
 		_, err := client.Add(ctx, probe.AddArgs{Name: "a", Amount: -3})
 		equal(t, as[*probe.NegativeError](t, err).Data.Total, -3)

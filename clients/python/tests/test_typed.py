@@ -176,3 +176,44 @@ def test_awkward_names_and_shapes_round_trip() -> None:
 def test_a_retry_may_order_a_dict_differently(probe: Probe) -> None:
     first = probe.echo(map={"a": 1, "b": 2}, idempotency_key="k")
     assert probe.echo(map={"b": 2, "a": 1}, idempotency_key="k") == first
+
+
+def test_keyed_commands_are_canonical(probe: Probe) -> None:
+    for number, request in enumerate(json.loads(VECTORS.with_name("requests.json").read_bytes())):
+        args = json.loads(request)["args"]
+        values = typed.Method[Values]("echo", Values, Values).decode(json.dumps(args).encode())
+        probe.echo(**{name: getattr(values, name) for name in args}, idempotency_key=str(number))
+        assert probe.group.for_key("").submit(request, idempotency_key=str(number)).repeated
+
+
+def test_a_key_works_across_both_encodings(probe: Probe, quorate_server: DevServer) -> None:
+    released = probe_0_3.Probe(probe.group)
+    released.echo(float=3.0, text=None, idempotency_key="old")
+    request = '{"args":{"float":3.0},"method":"echo"}'
+    assert probe.group.for_key("").submit(request, idempotency_key="old").repeated
+    assert probe.echo(float=3.0, text=None, idempotency_key="old").float == 3
+    probe.echo(float=3.0, idempotency_key="new")
+    assert released.echo(float=3.0, idempotency_key="new").float == 3
+    with pytest.raises(QuorateError, match="IDEMPOTENCY_KEY_REUSED"):
+        probe.echo(float=4.0, idempotency_key="old")
+
+    async def repeat() -> Values:
+        async with AsyncClient(quorate_server.address) as client:
+            return await AsyncProbe(client.group(probe.group.name)).echo(float=3.0, idempotency_key="old")
+
+    assert asyncio.run(repeat()).float == 3
+
+
+def test_none_is_sent_as_null(probe: Probe) -> None:
+    probe.echo(text=None, flag=True, idempotency_key="k")
+    request = '{"method":"echo","args":{"flag":true,"text":null}}'
+    assert probe.group.for_key("").submit(request, idempotency_key="k").repeated
+
+
+def test_a_record_remembers_its_absent_fields() -> None:
+    method = typed.Method[Values]("m", Values, Values)
+    decoded = method.decode(b'{"text":null}')
+    copy = dataclasses.replace(pickle.loads(pickle.dumps(decoded)), integer=1)
+    assert json.loads(method.encode(copy))["args"] == {"text": None, "integer": 1}
+    assert (copy.text, copy.flag) == (None, None)
+    assert [typed.is_absent(copy, name) for name in ("text", "flag", "integer")] == [False, True, False]

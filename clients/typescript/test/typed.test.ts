@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { runInNewContext } from "node:vm";
 import { type Group, RejectionError, TrapError } from "quorate-client";
 import { startDevNode } from "quorate-client/testing";
 import { type Api, type Shape, TypedGroup } from "quorate-client/typed";
@@ -13,6 +15,9 @@ assert(process.env.QUORATE_VECTORS, "set QUORATE_VECTORS to tests/typed/vectors.
 const vectors = JSON.parse(await readFile(process.env.QUORATE_VECTORS, "utf8")) as {
   valid: { field: keyof Values; native: string }[];
 };
+const requests = JSON.parse(
+  await readFile(join(dirname(process.env.QUORATE_VECTORS), "requests.json"), "utf8"),
+) as string[];
 
 const split = (text: string) => (text ? text.split(",") : []);
 const pairs = (text: string) => split(text).map((pair) => pair.split("=") as [string, string]);
@@ -31,6 +36,9 @@ const FROM_NATIVE: { [F in keyof Values]-?: (native: string) => Values[F] } = {
   map: (text) => Object.fromEntries(pairs(text).map(([key, value]) => [key, BigInt(value)])),
   items: (text) => pairs(text).map(([name, count]) => ({ name, count: BigInt(count) })),
 };
+
+/** The probe writes `null` for every field without a value. */
+const NULLS = Object.fromEntries(Object.keys(FROM_NATIVE).map((field) => [field, null]));
 
 /** A client for another version of the probe, in which `echo` and its event have this shape. */
 class Outdated extends TypedGroup<Api> {
@@ -70,10 +78,10 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
     for (const { field, native } of vectors.valid) {
       const values: Values = { [field]: FROM_NATIVE[field](native) };
       assert.equal(await probe.native(values), native);
-      assert.deepEqual(await probe.echo(values), values);
+      assert.deepEqual(await probe.echo(values), { ...NULLS, ...values });
       const { value: event } = await watch.next();
       assert(event?.type === "event");
-      assert.deepEqual([event.value satisfies Values, event.cursor], [values, watch.cursor]);
+      assert.deepEqual([event.value satisfies Values, event.cursor], [{ ...NULLS, ...values }, watch.cursor]);
     }
     watch.close();
     assert.equal(await probe.native({ bytes: Buffer.from([255]) }), "ff");
@@ -105,6 +113,55 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
   await t.test("repeats a keyed command in any order of fields", async () => {
     assert.equal(await probe.add({ name: "keyed", amount: 1 }, { idempotencyKey: "k" }), 1);
     assert.equal(await probe.add({ amount: 1, name: "keyed" }, { idempotencyKey: "k" }), 1);
+  });
+
+  const isRepeat = async (request: string, idempotencyKey: string) =>
+    (await probe.group.forKey("").submit(request, { idempotencyKey })).repeated;
+
+  await t.test("sends keyed commands in the canonical encoding", async () => {
+    for (const [at, request] of requests.entries()) {
+      await probe.echo((JSON.parse(request) as { args: Values }).args, { idempotencyKey: `vector-${at}` });
+      assert(await isRepeat(request, `vector-${at}`));
+    }
+  });
+
+  await t.test("repeats a keyed command across both encodings", async () => {
+    const [released, values] = [new ReleasedProbe(probe.group), { map: { 10: 1n, 9: 2n } }];
+    await released.echo(values, { idempotencyKey: "old" });
+    assert(await isRepeat('{"method":"echo","args":{"map":{"9":"2","10":"1"}}}', "old"));
+    await probe.echo(values, { idempotencyKey: "old" });
+    assert(!(await isRepeat('{"method":"echo","args":{"map":{"10":"1","9":"2"}}}', "new")));
+    await released.echo(values, { idempotencyKey: "new" });
+    await assert.rejects(probe.echo({ map: {} }, { idempotencyKey: "old" }), { reason: "IDEMPOTENCY_KEY_REUSED" });
+  });
+
+  await t.test("keeps null distinct from an absent field", async () => {
+    assert.equal((await probe.echo({ text: null, flag: undefined }, { idempotencyKey: "null" })).text, null);
+    assert(await isRepeat('{"method":"echo","args":{"text":null}}', "null"));
+    assert.deepEqual(await new ReleasedProbe(probe.group).echo({}), {});
+  });
+
+  await t.test("accepts values from another realm, as Jest creates them", async () => {
+    assert.equal(await probe.native(runInNewContext("({ bytes: Uint8Array.of(255) })") as Values), "ff");
+    for (const source of ["({ time: new Date(NaN) })", "({ map: new Map([['a', 1n]]) })"]) {
+      await assert.rejects(probe.echo(runInNewContext(source) as Values), { reason: "INVALID_ARGUMENT" });
+    }
+  });
+
+  await t.test("passes on new enum values and new alternatives", async () => {
+    const color = (...values: string[]): [string, Shape] => ["color", { enum: values }];
+    const echo = (shape: Shape) => new Outdated(probe.group, shape).echo({ color: "dark-green", int64: 1n });
+    const watch = await new Outdated(probe.group, { fields: [color("red")] }).watch();
+    assert.deepEqual(await echo({ fields: [color("red")] }), { color: "dark-green" });
+    const { value: event } = await watch.next();
+    assert.deepEqual(event?.type === "event" && event.value, { color: "dark-green" });
+    watch.close();
+    const known: Shape = { fields: [color("red", "blue"), ["int64", "int64"]] };
+    assert.deepEqual(await echo({ union: ["text", known] }), { color: "dark-green", int64: 1n });
+    const raw = { ...NULLS, color: "dark-green", int64: "1" };
+    assert.deepEqual(await echo({ union: ["text", { fields: [color("red")] }] }), raw);
+    const changed: Shape = { fields: [color("dark-green"), ["int64", "boolean"]] };
+    await assert.rejects(echo({ union: ["text", changed] }), { name: "DecodeError" });
   });
 
   await t.test("follows a query", async () => {

@@ -77,6 +77,7 @@ export class Seats extends quorate.TypedGroup<SeatsApi> {
 }
 
 const schema: quorate.Schema = {
+  canonical: true,
   results: {
     add: "null",
     buy: "null",

@@ -90,8 +90,10 @@ pub struct Field {
     pub description: Option<String>,
     /// Never [`Shape::Nullable`] if the field is optional.
     pub ty: Type,
-    /// Whether the field may be absent, in which case `null` also means absent.
+    /// Whether the field may be absent.
     pub optional: bool,
+    /// Whether an optional field also permits `null`, which the plugin may distinguish from an absent field.
+    pub nullable: bool,
     /// The value that the plugin uses if the field is absent. Never `null` if the field is optional.
     pub default: Option<Value>,
     /// Whether the field contains its own record other than through a list or map, and so needs a pointer.

@@ -123,20 +123,20 @@ fn assign<'a>(
         return Err(format!("the path has more than {PATH_PARTS_MAX} parts"));
     }
     let first = path.split('.').next().unwrap_or(path);
-    let (key, inner) = match &without_null(ty).shape {
+    let (key, inner, nullable) = match &without_null(ty).shape {
         Shape::Record(id) => {
             let record = &description[*id];
             let names = record.fields.iter().map(|field| &field.name);
             let field = record.field(path).or(record.field(first));
             let field = field.ok_or_else(|| format!("unknown argument{}", suggestion(first, names)))?;
-            (&path[..field.name.len()], &field.ty)
+            (&path[..field.name.len()], &field.ty, field.nullable)
         }
         // If the values have no fields, a dot belongs to the key.
         Shape::Map(value) => match without_null(value).shape {
-            Shape::Record(_) | Shape::Map(_) | Shape::Any => (first, &**value),
-            _ => (path, &**value),
+            Shape::Record(_) | Shape::Map(_) | Shape::Any => (first, &**value, false),
+            _ => (path, &**value, false),
         },
-        Shape::Any => (first, &ANY),
+        Shape::Any => (first, &ANY, false),
         _ => {
             return Err(format!(
                 "a path cannot reach into {}; pass the whole value",
@@ -148,10 +148,20 @@ fn assign<'a>(
         if let Node::Object(object) = object.entry(key).or_insert_with(|| Node::Object(Object::new())) {
             return assign(description, object, inner, rest, text);
         }
-    } else if object.insert(key, Node::Json(convert(description, inner, text)?)).is_none() {
-        return Ok(());
+    } else {
+        let is_null = nullable && text == "null" && !has_the_value_null(description, inner);
+        let json = if is_null { text.to_owned() } else { convert(description, inner, text)? };
+        if object.insert(key, Node::Json(json)).is_none() {
+            return Ok(());
+        }
     }
     Err("the argument is set twice".to_owned())
+}
+
+/// Whether the word `null` is an ordinary value of `ty`, as it is for text.
+fn has_the_value_null(description: &Description, ty: &Type) -> bool {
+    !matches!(ty.shape, Shape::Int64 | Shape::Uint64 | Shape::Decimal | Shape::Time)
+        && convert(description, ty, "null").is_ok()
 }
 
 fn without_null(ty: &Type) -> &Type {

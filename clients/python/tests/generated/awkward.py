@@ -262,18 +262,18 @@ class PairArgs:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class Shapes:
+class Shapes(typed.Record):
     nullable: builtins.str | None
-    any: Any = None
+    any: Any = typed.ABSENT
     blobs: dict[builtins.str, builtins.list[bytes]] | None = None
-    both: Any = None
+    both: Any = typed.ABSENT
     documented: ShapesDocumented | None = None
-    either: Any = None
+    either: Any = typed.ABSENT
     empty: ShapesEmpty | None = None
     json: Any = None
     level: int | None = None
     nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None
-    nothing: None = None
+    nothing: None = typed.ABSENT
     price: Decimal | None = None
     single: tuple[typed.Int64] | None = None
 
@@ -365,6 +365,7 @@ _TOTAL = typed.Method[typed.Uint64 | None]("total", TotalArgs, typed.Uint64 | No
 class Awkward(typed.Client[AwkwardEvent]):
     """The blocking client: `Awkward(client.group('TENANT/NAME'))`."""
 
+    _canonical = True
     _events = [ConstructorEvent, GapEvent, TreeChangedEvent, TreeChangedEvent_]
     _rejections = [ErrorRejection, ErrorRejection_, ClassRejection]
 
@@ -588,16 +589,16 @@ class Awkward(typed.Client[AwkwardEvent]):
         self,
         *,
         nullable: builtins.str | None,
-        any: Any = None,
+        any: Any = typed.ABSENT,
         blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
-        both: Any = None,
+        both: Any = typed.ABSENT,
         documented: ShapesDocumented | None = None,
-        either: Any = None,
+        either: Any = typed.ABSENT,
         empty: ShapesEmpty | None = None,
         json: Any = None,
         level: int | None = None,
         nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
-        nothing: None = None,
+        nothing: None = typed.ABSENT,
         price: Decimal | None = None,
         single: tuple[typed.Int64] | None = None,
         **options: Unpack[typed.QueryOptions],
@@ -626,16 +627,16 @@ class Awkward(typed.Client[AwkwardEvent]):
         self,
         *,
         nullable: builtins.str | None,
-        any: Any = None,
+        any: Any = typed.ABSENT,
         blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
-        both: Any = None,
+        both: Any = typed.ABSENT,
         documented: ShapesDocumented | None = None,
-        either: Any = None,
+        either: Any = typed.ABSENT,
         empty: ShapesEmpty | None = None,
         json: Any = None,
         level: int | None = None,
         nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
-        nothing: None = None,
+        nothing: None = typed.ABSENT,
         price: Decimal | None = None,
         single: tuple[typed.Int64] | None = None,
         **options: Unpack[typed.FollowOptions],
@@ -675,6 +676,7 @@ class Awkward(typed.Client[AwkwardEvent]):
 class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
     """The asyncio client: `AsyncAwkward(client.group('TENANT/NAME'))`."""
 
+    _canonical = True
     _events = [ConstructorEvent, GapEvent, TreeChangedEvent, TreeChangedEvent_]
     _rejections = [ErrorRejection, ErrorRejection_, ClassRejection]
 
@@ -898,16 +900,16 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
         self,
         *,
         nullable: builtins.str | None,
-        any: Any = None,
+        any: Any = typed.ABSENT,
         blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
-        both: Any = None,
+        both: Any = typed.ABSENT,
         documented: ShapesDocumented | None = None,
-        either: Any = None,
+        either: Any = typed.ABSENT,
         empty: ShapesEmpty | None = None,
         json: Any = None,
         level: int | None = None,
         nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
-        nothing: None = None,
+        nothing: None = typed.ABSENT,
         price: Decimal | None = None,
         single: tuple[typed.Int64] | None = None,
         **options: Unpack[typed.QueryOptions],
@@ -936,16 +938,16 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
         self,
         *,
         nullable: builtins.str | None,
-        any: Any = None,
+        any: Any = typed.ABSENT,
         blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
-        both: Any = None,
+        both: Any = typed.ABSENT,
         documented: ShapesDocumented | None = None,
-        either: Any = None,
+        either: Any = typed.ABSENT,
         empty: ShapesEmpty | None = None,
         json: Any = None,
         level: int | None = None,
         nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
-        nothing: None = None,
+        nothing: None = typed.ABSENT,
         price: Decimal | None = None,
         single: tuple[typed.Int64] | None = None,
         **options: Unpack[typed.FollowOptions],

@@ -33,22 +33,22 @@ class CrashArgs:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class Values:
+class Values(typed.Record):
     """One optional field for each kind of value."""
 
-    bytes: builtins.bytes | None = None
-    color: Color | None = None
-    decimal: Decimal | None = None
-    flag: bool | None = None
-    float: builtins.float | None = None
-    int64: typed.Int64 | None = None
-    integer: int | None = None
-    items: builtins.list[Item] | None = None
-    list: builtins.list[typed.Int64] | None = None
-    map: dict[str, typed.Int64] | None = None
-    text: str | None = None
-    time: datetime | None = None
-    uint64: typed.Uint64 | None = None
+    bytes: builtins.bytes | None = typed.ABSENT
+    color: Color | None = typed.ABSENT
+    decimal: Decimal | None = typed.ABSENT
+    flag: bool | None = typed.ABSENT
+    float: builtins.float | None = typed.ABSENT
+    int64: typed.Int64 | None = typed.ABSENT
+    integer: int | None = typed.ABSENT
+    items: builtins.list[Item] | None = typed.ABSENT
+    list: builtins.list[typed.Int64] | None = typed.ABSENT
+    map: dict[str, typed.Int64] | None = typed.ABSENT
+    text: str | None = typed.ABSENT
+    time: datetime | None = typed.ABSENT
+    uint64: typed.Uint64 | None = typed.ABSENT
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -67,11 +67,11 @@ class FillArgs:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class PlanArgs:
+class PlanArgs(typed.Record):
     route: str
     id: str
     at: datetime
-    failure: str | None = None
+    failure: str | None = typed.ABSENT
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -87,14 +87,14 @@ class SignArgs:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class Caller:
+class Caller(typed.Record):
     """The token that authenticated a request."""
 
     name: str
     """The token's name, which is unique within its tenant."""
     role: str
     """The token's role, such as `read` or `write`."""
-    tenant: str | None = None
+    tenant: str | None = typed.ABSENT
     """The token's tenant. A token of the whole cluster has none."""
 
 
@@ -111,23 +111,23 @@ class Row:
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class ListArgs:
+class ListArgs(typed.Record):
     route: str
-    after: str | None = None
+    after: str | None = typed.ABSENT
     """An opaque position in a table."""
-    limit: int | None = None
+    limit: int | None = typed.ABSENT
     """The maximum number of rows in a page, from 1 to 1,000."""
-    name: str | None = None
+    name: str | None = typed.ABSENT
     reverse: bool | None = None
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class ListResult:
+class ListResult(typed.Record):
     """A page of rows."""
 
     rows: builtins.list[ListResultRowsItem]
     """The rows. There can be fewer than requested even if more follow."""
-    next: str | None = None
+    next: str | None = typed.ABSENT
     """The cursor for the next page, if more rows follow."""
 
 
@@ -207,6 +207,7 @@ _WHOAMI = typed.Method[Caller | None]("whoami", WhoamiArgs, Caller | None)
 class Probe(typed.Client[ProbeEvent]):
     """The blocking client: `Probe(client.group('TENANT/NAME'))`."""
 
+    _canonical = True
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
     _routing_keys = {
@@ -231,19 +232,19 @@ class Probe(typed.Client[ProbeEvent]):
     def echo(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.CommandOptions],
     ) -> Values:
         """Emits and returns its arguments."""
@@ -289,7 +290,7 @@ class Probe(typed.Client[ProbeEvent]):
         route: str,
         id: str,
         at: datetime,
-        failure: str | None = None,
+        failure: str | None = typed.ABSENT,
         **options: Unpack[typed.CommandOptions],
     ) -> None:
         return self._submit(_PLAN, PlanArgs(route=route, id=id, at=at, failure=failure), options)
@@ -318,9 +319,9 @@ class Probe(typed.Client[ProbeEvent]):
         self,
         *,
         route: str,
-        after: str | None = None,
-        limit: int | None = None,
-        name: str | None = None,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
         reverse: bool | None = None,
         **options: Unpack[typed.QueryOptions],
     ) -> ListResult:
@@ -334,9 +335,9 @@ class Probe(typed.Client[ProbeEvent]):
         self,
         *,
         route: str,
-        after: str | None = None,
-        limit: int | None = None,
-        name: str | None = None,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
         reverse: bool | None = None,
         **options: Unpack[typed.FollowOptions],
     ) -> typed.Stream[typed.Snapshot[ListResult] | ProbeEvent]:
@@ -350,19 +351,19 @@ class Probe(typed.Client[ProbeEvent]):
     def native(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.QueryOptions],
     ) -> str:
         return self._query(
@@ -388,19 +389,19 @@ class Probe(typed.Client[ProbeEvent]):
     def follow_native(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.FollowOptions],
     ) -> typed.Stream[typed.Snapshot[str] | ProbeEvent]:
         """Yields the result of `native`, and then every later event."""
@@ -438,6 +439,7 @@ class Probe(typed.Client[ProbeEvent]):
 class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     """The asyncio client: `AsyncProbe(client.group('TENANT/NAME'))`."""
 
+    _canonical = True
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
     _routing_keys = {
@@ -462,19 +464,19 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     async def echo(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.CommandOptions],
     ) -> Values:
         """Emits and returns its arguments."""
@@ -520,7 +522,7 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
         route: str,
         id: str,
         at: datetime,
-        failure: str | None = None,
+        failure: str | None = typed.ABSENT,
         **options: Unpack[typed.CommandOptions],
     ) -> None:
         return await self._submit(_PLAN, PlanArgs(route=route, id=id, at=at, failure=failure), options)
@@ -563,9 +565,9 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
         self,
         *,
         route: str,
-        after: str | None = None,
-        limit: int | None = None,
-        name: str | None = None,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
         reverse: bool | None = None,
         **options: Unpack[typed.QueryOptions],
     ) -> ListResult:
@@ -579,9 +581,9 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
         self,
         *,
         route: str,
-        after: str | None = None,
-        limit: int | None = None,
-        name: str | None = None,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
         reverse: bool | None = None,
         **options: Unpack[typed.FollowOptions],
     ) -> typed.AsyncStream[typed.Snapshot[ListResult] | ProbeEvent]:
@@ -595,19 +597,19 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     async def native(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.QueryOptions],
     ) -> str:
         return await self._query(
@@ -633,19 +635,19 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     async def follow_native(
         self,
         *,
-        bytes: builtins.bytes | None = None,
-        color: Color | None = None,
-        decimal: Decimal | None = None,
-        flag: bool | None = None,
-        float: builtins.float | None = None,
-        int64: typed.Int64 | None = None,
-        integer: int | None = None,
-        items: builtins.list[Item] | None = None,
-        list: builtins.list[typed.Int64] | None = None,
-        map: dict[str, typed.Int64] | None = None,
-        text: str | None = None,
-        time: datetime | None = None,
-        uint64: typed.Uint64 | None = None,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
         **options: Unpack[typed.FollowOptions],
     ) -> typed.AsyncStream[typed.Snapshot[str] | ProbeEvent]:
         """Yields the result of `native`, and then every later event."""

@@ -187,7 +187,7 @@ export interface Shapes {
   blobs?: Record<string, Uint8Array[]> | undefined;
   both?: unknown | undefined;
   documented?: ShapesDocumented | undefined;
-  either?: Date | number | bigint[] | undefined;
+  either?: Date | number | bigint[] | null | undefined;
   empty?: ShapesEmpty | undefined;
   json?: string | number | unknown[] | Record<string, unknown> | undefined;
   level?: number | undefined;
@@ -331,6 +331,7 @@ export class Awkward extends quorate.TypedGroup<AwkwardApi> {
 }
 
 const schema: quorate.Schema = {
+  canonical: true,
   results: {
     class: "null",
     constructor: "null",
@@ -402,7 +403,7 @@ const schema: quorate.Schema = {
     String: { fields: [["value", "text"]] },
     PageRow: { fields: [["rows", { list: "text" }]] },
     PairArgs: { fields: [] },
-    Shapes: { fields: [["nullable", { nullable: "text" }], ["any", "json", "optional"], ["blobs", { map: { list: "bytes" } }, "optional"], ["both", "json", "optional"], ["documented", "ShapesDocumented", "optional"], ["either", { union: ["time", "integer", { list: "int64" }] }, "optional"], ["empty", "ShapesEmpty", "optional"], ["json", { union: ["text", "float", { list: "json" }, { map: "json" }] }, "optional"], ["level", "integer", "optional"], ["nested", { tuple: ["text", { tuple: ["time", "Choice"] }] }, "optional"], ["nothing", "null", "optional"], ["price", "decimal", "optional"], ["single", { tuple: ["int64"] }, "optional"]] },
+    Shapes: { fields: [["nullable", { nullable: "text" }], ["any", "json", "nullish"], ["blobs", { map: { list: "bytes" } }, "optional"], ["both", "json", "nullish"], ["documented", "ShapesDocumented", "optional"], ["either", { union: ["time", "integer", { list: "int64" }] }, "nullish"], ["empty", "ShapesEmpty", "optional"], ["json", { union: ["text", "float", { list: "json" }, { map: "json" }] }, "optional"], ["level", "integer", "optional"], ["nested", { tuple: ["text", { tuple: ["time", "Choice"] }] }, "optional"], ["nothing", "null", "nullish"], ["price", "decimal", "optional"], ["single", { tuple: ["int64"] }, "optional"]] },
     ShapesEmpty: { fields: [] },
     TotalArgs: { fields: [] },
     ClassData: { fields: [["code", "integer"], ["message", "time"]] },

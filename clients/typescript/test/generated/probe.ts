@@ -19,19 +19,19 @@ export type CrashArgs = Record<string, never>;
 
 /** One optional field for each kind of value. */
 export interface Values {
-  bytes?: Uint8Array | undefined;
-  color?: Color | undefined;
-  decimal?: string | undefined;
-  flag?: boolean | undefined;
-  float?: number | undefined;
-  int64?: bigint | undefined;
-  integer?: number | undefined;
-  items?: Item[] | undefined;
-  list?: bigint[] | undefined;
-  map?: Record<string, bigint> | undefined;
-  text?: string | undefined;
-  time?: Date | undefined;
-  uint64?: bigint | undefined;
+  bytes?: Uint8Array | null | undefined;
+  color?: Color | null | undefined;
+  decimal?: string | null | undefined;
+  flag?: boolean | null | undefined;
+  float?: number | null | undefined;
+  int64?: bigint | null | undefined;
+  integer?: number | null | undefined;
+  items?: Item[] | null | undefined;
+  list?: bigint[] | null | undefined;
+  map?: Record<string, bigint> | null | undefined;
+  text?: string | null | undefined;
+  time?: Date | null | undefined;
+  uint64?: bigint | null | undefined;
 }
 
 export interface Item {
@@ -51,7 +51,7 @@ export interface PlanArgs {
   route: string;
   id: string;
   at: Date;
-  failure?: string | undefined;
+  failure?: string | null | undefined;
 }
 
 export interface RemoveArgs {
@@ -69,7 +69,7 @@ export interface Caller {
   /** The token's role, such as `read` or `write`. */
   role: string;
   /** The token's tenant. A token of the whole cluster has none. */
-  tenant?: string | undefined;
+  tenant?: string | null | undefined;
 }
 
 export interface GetArgs {
@@ -85,10 +85,10 @@ export interface Row {
 export interface ListArgs {
   route: string;
   /** An opaque position in a table. */
-  after?: string | undefined;
+  after?: string | null | undefined;
   /** The maximum number of rows in a page, from 1 to 1,000. */
-  limit?: number | undefined;
-  name?: string | undefined;
+  limit?: number | null | undefined;
+  name?: string | null | undefined;
   /** @defaultValue false */
   reverse?: boolean | undefined;
 }
@@ -98,7 +98,7 @@ export interface ListResult {
   /** The rows. There can be fewer than requested even if more follow. */
   rows: ListResultRowsItem[];
   /** The cursor for the next page, if more rows follow. */
-  next?: string | undefined;
+  next?: string | null | undefined;
 }
 
 /** A row and its key. */
@@ -204,6 +204,7 @@ export class Probe extends quorate.TypedGroup<ProbeApi> {
 }
 
 const schema: quorate.Schema = {
+  canonical: true,
   keys: {
     cancel: "route",
     fill: "route",
@@ -240,17 +241,17 @@ const schema: quorate.Schema = {
     AddArgs: { fields: [["name", "text"], ["amount", "integer"]] },
     CancelArgs: { fields: [["route", "text"], ["id", "text"]] },
     CrashArgs: { fields: [] },
-    Values: { fields: [["bytes", "bytes", "optional"], ["color", "Color", "optional"], ["decimal", "decimal", "optional"], ["flag", "boolean", "optional"], ["float", "float", "optional"], ["int64", "int64", "optional"], ["integer", "integer", "optional"], ["items", { list: "Item" }, "optional"], ["list", { list: "int64" }, "optional"], ["map", { map: "int64" }, "optional"], ["text", "text", "optional"], ["time", "time", "optional"], ["uint64", "uint64", "optional"]] },
+    Values: { fields: [["bytes", "bytes", "nullish"], ["color", "Color", "nullish"], ["decimal", "decimal", "nullish"], ["flag", "boolean", "nullish"], ["float", "float", "nullish"], ["int64", "int64", "nullish"], ["integer", "integer", "nullish"], ["items", { list: "Item" }, "nullish"], ["list", { list: "int64" }, "nullish"], ["map", { map: "int64" }, "nullish"], ["text", "text", "nullish"], ["time", "time", "nullish"], ["uint64", "uint64", "nullish"]] },
     Item: { fields: [["name", "text"], ["count", "int64"]] },
     FillArgs: { fields: [["route", "text"], ["name", "text"], ["start", "integer"], ["count", "integer"], ["value", "text"]] },
-    PlanArgs: { fields: [["route", "text"], ["id", "text"], ["at", "time"], ["failure", "text", "optional"]] },
+    PlanArgs: { fields: [["route", "text"], ["id", "text"], ["at", "time"], ["failure", "text", "nullish"]] },
     RemoveArgs: { fields: [["route", "text"], ["name", "text"], ["number", "integer"]] },
     SignArgs: { fields: [] },
-    Caller: { fields: [["name", "text"], ["role", "text"], ["tenant", "text", "optional"]] },
+    Caller: { fields: [["name", "text"], ["role", "text"], ["tenant", "text", "nullish"]] },
     GetArgs: { fields: [["route", "text"], ["name", "text"], ["number", "integer"]] },
     Row: { fields: [["value", "text"]] },
-    ListArgs: { fields: [["route", "text"], ["after", "text", "optional"], ["limit", "integer", "optional"], ["name", "text", "optional"], ["reverse", "boolean", "optional"]] },
-    ListResult: { fields: [["rows", { list: "ListResultRowsItem" }], ["next", "text", "optional"]] },
+    ListArgs: { fields: [["route", "text"], ["after", "text", "nullish"], ["limit", "integer", "nullish"], ["name", "text", "nullish"], ["reverse", "boolean", "optional"]] },
+    ListResult: { fields: [["rows", { list: "ListResultRowsItem" }], ["next", "text", "nullish"]] },
     ListResultRowsItem: { fields: [["key", { tuple: ["text", "integer"] }], ["value", "Row"]] },
     WhoamiArgs: { fields: [] },
     AddedPayload: { fields: [["name", "text"], ["total", "integer"]] },

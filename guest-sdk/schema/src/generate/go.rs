@@ -55,6 +55,7 @@ type {client} struct {{
 // New{client} wraps a group handle. It sends no request.
 func New{client}(group *quorate.Group) *{client} {{
 \tg := typed.NewGroup(group)
+\ttyped.UseCanonicalRequests(g)
 {definitions}\treturn &{client}{{g}}
 }}
 

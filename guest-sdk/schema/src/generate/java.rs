@@ -59,7 +59,7 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let mut class =
         Class { description: &description, names, definitions: String::new(), body: String::new() };
 
-    class.methods();
+    class.methods(client);
     for (method, field) in description.routing_keys() {
         class.definitions +=
             &format!("        this.group.defineRoutingKey({}, {});\n", quoted(method), quoted(field));
@@ -89,7 +89,7 @@ struct Class<'a> {
 }
 
 impl Class<'_> {
-    fn methods(&mut self) {
+    fn methods(&mut self, client: &str) {
         let mut members = member_scope("group watch");
         let methods = &self.description.methods;
         // The plugin's own names take precedence over the derived `follow` methods.
@@ -97,6 +97,15 @@ impl Class<'_> {
         for (method, name) in methods.iter().zip(names) {
             self.method(method, &name, &mut members);
         }
+        let with_null = members.claim("withNull");
+        self.body += &format!(
+            "
+    /** Returns a client whose calls send null for one argument. See {{@link TypedGroup#withNull}}. */
+    public {client} {with_null}(String... path) {{
+        return new {client}(group.withNull(path));
+    }}
+"
+        );
     }
 
     fn method(&mut self, method: &Method, name: &str, members: &mut Scope) {
@@ -186,7 +195,12 @@ public final class {client} {{
     /** Wraps a group handle. Sends no request. */
     public {client}(Group group) {{
         this.group = new TypedGroup(group);
+        this.group.useCanonicalRequests();
 {definitions}    }}
+
+    private {client}(TypedGroup group) {{
+        this.group = group;
+    }}
 
     /** Returns the untyped handle. */
     public Group group() {{

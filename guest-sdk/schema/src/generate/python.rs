@@ -131,16 +131,17 @@ impl Module {
         let mut body = String::new();
         for (field, name) in record.fields.iter().zip(field_names(record, "")) {
             let metadata = format!("metadata={{\"json\": {}}}", quoted(&field.name));
-            let value = match (name == field.name, field.optional) {
-                (true, false) => String::new(),
-                (true, true) => " = None".to_owned(),
-                (false, false) => format!(" = dataclasses.field({metadata})"),
-                (false, true) => format!(" = dataclasses.field(default=None, {metadata})"),
+            let value = match (name == field.name, default(field)) {
+                (true, None) => String::new(),
+                (true, Some(default)) => format!(" = {default}"),
+                (false, None) => format!(" = dataclasses.field({metadata})"),
+                (false, Some(default)) => format!(" = dataclasses.field(default={default}, {metadata})"),
             };
             body += &format!("    {name}: {}{value}\n", self.field_hint(field));
             body += &docstring("    ", field.description.as_deref());
         }
-        let class = class(&record.name, record.description.as_deref(), &body);
+        let base = if record.fields.iter().any(|field| field.nullable) { "(typed.Record)" } else { "" };
+        let class = class(&format!("{}{base}", record.name), record.description.as_deref(), &body);
         format!("@dataclasses.dataclass(frozen=True, kw_only=True)\n{class}")
     }
 
@@ -156,7 +157,8 @@ impl Module {
     fn client(&self, name: &str, is_async: bool) -> String {
         let (prefix, def, wait, style) =
             if is_async { ("Async", "async def", "await ", "asyncio") } else { ("", "def", "", "blocking") };
-        let mut body = wrapped("    ", "_events = [", &self.events, "]");
+        let mut body = "    _canonical = True\n".to_owned();
+        body += &wrapped("    ", "_events = [", &self.events, "]");
         body += &wrapped("    ", "_rejections = [", &self.rejections, "]");
         let keys = self.description.routing_keys().into_iter();
         let keys: Vec<_> =
@@ -202,7 +204,7 @@ impl Module {
         let names = field_names(record, "").into_iter().zip(field_names(record, RESERVED_PARAMETERS));
         let mut values = Vec::new();
         for (field, (attribute, parameter)) in record.fields.iter().zip(names) {
-            let default = if field.optional { " = None" } else { "" };
+            let default = default(field).map(|value| format!(" = {value}")).unwrap_or_default();
             parameters.push(format!("{parameter}: {}{default}", self.field_hint(field)));
             values.push(format!("{attribute}={parameter}"));
         }
@@ -217,6 +219,10 @@ fn member_scope(reserved: &str) -> Scope {
 fn field_names(record: &Record, reserved: &str) -> Vec<String> {
     let mut scope = member_scope(reserved);
     record.fields.iter().map(|field| scope.claim(&snake(&field.name))).collect()
+}
+
+fn default(field: &Field) -> Option<&'static str> {
+    field.optional.then_some(if field.nullable { "typed.ABSENT" } else { "None" })
 }
 
 fn constant(method: &str) -> String {

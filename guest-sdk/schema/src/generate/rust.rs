@@ -77,6 +77,7 @@ impl {name} {{
 impl typed::Plugin for {name} {{
     type Event = {event};
     type Rejection = {rejection};
+    const CANONICAL_REQUESTS: bool = true;
 {keys}}}
 
 /// The plugin's events.
@@ -199,6 +200,10 @@ fn choice(Enum { name, description, values }: &Enum) -> String {
         let variant = scope.claim(&pascal(value));
         variants += &format!("{}    {variant},\n", rename(&variant, value));
     }
+    variants += &format!(
+        "    /// A value from a newer plugin. It cannot be sent.\n    #[serde(other, skip_serializing)]\n    {},\n",
+        scope.claim("Unrecognized")
+    );
     format!(
         "\n{doc}#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, {SERDE}\npub enum {name} {{\n{variants}}}\n"
     )

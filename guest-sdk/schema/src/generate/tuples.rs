@@ -53,6 +53,7 @@ impl Tuples<'_> {
                         description: None,
                         ty,
                         optional: false,
+                        nullable: false,
                         default: None,
                         recursive: false,
                     });

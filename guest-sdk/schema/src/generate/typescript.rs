@@ -53,8 +53,10 @@ impl File {
                 let default = field.default.as_ref().map(|value| format!("@defaultValue {value}"));
                 let notes: Vec<_> = field.description.iter().cloned().chain(default).collect();
                 let (mark, absent) = if field.optional { ("?", " | undefined") } else { ("", "") };
+                let has_null = matches!(field.ty.shape, Shape::Any | Shape::Null);
+                let null = if field.nullable && !has_null { " | null" } else { "" };
                 format!(
-                    "{}{}{mark}: {}{absent};",
+                    "{}{}{mark}: {}{null}{absent};",
                     doc(Some(&notes.join("\n"))),
                     key(&field.name),
                     self.ty(&field.ty)
@@ -153,7 +155,11 @@ impl File {
         });
         let records = self.0.records.iter().map(|record| {
             let fields = join(&record.fields, ", ", |field| {
-                let mark = if field.optional { ", \"optional\"" } else { "" };
+                let mark = match (field.optional, field.nullable) {
+                    (false, _) => "",
+                    (true, false) => ", \"optional\"",
+                    (true, true) => ", \"nullish\"",
+                };
                 format!("[{}, {}{mark}]", quoted(&field.name), self.shape(&field.ty))
             });
             format!("{}: {{ fields: [{fields}] }},", record.name)
@@ -161,6 +167,7 @@ impl File {
         let keys = self.0.routing_keys();
         let entries = keys.iter().map(|(method, field)| format!("{method}: {},", quoted(field)));
         block([
+            "canonical: true,".to_owned(),
             if keys.is_empty() { String::new() } else { format!("keys: {},", block(entries)) },
             format!("results: {},", block(results)),
             format!("events: {},", block(events)),

@@ -21,7 +21,9 @@ impl<'a> Types<'a> {
         properties.sort_by_key(|(name, _)| required.get(name.as_str()).unwrap_or(&usize::MAX));
         let fields = properties.into_iter().map(|(name, schema)| {
             let optional = !required.contains_key(name.as_str());
-            let ty = match self.visit(schema, Name::Invented(&format!("{record} {name}")))? {
+            let ty = self.visit(schema, Name::Invented(&format!("{record} {name}")))?;
+            let nullable = optional && matches!(ty.shape, Shape::Nullable(_) | Shape::Null | Shape::Any);
+            let ty = match ty {
                 Type { shape: Shape::Nullable(inner), .. } if optional => *inner,
                 ty => ty,
             };
@@ -31,6 +33,7 @@ impl<'a> Types<'a> {
                 description: description(schema),
                 ty,
                 optional,
+                nullable,
                 default,
                 recursive: false,
             })

@@ -60,3 +60,14 @@ fn the_routing_key_comes_from_the_declared_argument() {
     assert_eq!(key(PROBE, "add", r#"{"route": "a"}"#).unwrap(), "");
     assert_eq!(key(AWKWARD, "type", "{}"), None);
 }
+
+#[test]
+fn an_optional_argument_can_be_null() {
+    let description = Description::parse(PROBE).unwrap();
+    let pairs = ["color", "int64", "integer", "list", "text"].map(|name| format!("{name}=null"));
+    assert_eq!(
+        from_pairs(&description, find_method(&description, "echo").unwrap(), &pairs).unwrap(),
+        r#"{"method":"echo","args":{"color":null,"int64":null,"integer":null,"list":null,"text":"null"}}"#
+    );
+    assert!(build("type ctx= args= limit=null").unwrap_err().contains("expected an integer"));
+}

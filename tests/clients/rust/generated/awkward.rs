@@ -115,6 +115,7 @@ impl Awkward {
 impl typed::Plugin for Awkward {
     type Event = AwkwardEvent;
     type Rejection = AwkwardRejection;
+    const CANONICAL_REQUESTS: bool = true;
 }
 
 /// The plugin's events.
@@ -506,6 +507,9 @@ pub struct ClassData {
 pub enum FigureCircleKind {
     #[serde(rename = "circle")]
     Circle,
+    /// A value from a newer plugin. It cannot be sent.
+    #[serde(other, skip_serializing)]
+    Unrecognized,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -513,6 +517,9 @@ pub enum FigureCircleKind {
 pub enum FigureLabelKind {
     #[serde(rename = "label")]
     Label,
+    /// A value from a newer plugin. It cannot be sent.
+    #[serde(other, skip_serializing)]
+    Unrecognized,
 }
 
 /// Ends * / a / * comment, """ a docstring, `${x}` \\u000a \\N \<b> & @deprecated
@@ -543,6 +550,9 @@ pub enum Choice {
     Value_,
     #[serde(rename = "\"\\u0022\n*/")]
     U0022,
+    /// A value from a newer plugin. It cannot be sent.
+    #[serde(other, skip_serializing)]
+    Unrecognized,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -552,4 +562,7 @@ pub enum ShapesDocumented {
     On,
     #[serde(rename = "off")]
     Off,
+    /// A value from a newer plugin. It cannot be sent.
+    #[serde(other, skip_serializing)]
+    Unrecognized,
 }

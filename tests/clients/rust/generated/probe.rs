@@ -85,6 +85,7 @@ impl Probe {
 impl typed::Plugin for Probe {
     type Event = ProbeEvent;
     type Rejection = ProbeRejection;
+    const CANONICAL_REQUESTS: bool = true;
     const ROUTING_KEYS: &[(&str, &str)] = &[
         ("cancel", "route"),
         ("fill", "route"),
@@ -321,4 +322,7 @@ pub enum Color {
     Red,
     #[serde(rename = "dark-green")]
     DarkGreen,
+    /// A value from a newer plugin. It cannot be sent.
+    #[serde(other, skip_serializing)]
+    Unrecognized,
 }

@@ -20,6 +20,7 @@ type Awkward struct {
 // NewAwkward wraps a group handle. It sends no request.
 func NewAwkward(group *quorate.Group) *Awkward {
 	g := typed.NewGroup(group)
+	typed.UseCanonicalRequests(g)
 	typed.DefineEvent[ConstructorEvent](g, "constructor")
 	typed.DefineEvent[GapEvent](g, "gap")
 	typed.DefineEvent[TreeChangedEvent](g, "treeChanged")

@@ -19,6 +19,7 @@ type Probe struct {
 // NewProbe wraps a group handle. It sends no request.
 func NewProbe(group *quorate.Group) *Probe {
 	g := typed.NewGroup(group)
+	typed.UseCanonicalRequests(g)
 	typed.DefineEvent[AddedEvent](g, "added")
 	typed.DefineEvent[EchoedEvent](g, "echoed")
 	typed.DefineEvent[RanEvent](g, "ran")

@@ -28,6 +28,7 @@ public final class Awkward {
     /** Wraps a group handle. Sends no request. */
     public Awkward(Group group) {
         this.group = new TypedGroup(group);
+        this.group.useCanonicalRequests();
         this.group.defineEvent("constructor", Codec.INT64, ConstructorEvent::new);
         this.group.defineEvent("gap", Codec.NONE, GapEvent::new);
         this.group.defineEvent("treeChanged", Tree.CODEC, TreeChangedEvent::new);
@@ -35,6 +36,10 @@ public final class Awkward {
         this.group.defineRejection("ERROR", ErrorException::new);
         this.group.defineRejection("Error", ErrorException_::new);
         this.group.defineRejection("class", ClassException::new);
+    }
+
+    private Awkward(TypedGroup group) {
+        this.group = group;
     }
 
     /** Returns the untyped handle. */
@@ -281,6 +286,11 @@ public final class Awkward {
 
     /** The result of the query "total" at a log index. It supersedes all earlier items. */
     public record TotalSnapshot(BigInteger value, long index) implements TypedItem {}
+
+    /** Returns a client whose calls send null for one argument. See {@link TypedGroup#withNull}. */
+    public Awkward withNull(String... path) {
+        return new Awkward(group.withNull(path));
+    }
 
     /** The event "constructor". */
     public record ConstructorEvent(long value, WatchItem.Event raw) implements TypedItem {}

@@ -27,6 +27,7 @@ public final class Probe {
     /** Wraps a group handle. Sends no request. */
     public Probe(Group group) {
         this.group = new TypedGroup(group);
+        this.group.useCanonicalRequests();
         this.group.defineRoutingKey("cancel", "route");
         this.group.defineRoutingKey("fill", "route");
         this.group.defineRoutingKey("plan", "route");
@@ -38,6 +39,10 @@ public final class Probe {
         this.group.defineEvent("ran", RanPayload.CODEC, RanEvent::new);
         this.group.defineRejection("NEGATIVE", NegativeException::new);
         this.group.defineRejection("REFUSED", RefusedException::new);
+    }
+
+    private Probe(TypedGroup group) {
+        this.group = group;
     }
 
     /** Returns the untyped handle. */
@@ -206,6 +211,11 @@ public final class Probe {
 
     /** The result of the query "whoami" at a log index. It supersedes all earlier items. */
     public record WhoamiSnapshot(Caller value, long index) implements TypedItem {}
+
+    /** Returns a client whose calls send null for one argument. See {@link TypedGroup#withNull}. */
+    public Probe withNull(String... path) {
+        return new Probe(group.withNull(path));
+    }
 
     /** A counter changed. */
     public record AddedEvent(AddedPayload value, WatchItem.Event raw) implements TypedItem {}

@@ -1,5 +1,6 @@
 package io.quorate.acceptance;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -106,6 +107,61 @@ class TypedTest {
         assertEquals("v", old.list(list).join().rows().get(1).value().value());
         var add = new released.generated.Probe.AddArgs("old", -1);
         Support.failure(released.generated.Probe.NegativeException.class, old.add(add));
+    }
+
+    @Test
+    void sendsCanonicalRequests() throws IOException {
+        Path file = Path.of(System.getenv("QUORATE_VECTORS")).resolveSibling("requests.json");
+        int number = 0;
+        for (JsonElement request :
+                JsonParser.parseString(Files.readString(file)).getAsJsonArray()) {
+            JsonElement args = JsonParser.parseString(request.getAsString())
+                    .getAsJsonObject()
+                    .get("args");
+            var key = SubmitOptions.idempotencyKey("vector-" + number++);
+            probe.echo(Values.CODEC.decode(args), key).join();
+            assertWasSent(request.getAsString(), key);
+        }
+    }
+
+    @Test
+    void aKeyWorksAcrossBothEncodings() {
+        var old = new released.generated.Probe(probe.group());
+        var oldValues = released.generated.Probe.Values.builder().float_(3).build();
+        Values values = Values.builder().float_(3).build();
+        var first = SubmitOptions.idempotencyKey("old");
+        old.echo(oldValues, first).join();
+        assertWasSent("{\"method\":\"echo\",\"args\":{\"float\":3.0}}", first);
+        assertEquals(values, probe.echo(values, first).join());
+        var second = SubmitOptions.idempotencyKey("new");
+        probe.echo(values, second).join();
+        assertEquals(oldValues, old.echo(oldValues, second).join());
+        assertEquals(
+                "IDEMPOTENCY_KEY_REUSED",
+                Support.reason(probe.echo(Values.builder().build(), first)));
+    }
+
+    @Test
+    void sendsNullOnRequest() {
+        var key = SubmitOptions.idempotencyKey("null");
+        Values values = Values.builder().items(List.of(new Probe.Item("a", 1))).build();
+        probe.withNull("text")
+                .withNull("flag")
+                .echo(Values.builder().build(), key)
+                .join();
+        assertWasSent("{\"method\":\"echo\",\"args\":{\"flag\":null,\"text\":null}}", key);
+        var nested = probe.withNull("items", "0", "name").echo(values);
+        assertTrue(
+                Support.failure(TypedRejectionException.class, nested).message().startsWith("items[0].name"));
+        assertThrows(
+                IllegalArgumentException.class,
+                () -> probe.withNull("items", "1", "name").echo(values));
+    }
+
+    private static void assertWasSent(String request, SubmitOptions key) {
+        assertTrue(assertDoesNotThrow(
+                        () -> probe.group().forKey("").submit(request, key).join(), request)
+                .repeated());
     }
 
     @Test
