@@ -29,7 +29,33 @@ async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
     follow(&probe).await?;
     failures(&probe).await;
     released_client(&probe).await?;
+    encodings(&probe).await?;
     routing_keys(&client).await
+}
+
+/// A raw command with the same idempotency key is a repeat only if it has the same bytes.
+async fn encodings(probe: &Probe) -> anyhow::Result<()> {
+    let raw = probe.group().for_key("");
+    let requests: Vec<String> = serde_json::from_str(include_str!("../../../typed/requests.json"))?;
+    for (number, request) in requests.into_iter().enumerate() {
+        let values: Values = serde_json::from_value(serde_json::from_str::<Value>(&request)?["args"].take())?;
+        let key = format!("vector-{number}");
+        probe.echo(&values).idempotency_key(&key).await?;
+        assert!(raw.submit_with_key(&key, request).await?.repeated);
+    }
+
+    let old = released::Probe::new(probe.group().clone());
+    let old_values = released::Values { float: Some(3.0), ..Default::default() };
+    let values = Values { float: Some(3.0), ..Values::default() };
+    old.echo(&old_values).idempotency_key("old").await?;
+    assert!(raw.submit_with_key("old", r#"{"method":"echo","args":{"float":3.0}}"#).await?.repeated);
+    probe.echo(&values).idempotency_key("old").await?;
+    probe.echo(&values).idempotency_key("new").await?;
+    old.echo(&old_values).idempotency_key("new").await?;
+
+    probe.echo(&Values::default()).with_null(&["text"]).idempotency_key("null").await?;
+    assert!(raw.submit_with_key("null", r#"{"method":"echo","args":{"text":null}}"#).await?.repeated);
+    Ok(())
 }
 
 /// A client that 0.3.0 generated works, and sends the same bytes.
@@ -154,4 +180,11 @@ fn awkward_names_keep_their_json_form() {
         json!({"class": "\"\\u0022\n*/", "type": "1", "": "a", "a-b": "b", "a_b": "c", "q\"\\`,\n${x}": "d"});
     let fields: awkward::Fields = serde_json::from_value(json.clone()).unwrap();
     assert_eq!(serde_json::to_value(fields).unwrap(), json);
+}
+
+#[test]
+fn a_new_enum_value_can_be_read_but_not_sent() {
+    let values: Values = serde_json::from_str(r#"{"color": "blue"}"#).unwrap();
+    assert_eq!(values.color, Some(Color::Unrecognized));
+    assert!(serde_json::to_value(values).is_err());
 }
