@@ -85,11 +85,12 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
         Some(object) => request::from_json(method, object),
         None => request::from_pairs(&description, method, &arguments.pairs),
     };
-    let request = Bytes::from(request.map_err(|problem| {
+    let text = request.map_err(|problem| {
         usage(problem).cause(format!("the signature is {}", description.signature(method))).cure(
             "pass NAME=VALUE for each argument, or one JSON object with --args; quote JSON for the shell",
         )
-    })?);
+    })?;
+    let request = Bytes::from(text.clone());
     let inapplicable = |option: &str| {
         usage(format!("{option} does not apply to the {} {name}", method.kind)).cure("omit the option")
     };
@@ -102,7 +103,9 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
         (MethodKind::Query, Some(_)) => return Err(inapplicable("--idempotency-key")),
         (MethodKind::Query, None) => Answer::of_query(handle.query(request, consistency).await?),
         _ if arguments.consistency.is_some() => return Err(inapplicable("--consistency")),
-        (_, Some(key)) => Answer::of_command(handle.submit_with_key(key.as_str(), request).await?),
+        (_, Some(key)) => {
+            Answer::of_command(quorate_client::typed::submit_with_key(&handle, key.as_str(), &text).await?)
+        }
         (_, None) if key.is_some() => {
             let submitted = handle.submit(request).await?;
             client.close().await;
