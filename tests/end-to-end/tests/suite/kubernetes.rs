@@ -317,3 +317,8 @@ async fn a_wildcard_certificate_covers_the_new_id_of_a_pod() {
     pods.start_all().await;
     pods.replace(1, 2).await;
 }
+
+#[test]
+fn a_changed_template_deletes_no_pod() {
+    assert_eq!(text(&resources("StatefulSet")[0]["spec"]["updateStrategy"]["type"]), "OnDelete");
+}
