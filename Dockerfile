@@ -17,6 +17,10 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && install -D --target-directory=/out target/release/quorate target/release/quorate-nacos
 
 FROM debian:bookworm-slim
+# Backups verify the certificates of object stores.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 quorate \
     && useradd --uid 10001 --gid quorate --home-dir /var/lib/quorate --shell /usr/sbin/nologin --no-log-init quorate \
     && install -d -o quorate -g quorate -m 700 /var/lib/quorate

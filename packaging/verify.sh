@@ -30,7 +30,7 @@ outside() {
     suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
     # The namespaces end every mount and process with the command.
     unshare --mount --pid --fork --kill-child \
-        debootstrap --variant=minbase --include=systemd,iproute2,man-db "$suite" "$root" \
+        debootstrap --variant=minbase --include=ca-certificates,systemd,iproute2,man-db "$suite" "$root" \
         ${QUORATE_DEBIAN_MIRROR:+"$QUORATE_DEBIAN_MIRROR"} >"$root.log" 2>&1 ||
         { tail "$root.log"; fail "debootstrap"; }
 
