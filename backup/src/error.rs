@@ -1,6 +1,6 @@
 //! The error type of all backup operations.
 
-use crate::plan::{ResolveError, Target};
+use crate::plan::{BaseName, HistoryId, ResolveError, Target};
 use quorate_client::ClientError;
 use quorate_proto::errors::{self, ErrorKind};
 use std::fmt::Display;
@@ -21,6 +21,17 @@ pub struct BackupError {
     pub cause: String,
     /// The suggested remedy.
     pub remedy: String,
+    /// How the caller may be able to continue.
+    pub recovery: Option<Box<Recovery>>,
+}
+
+/// A way to continue after a failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Recovery {
+    /// This base is damaged, but an older one and the log may be intact.
+    AvoidBase(HistoryId, BaseName),
+    /// The archive is full, but pruning may free space.
+    FreeSpace,
 }
 
 impl BackupError {
@@ -31,6 +42,7 @@ impl BackupError {
             message: message.into(),
             cause: kind.cause.into(),
             remedy: kind.remedy.into(),
+            recovery: None,
         }
     }
 
@@ -57,11 +69,40 @@ impl BackupError {
     pub fn is(&self, kind: &ErrorKind) -> bool {
         self.reason == kind.reason
     }
+
+    /// Whether an object is corrupt or missing.
+    pub(crate) fn is_lost_object(&self) -> bool {
+        self.is(errors::ARCHIVE_CORRUPT) || self.is(errors::ARCHIVE_OBJECT_MISSING)
+    }
+
+    /// Attributes a corrupt or missing object to a base.
+    pub(crate) fn in_base(self, history: &HistoryId, base: BaseName) -> Self {
+        let recovery = self.is_lost_object().then(|| Recovery::AvoidBase(history.clone(), base).into());
+        Self { recovery, ..self }
+    }
+
+    /// The base whose damage caused the error.
+    pub(crate) fn damaged_base(&self) -> Option<(&HistoryId, BaseName)> {
+        match self.recovery.as_deref()? {
+            Recovery::AvoidBase(history, base) => Some((history, *base)),
+            Recovery::FreeSpace => None,
+        }
+    }
+
+    pub(crate) fn is_archive_full(&self) -> bool {
+        self.recovery.as_deref() == Some(&Recovery::FreeSpace)
+    }
 }
 
 impl From<ClientError> for BackupError {
     fn from(error: ClientError) -> Self {
-        Self { reason: error.reason, message: error.message, cause: error.cause, remedy: error.cure }
+        Self {
+            reason: error.reason,
+            message: error.message,
+            cause: error.cause,
+            remedy: error.cure,
+            recovery: None,
+        }
     }
 }
 

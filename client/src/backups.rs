@@ -129,6 +129,7 @@ impl Client {
                     catalog.tokens.extend(part.tokens);
                     catalog.audit.extend(part.audit);
                     catalog.paused_groups.extend(part.paused_groups);
+                    catalog.versions.extend(part.versions);
                 }
                 Ok::<_, tonic::Status>(catalog)
             }

@@ -134,6 +134,13 @@ impl History {
         self.bases.iter().rfind(|base| base.index <= index).copied()
     }
 
+    /// The base to use if `damaged` cannot be read: the previous one, if the log connects the two.
+    #[must_use]
+    pub fn base_instead_of(&self, damaged: BaseName) -> Option<BaseName> {
+        let range = self.range_of(damaged.index)?;
+        self.bases.range(..damaged).next_back().filter(|base| base.index >= range.first).copied()
+    }
+
     /// The base that was taken last.
     #[must_use]
     pub fn newest_base(&self) -> Option<BaseName> {

@@ -1,7 +1,7 @@
 //! A listing of an archive.
 
 use crate::{History, HistoryId, Mark, ObjectName, Scope};
-use quorate_types::{ClusterId, PluginDigest, TenantName};
+use quorate_types::{ClusterId, GroupId, PluginDigest, TenantName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The objects of an archive, or of one scope in it.
@@ -17,6 +17,21 @@ pub struct Inventory {
     pub plugins: BTreeSet<(ClusterId, TenantName, PluginDigest)>,
     /// The prefixes that have a format object.
     pub formats: BTreeSet<(ClusterId, Scope)>,
+    /// The creation times of the [successors](Self::successors), which may long precede their first bases.
+    pub created_ms: BTreeMap<(ClusterId, GroupId), u64>,
+    /// The ranges that a backup service knew but had no base of, each with the time of the service's record.
+    pub unarchived: Vec<(ClusterId, UnarchivedRange, u64)>,
+}
+
+/// A range of which a backup service has no base.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnarchivedRange {
+    /// The ID of its sharded group.
+    pub sharded: GroupId,
+    /// The range's ID.
+    pub group: GroupId,
+    /// The time of its creation.
+    pub created_ms: u64,
 }
 
 impl Inventory {

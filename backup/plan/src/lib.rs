@@ -6,6 +6,7 @@
 pub mod cut;
 pub mod follow;
 mod history;
+mod holders;
 mod inventory;
 mod names;
 mod resolve;
@@ -18,7 +19,7 @@ mod summary;
 mod tests;
 
 pub use history::{History, Range};
-pub use inventory::Inventory;
+pub use inventory::{Inventory, UnarchivedRange};
 pub use names::{BaseName, ChunkName, HistoryId, LogName, Mark, ObjectName, Part};
 pub use resolve::{ResolveError, Selector, Target, time_text};
 pub use retention::{BACKUP_DURATION_MS_MAX, GRACE_MS, is_past_grace};

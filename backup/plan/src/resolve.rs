@@ -94,12 +94,19 @@ impl Inventory {
     ) -> Result<(&History, Range), ResolveError> {
         let (scope, target) = (Scope::Group(selector.name.clone()), selector.target);
         let (candidates, ranges): (Vec<&History>, Vec<&History>) = self
-            .histories_in(&scope)
-            .filter(|history| cluster.is_none_or(|cluster| cluster == history.id.cluster))
+            .histories_named(cluster, selector)
+            .into_iter()
             .filter(|history| selector.epoch.is_none_or(|epoch| epoch == history.id.epoch))
             .partition(|history| history.id.name == selector.name.base());
-        let matches: Vec<_> =
+        let mut matches: Vec<_> =
             candidates.iter().filter_map(|history| Some((*history, history.find(target)?))).collect();
+        if let (Target::Index(_), None, &[(unsharded, _)]) =
+            (target, selector.name.detached_id(), &matches[..])
+        {
+            // The index may have been taken from a range. Only the first range continues the unsharded log.
+            let others = ranges.iter().filter(|range| range.id.group != unsharded.id.group);
+            matches.extend(others.filter_map(|range| Some((*range, range.find(target)?))));
+        }
         let spans_clusters = matches.windows(2).any(|pair| pair[0].0.id.cluster != pair[1].0.id.cluster);
         if spans_clusters || matches!(target, Target::Index(_)) && matches.len() > 1 {
             return Err(ResolveError::Ambiguous(
@@ -123,6 +130,16 @@ impl Inventory {
                 None => ResolveError::NotFound(scope, selector.epoch),
             }),
         }
+    }
+
+    /// An earlier epoch of the same group, and its last index, if the recovery discarded entries that it has.
+    #[must_use]
+    pub fn longer_epoch(&self, history: &History) -> Option<(u64, u64)> {
+        let id = &history.id;
+        let start = history.bases.iter().map(|base| base.end).min()?;
+        let previous = HistoryId { epoch: id.epoch.checked_sub(1)?, ..id.clone() };
+        let last = self.histories.get(&previous)?.ranges().pop()?.last;
+        (last > start).then_some((previous.epoch, last))
     }
 
     /// Finds the cluster whose catalog snapshots describe `scope`, at a time or last.

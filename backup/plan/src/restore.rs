@@ -1,5 +1,6 @@
 //! How a restored group is fitted into the target cluster.
 
+use crate::{HistoryId, Inventory, Range, Scope, Target};
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
 
@@ -70,9 +71,92 @@ impl NeededPlugin<'_> {
     }
 }
 
+/// The time as of which the settings of a restored point are read. `entry_ms` is the time of the entry at `index`.
+#[must_use]
+pub fn settings_time_ms(target: Target, range: Range, index: u64, entry_ms: u64) -> u64 {
+    match target {
+        Target::Latest => u64::MAX,
+        Target::Time(time_ms) | Target::Before(time_ms) => time_ms,
+        Target::Index(_) if index == range.last => range.until_ms,
+        Target::Index(_) => entry_ms,
+    }
+}
+
+/// Whether a catalog snapshot knows a group's settings at `time_ms` better than the base that was taken at `taken_ms`.
+#[must_use]
+pub fn prefers_snapshot(snapshot_ms: u64, taken_ms: u64, time_ms: u64) -> bool {
+    snapshot_ms <= time_ms && !(snapshot_ms..=time_ms).contains(&taken_ms)
+}
+
+impl Inventory {
+    /// The catalog snapshots that may describe a group at `time_ms`, best first: the current ones, those from the end
+    /// of its archived range (`until_ms`) in case it was purged, and the next ones.
+    #[must_use]
+    pub fn snapshots_of(&self, id: &HistoryId, time_ms: u64, until_ms: u64) -> Vec<(u64, Scope)> {
+        let (mut earlier, mut later) = (Vec::new(), Vec::new());
+        for scope in [Scope::Group(id.name.logical()), Scope::Tenant(id.tenant())] {
+            let Some(times) = self.catalogs.get(&(id.cluster, scope.clone())) else { continue };
+            for limit_ms in [time_ms, until_ms.min(time_ms)] {
+                earlier.extend(times.range(..=limit_ms).next_back().map(|time| (*time, scope.clone())));
+            }
+            later.extend(times.range(time_ms..).find(|time| **time > time_ms).map(|time| (*time, scope)));
+        }
+        earlier.sort_by(|left, right| right.cmp(left));
+        earlier.dedup();
+        later.sort();
+        [earlier, later].concat()
+    }
+}
+
+/// A plugin version in the source cluster: its name, and its digest if it was still published.
+pub type Version = (String, Option<PluginDigest>);
+
+/// The versions that a restored group can be rolled back to, oldest first, given those that its source could.
+///
+/// A rollback must neither skip a version nor run other bytes, so the list ends at one that the target cluster lacks.
+/// A group can use only the plugins of `tenants`.
+#[must_use]
+pub fn rollback_targets(
+    previous: &[Version],
+    tenants: [&str; 2],
+    published: &BTreeMap<String, PluginDigest>,
+) -> Vec<String> {
+    let is_usable = |(reference, digest): &Version| {
+        reference.split_once('/').is_some_and(|(tenant, _)| tenants.contains(&tenant))
+            && digest.is_some_and(|digest| published.get(reference) == Some(&digest))
+    };
+    let first = previous.iter().rposition(|version| !is_usable(version)).map_or(0, |unusable| unusable + 1);
+    previous[first..].iter().map(|(reference, _)| reference.clone()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn settings_come_from_the_newest_record_up_to_the_restored_time() {
+        // The snapshot is from time 20.
+        for (taken_ms, time_ms, expected) in
+            [(10, u64::MAX, true), (30, u64::MAX, false), (30, 25, true), (10, 15, false), (30, 15, false)]
+        {
+            assert_eq!(prefers_snapshot(20, taken_ms, time_ms), expected, "{taken_ms} {time_ms}");
+        }
+    }
+
+    #[test]
+    fn rollbacks_end_at_a_version_that_is_missing_different_or_foreign() {
+        let [digest, other] = [0xab, 1].map(|byte| PluginDigest::from([byte; 32]));
+        let published = [("a/kv@1", digest), ("a/kv@2", other), ("a/kv@3", digest), ("b/kv@1", digest)];
+        let published = published.map(|(name, digest)| (name.to_owned(), digest)).into();
+        let targets = |names: &[&str]| {
+            let previous: Vec<_> = names.iter().map(|name| ((*name).to_owned(), Some(digest))).collect();
+            rollback_targets(&previous, ["a", "a"], &published)
+        };
+        assert_eq!(targets(&["a/kv@1", "a/kv@3"]), ["a/kv@1", "a/kv@3"]);
+        for unusable in ["a/kv@9", "a/kv@2", "b/kv@1"] {
+            assert_eq!(targets(&["a/kv@1", unusable, "a/kv@3"]), ["a/kv@3"], "{unusable}");
+        }
+    }
 
     #[test]
     fn voters_follow_the_source_unless_requested() {

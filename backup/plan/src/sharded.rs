@@ -1,6 +1,6 @@
 //! Finds the times at which a sharded group may be restorable, and the ranges that it had then.
 
-use crate::{BaseName, History, Inventory, Part, Range, ResolveError, Scope, Selector, Target};
+use crate::{BaseName, History, Inventory, Part, Range, ResolveError, Selector, Target};
 use quorate_types::{ClusterId, GroupId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +48,22 @@ pub struct RangeHistories<'a> {
 }
 
 impl Inventory {
+    /// A range that existed at a moment, according to a backup service that had no base of it.
+    #[must_use]
+    pub fn unarchived_range(
+        &self,
+        cluster: ClusterId,
+        moment: Moment,
+        members: &[GroupId],
+    ) -> Option<GroupId> {
+        self.unarchived.iter().find_map(|&(of, range, recorded_ms)| {
+            let is_absent = (of, range.sharded) == (cluster, moment.sharded)
+                && (range.created_ms..=recorded_ms).contains(&moment.time_ms)
+                && !members.contains(&range.group);
+            is_absent.then_some(range.group)
+        })
+    }
+
     /// Collects the ranges for a selector that names a whole group. An index or an epoch selects none.
     ///
     /// # Errors
@@ -61,10 +77,7 @@ impl Inventory {
         let is_whole = selector.name.range_id().is_none()
             && selector.epoch.is_none()
             && !matches!(target, Target::Index(_));
-        let all: Vec<_> = self
-            .histories_in(&Scope::Group(selector.name.clone()))
-            .filter(|history| is_whole && cluster.is_none_or(|cluster| cluster == history.id.cluster))
-            .collect();
+        let all = if is_whole { self.histories_named(cluster, selector) } else { Vec::new() };
         let matching = all.iter().filter(|history| history.find(target).is_some());
         let clusters: BTreeSet<_> = matching.map(|history| history.id.cluster).collect();
         let (histories, others): (Vec<&History>, Vec<&History>) = (all.into_iter())
@@ -224,6 +237,16 @@ mod tests {
         }
         assert_eq!(moments(&inventory, Target::Latest)[0], (30, vec![1, 2]));
         assert_eq!(moments(&inventory, Target::Time(30)), [(30, vec![2])]);
+    }
+
+    #[test]
+    fn a_range_that_a_service_has_no_base_of_is_reported() {
+        let mut inventory = Inventory::default();
+        let cluster = back_up(&mut inventory, 1, true, 10, 50).cluster;
+        let (sharded, group) = (GroupId(1), GroupId(2));
+        inventory.unarchived.push((cluster, crate::UnarchivedRange { sharded, group, created_ms: 20 }, 50));
+        let absent = |time_ms| inventory.unarchived_range(cluster, Moment { time_ms, sharded }, &[sharded]);
+        assert_eq!([19, 20, 50, 51].map(absent), [None, Some(group), Some(group), None]);
     }
 
     #[test]

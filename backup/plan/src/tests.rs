@@ -220,3 +220,103 @@ fn a_summary_has_the_same_ranges_with_few_names() {
     assert_eq!(summary.log_ending_at(1_025).map(Part::Log), Some(log(1_025, 1_025)));
     assert_eq!(summary.expanded(full.logs.iter().copied()), full);
 }
+
+#[test]
+fn a_retained_group_does_not_match_the_name_that_it_lost() {
+    // Group 1 is replaced at time 50, but elections extend its log. Group 2 has a gap from 60 to 80.
+    let inventory = inventory(&[
+        (id(1, 1, 0), &[base(1, 1), log(2, 20)]),
+        (id(1, 2, 0), &[base(5, 5), mark(5), base(8, 8)]),
+    ]);
+    let orders = |target| resolve(&inventory, "acme/orders", target);
+    assert_eq!(
+        [49, 70, 999].map(|time| orders(Target::Before(time))),
+        [1, 2, 2].map(|group| Ok(id(1, group, 0)))
+    );
+    assert!(matches!(orders(Target::Time(70)), Err(ResolveError::NotCovered(..))));
+    assert_eq!(resolve(&inventory, "acme/orders~1", Target::Time(70)), Ok(id(1, 1, 0)));
+}
+
+#[test]
+fn an_epoch_does_not_select_a_predecessor() {
+    let inventory = inventory(&[(id(1, 1, 1), &[base(1, 1)]), (id(1, 2, 0), &[base(5, 5)])]);
+    let selector = Selector { epoch: Some(1), ..Selector::new(id(1, 1, 0).name, Target::Latest) };
+    assert!(matches!(inventory.resolve(None, &selector), Err(ResolveError::NotFound(_, Some(1)))));
+}
+
+/// Range `group` of sharded group 1.
+fn range(group: u64) -> HistoryId {
+    let id = id(1, group, 0);
+    HistoryId { name: id.name.range(id.group), sharded: Some(GroupId(1)), ..id }
+}
+
+#[test]
+fn a_retained_sharded_group_does_not_match_the_name_that_it_lost() {
+    let inventory =
+        inventory(&[(range(1), &[base(1, 1), log(2, 20), mark(20)]), (id(1, 2, 0), &[base(5, 5)])]);
+    for target in [Target::Latest, Target::Before(999), Target::Time(70)] {
+        let ranges = inventory.range_histories(None, &Selector::new(id(1, 1, 0).name, target)).unwrap();
+        assert_eq!(ranges.moments(), [], "{target}");
+    }
+}
+
+#[test]
+fn an_index_of_a_range_does_not_select_the_log_from_before_sharding() {
+    let inventory = inventory(&[
+        (id(1, 1, 0), &[base(1, 1), log(2, 50)]),
+        (range(1), &[base(45, 45), log(46, 60)]),
+        (range(9), &[base(1, 1), log(2, 20)]),
+    ]);
+    assert!(matches!(resolve(&inventory, "acme/orders", Target::Index(12)), Err(ResolveError::Ambiguous(_))));
+    assert_eq!(resolve(&inventory, "acme/orders~1", Target::Index(12)), Ok(id(1, 1, 0)));
+    assert_eq!(resolve(&inventory, "acme/orders", Target::Index(47)), Ok(id(1, 1, 0)));
+}
+
+#[test]
+fn a_name_passes_on_at_the_creation_of_a_group_rather_than_at_its_first_base() {
+    let mut inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), log(2, 20)]), (id(1, 2, 0), &[base(9, 9)])]);
+    assert_eq!(inventory.successors(), [&inventory.histories[&id(1, 2, 0)]]);
+    inventory.created_ms.insert((id(1, 2, 0).cluster, GroupId(2)), 50);
+    assert_eq!(resolve(&inventory, "acme/orders", Target::Time(49)), Ok(id(1, 1, 0)));
+    for target in [Target::Time(50), Target::Before(89)] {
+        assert!(matches!(resolve(&inventory, "acme/orders", target), Err(ResolveError::NotCovered(..))));
+    }
+    let HistoryId { cluster, name, .. } = id(1, 1, 0);
+    let holder = |time| inventory.last_archived_holder(cluster, &name, time);
+    assert_eq!([9, 89, 90].map(holder), [None, Some(GroupId(1)), Some(GroupId(2))]);
+}
+
+#[test]
+fn an_older_base_replaces_a_damaged_one_only_within_a_range() {
+    let history = history(&sample());
+    let instead = |base: &BaseName| history.base_instead_of(*base).map(Part::Base);
+    assert_eq!(
+        history.bases.iter().map(instead).collect::<Vec<_>>(),
+        [None, Some(base(2, 5)), Some(base(2, 9)), None]
+    );
+}
+
+#[test]
+fn an_epoch_with_entries_that_a_recovery_discarded_is_found() {
+    for (recovered_at, expected) in [(7, Some((0, 9))), (10, None)] {
+        let inventory = inventory(&[
+            (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
+            (id(1, 1, 1), &[base(recovered_at, recovered_at)]),
+        ]);
+        assert_eq!(inventory.longer_epoch(&inventory.histories[&id(1, 1, 1)]), expected);
+    }
+}
+
+#[test]
+fn settings_are_looked_up_in_the_snapshots_of_the_group_and_its_tenant() {
+    let (id, mut inventory) = (id(1, 1, 0), Inventory::default());
+    let (group, tenant) = (Scope::Group(id.name.clone()), Scope::Tenant(id.tenant()));
+    for (scope, time) in [(&tenant, 10), (&tenant, 20), (&group, 30), (&tenant, 40), (&tenant, 50)] {
+        inventory.add(ObjectName::Catalog(id.cluster, scope.clone(), time), 1);
+    }
+    let times = |time, until| -> Vec<_> {
+        inventory.snapshots_of(&id, time, until).iter().map(|found| found.0).collect()
+    };
+    assert_eq!(times(35, 99), [30, 20, 40]);
+    assert_eq!(times(u64::MAX, 15), [50, 30, 10]);
+}

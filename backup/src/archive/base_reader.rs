@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{BaseName, HistoryId, ObjectName, Part},
+    plan::{BaseName, History, HistoryId, Inventory, ObjectName, Part},
 };
 use bytes::Bytes;
 use quorate_proto::v1::{ExportDescription, LogPosition};
@@ -59,6 +59,10 @@ pub struct Base {
 impl Archive {
     /// Reads the manifest of a base.
     pub async fn read_base(&self, history: &HistoryId, name: BaseName) -> Result<Base> {
+        self.read_manifest(history, name).await.map_err(|error| error.in_base(history, name))
+    }
+
+    async fn read_manifest(&self, history: &HistoryId, name: BaseName) -> Result<Base> {
         let object = history.object(Part::Base(name));
         let manifest: wire::Manifest = self.get_message(&object).await?;
         let (description, end) = (manifest.description.unwrap_or_default(), manifest.end.unwrap_or_default());
@@ -84,6 +88,24 @@ impl Archive {
             header_chunks: manifest.header.into(),
             state_chunks: manifest.state.into(),
         })
+    }
+
+    /// Whether a fresh listing has everything that a restore of `index` needs.
+    pub(crate) async fn is_restorable(&self, id: &HistoryId, index: u64) -> Result<bool> {
+        let mut inventory = Inventory::default();
+        self.list(id.prefix(), |name, size| inventory.add_summarized(name, size)).await?;
+        match inventory.histories.get(id) {
+            Some(history) => self.has_base_for(history, index).await,
+            None => Ok(false),
+        }
+    }
+
+    /// Whether the base from which `index` would be restored is complete.
+    pub(crate) async fn has_base_for(&self, history: &History, index: u64) -> Result<bool> {
+        match history.base_for(index) {
+            Some(base) => self.is_base_complete(&history.id, base).await,
+            None => Ok(false),
+        }
     }
 
     /// Whether the manifest is intact, and its chunks and plugins exist. Their content is not read.
@@ -132,6 +154,7 @@ impl Base {
         StateReader {
             archive: self.archive.clone(),
             history: self.history.clone(),
+            base: self.name,
             chunks,
             position: 0,
             downloads: VecDeque::new(),
@@ -143,6 +166,7 @@ impl Base {
 pub struct StateReader {
     archive: Archive,
     history: HistoryId,
+    base: BaseName,
     chunks: Arc<[wire::Chunk]>,
     /// The number of chunks that have been returned.
     position: usize,
@@ -162,7 +186,7 @@ impl StateReader {
             downloads.push_back(AbortOnDropHandle::new(tokio::spawn(download)));
         }
         let Some(download) = downloads.pop_front() else { return Ok(None) };
-        let piece = download.await??;
+        let piece = download.await?.map_err(|error| error.in_base(&self.history, self.base))?;
         self.position += 1;
         self.downloads = downloads;
         Ok(Some(piece))

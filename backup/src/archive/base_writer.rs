@@ -100,7 +100,7 @@ impl Archive {
             return Ok(HashMap::new());
         };
         let manifest: wire::Manifest = match self.get_message(&history.object(newest)).await {
-            Err(error) if error.is(errors::ARCHIVE_CORRUPT) || error.is(errors::ARCHIVE_OBJECT_MISSING) => {
+            Err(error) if error.is_lost_object() => {
                 tracing::warn!("{error}; uploading the whole state");
                 return Ok(HashMap::new());
             }
@@ -158,6 +158,12 @@ impl BaseWriter {
             return Err(incomplete("the backup took more than a day"));
         }
         let Destination { archive, history, taken_ms, .. } = &*self.destination;
+        // Pruning a full archive does not wait for running backups.
+        let stored = archive.list_parts(history, "chunks").await?;
+        if !header.iter().chain(&state).all(|chunk| chunk.is_in(&stored)) {
+            return Err(incomplete("a chunk was deleted from the archive during the backup")
+                .with_cause("the archive was emptied, or pruned without a grace period"));
+        }
         let position = self.description.state.clone().unwrap_or_default();
         // A state has no timestamp before the group's first command.
         let created_ms = self.description.group.as_ref().map_or(0, |group| group.created_ms);

@@ -2,36 +2,38 @@
 
 use super::{Archive, envelope::sha256, objects::check_level};
 use crate::{
-    BackupError, Result,
-    plan::{Inventory, ObjectName, Scope, Target},
+    BackupError, Progress, Result,
+    plan::{Inventory, ObjectName, Scope, Target, time_text},
 };
 use prost::Message;
 use quorate_proto::{
     errors,
-    v1::{ExportCatalogResponse as Catalog, Group, GroupPhase},
+    v1::{ExportCatalogResponse as Catalog, Group, GroupPhase, GroupVersions},
 };
-use quorate_types::{ClusterId, TenantName};
+use quorate_types::{ClusterId, GroupName};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Archive {
     /// Stores a snapshot of a cluster's or a tenant's catalog, whose plugins must already be archived. Each tenant gets
-    /// its own part under its own key, unless that part is unchanged. A single group needs no snapshot.
+    /// its own part under its own key, unless that part is unchanged. For a group, only its own records are stored.
     pub async fn write_catalog(&self, scope: &Scope, catalog: &Catalog) -> Result<()> {
         let cluster = cluster_of(catalog)?;
-        let tenants: BTreeSet<TenantName> = match scope {
-            Scope::Group(_) => return Ok(()),
-            Scope::Tenant(tenant) => [tenant.clone()].into(),
+        let parts: BTreeSet<Scope> = match scope {
+            Scope::Group(_) | Scope::Tenant(_) => [scope.clone()].into(),
             // A cluster without authentication can have groups and plugins of tenants that have no record.
             Scope::Cluster => (catalog.tenants.iter().map(|tenant| &tenant.name))
                 .chain(catalog.groups.iter().map(|group| &group.name))
                 .chain(catalog.plugins.iter().map(|plugin| &plugin.reference))
-                .filter_map(|name| owner(name).parse().ok())
+                .filter_map(|name| owner(name).parse().ok().map(Scope::Tenant))
                 .collect(),
         };
         let mut written = self.shared.catalogs.lock().await;
-        for tenant in tenants {
-            let part = tenant_part(catalog, tenant.as_str());
-            let (key, digest) = ((cluster, Scope::Tenant(tenant)), sha256(&[&part.encode_to_vec()]));
+        for scope in parts {
+            let (part, scope) = match scope {
+                Scope::Group(name) => (group_part(catalog, &name), Scope::Group(name.logical())),
+                tenant => (tenant_part(catalog, &tenant.name()), tenant),
+            };
+            let (key, digest) = ((cluster, scope), sha256(&[&part.encode_to_vec()]));
             if written.get(&key) != Some(&digest) {
                 // A write that fails may still take effect.
                 written.remove(&key);
@@ -47,7 +49,7 @@ impl Archive {
     }
 
     /// Reads the catalog of `scope` as of a time, or the latest. For a group, it is the catalog of its tenant. The result
-    /// includes deleted groups that the cluster still retained.
+    /// includes deleted groups that the cluster still retained. A corrupt snapshot is passed over with a warning.
     ///
     /// # Errors
     /// Fails with `BACKUP_NOT_FOUND`, `BACKUP_POINT_NOT_COVERED` or `ARCHIVE_AMBIGUOUS` unless one cluster matches.
@@ -56,30 +58,51 @@ impl Archive {
         inventory: &Inventory,
         scope: &Scope,
         target: Target,
+        progress: &Progress,
     ) -> Result<Catalog> {
         let scope = scope.tenant().map_or(Scope::Cluster, Scope::Tenant);
         let cluster = inventory.resolve_cluster(self.cluster, &scope, target)?;
         let at_ms = target.time_ms().unwrap_or(u64::MAX);
-        let earlier = match inventory.catalog_at(cluster, &scope, at_ms) {
-            // A group that is newer than this snapshot may have had no backup yet.
-            Some(time) if matches!(target, Target::Before(_)) => {
-                return self.get_catalog(cluster, &scope, time).await;
-            }
-            Some(time) => Some(self.get_catalog(cluster, &scope, time).await?),
-            None => None,
-        };
-        let Some(&time) = inventory.catalogs[&(cluster, scope.clone())].iter().find(|time| **time > at_ms)
-        else {
+        let (before, after): (Vec<u64>, Vec<u64>) =
+            inventory.catalogs[&(cluster, scope.clone())].iter().partition(|time| **time <= at_ms);
+        let earlier = self.first_intact(cluster, &scope, before.into_iter().rev(), progress).await?;
+        // With `Before`, a group that is newer than the earlier snapshot may have had no backup yet.
+        let needs_later = earlier.is_none() || !matches!(target, Target::Before(_));
+        // Only the next snapshot knows the groups that were created between the two.
+        let after = after.into_iter().filter(|_| needs_later);
+        let Some(mut later) = self.first_intact(cluster, &scope, after, progress).await? else {
             return Ok(earlier.unwrap_or_default());
         };
-        // Only the next snapshot knows the groups that were created between the two.
-        let mut later = self.get_catalog(cluster, &scope, time).await?;
         later.groups.retain(|group| group.created_ms <= at_ms);
         later.tenants.retain(|tenant| tenant.created_ms <= at_ms);
         Ok(match earlier {
             Some(earlier) => with_new_groups(earlier, later),
             None => later,
         })
+    }
+
+    /// Reads the first of these snapshots that is not corrupt. Fails if all are.
+    async fn first_intact(
+        &self,
+        cluster: ClusterId,
+        scope: &Scope,
+        times: impl Iterator<Item = u64>,
+        progress: &Progress,
+    ) -> Result<Option<Catalog>> {
+        let mut damage = None;
+        for time_ms in times {
+            match self.get_catalog(cluster, scope, time_ms).await {
+                Err(error) if error.is(errors::ARCHIVE_CORRUPT) => damage = damage.or(Some(error)),
+                catalog => {
+                    if let Some(error) = damage {
+                        progress
+                            .warn(format!("{error}; using the catalog of {} instead", time_text(time_ms)));
+                    }
+                    return catalog.map(Some);
+                }
+            }
+        }
+        damage.map_or(Ok(None), Err)
     }
 
     /// The last time at which a superseded snapshot of `scope` that has a group was still the newest.
@@ -99,7 +122,7 @@ impl Archive {
         Ok(None)
     }
 
-    pub(super) async fn get_catalog(
+    pub(crate) async fn get_catalog(
         &self,
         cluster: ClusterId,
         scope: &Scope,
@@ -127,7 +150,11 @@ pub(super) fn owner(name: &str) -> &str {
 /// The name and ID of a group in service. For a range, they are those of its sharded group.
 pub(crate) fn whole_of(group: &Group) -> Option<(&str, u64)> {
     let name = group.name.split(':').next().filter(|_| group.phase() == GroupPhase::Unspecified)?;
-    Some((name, group.range.map_or(group.id, |range| range.sharded)))
+    Some((name, whole_id(group)))
+}
+
+fn whole_id(group: &Group) -> u64 {
+    group.range.map_or(group.id, |range| range.sharded)
 }
 
 /// The records of one tenant, without tokens, audit records or the time.
@@ -150,9 +177,32 @@ fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
             .map(|group| group.id)
             .filter(|id| catalog.paused_groups.contains(id))
             .collect(),
+        versions: versions_of(catalog, &groups),
         groups,
         ..Catalog::default()
     }
+}
+
+/// The records of the groups that `name` selects. A change of their settings writes no log entry.
+fn group_part(catalog: &Catalog, name: &GroupName) -> Catalog {
+    let scope = Scope::Group(name.clone());
+    let groups = catalog.groups.iter().filter(|group| {
+        group.name.parse().is_ok_and(|name| scope.contains(&name))
+            && name.detached_id().is_none_or(|id| id.0 == whole_id(group))
+    });
+    let groups: Vec<_> = groups.map(durable).collect();
+    let (cluster, versions) = (catalog.cluster.clone(), versions_of(catalog, &groups));
+    Catalog { cluster, level: catalog.level, groups, versions, ..Catalog::default() }
+}
+
+fn versions_of(catalog: &Catalog, groups: &[Group]) -> Vec<GroupVersions> {
+    let ids: BTreeSet<_> = groups.iter().map(whole_id).collect();
+    catalog.versions.iter().filter(|versions| ids.contains(&versions.group)).cloned().collect()
+}
+
+/// A group's record without the fields that change by themselves.
+pub(crate) fn durable(group: &Group) -> Group {
+    Group { leader_node: 0, alarms: Vec::new(), node_alarms: Vec::new(), ..group.clone() }
 }
 
 /// Adds the tenants and groups that only `later` has, and the plugins of those groups.

@@ -2,14 +2,14 @@
 
 use super::{
     Archive,
-    objects::{optional, store_error},
+    objects::{is_damage, optional, store_error},
 };
 use crate::{
     BackupError, Result,
     plan::{BaseName, History, HistoryId, Inventory, ObjectName, Part, Range, Scope, Selector, Target},
 };
 use quorate_proto::{entry::EntryBody, errors};
-use quorate_types::ClusterId;
+use quorate_types::{ClusterId, GroupId};
 use std::{collections::BTreeMap, iter};
 
 /// How often a history that seems to have lost an object is listed again.
@@ -29,7 +29,8 @@ pub struct RestorePoint {
 }
 
 impl Archive {
-    /// Lists the backups in `scope`, after checking the key and the format. Downloads no manifest, chunk or log object.
+    /// Lists the backups in `scope`, after checking the key and the format. Downloads no chunk or log object, and a
+    /// manifest only for a group that took its name from another.
     ///
     /// For a tenant or a cluster, undamaged histories are [summaries](History::is_summary).
     pub async fn inventory(&self, scope: &Scope) -> Result<Inventory> {
@@ -62,7 +63,27 @@ impl Archive {
             }
             add_marks(&mut inventory);
         }
+        for run in &runs {
+            inventory
+                .unarchived
+                .extend(run.unarchived.iter().map(|range| (run.cluster, *range, run.updated_ms)));
+        }
+        inventory.created_ms = self.creation_times(inventory.successors()).await?;
         Ok(inventory)
+    }
+
+    async fn creation_times(&self, histories: Vec<&History>) -> Result<BTreeMap<(ClusterId, GroupId), u64>> {
+        let mut times = BTreeMap::new();
+        for History { id, bases, .. } in histories {
+            let Some(base) = bases.last() else { continue };
+            let group = match self.read_base(id, *base).await {
+                // The names of its objects still give a later bound.
+                Err(error) if is_damage(&error) => continue,
+                base => base?.description.group.unwrap_or_default(),
+            };
+            times.extend((group.created_ms > 0).then_some(((id.cluster, id.whole()), group.created_ms)));
+        }
+        Ok(times)
     }
 
     /// Returns the history with the names of all its log objects. Hold only one such history at a time.
@@ -125,7 +146,7 @@ impl Archive {
         if let Some(cluster) = self.cluster {
             return Ok(vec![cluster]);
         }
-        let root = self.shared.store.list_with_delimiter(None).await;
+        let root = self.shared.store.current().await.list_with_delimiter(None).await;
         let root = root.map_err(|error| store_error("list", "the archive", &error))?;
         if root.objects.iter().any(|object| object.location.as_ref() == "format") {
             return Err(BackupError::new(

@@ -2,40 +2,127 @@
 //!
 //! A builder without credentials falls back to the cloud's metadata service. Only [`Credentials::Instance`] may cause that.
 
-use super::secret_file;
+#[cfg(test)]
+mod tests;
+
+use super::{credentials_file::Settings, objects::causes, secret_file};
 use crate::{BackupError, Result};
 use object_store::{
-    ClientOptions, ObjectStore, RetryConfig, aws::AmazonS3Builder, azure::MicrosoftAzureBuilder,
-    gcp::GoogleCloudStorageBuilder, local::LocalFileSystem, path::Path, prefix::PrefixStore,
+    ClientOptions, ObjectStore, RetryConfig,
+    aws::{AmazonS3Builder, AmazonS3ConfigKey as S3Key, Checksum},
+    azure::{AzureConfigKey as AzureKey, MicrosoftAzureBuilder},
+    gcp::GoogleCloudStorageBuilder,
+    local::LocalFileSystem,
+    path::Path,
+    prefix::PrefixStore,
 };
 use quorate_proto::errors;
-use std::{env, fmt::Display, fs, os::unix::fs::DirBuilderExt, path::PathBuf, sync::Arc, time::Duration};
+use reqwest::Url;
+use std::{
+    collections::BTreeMap, env, error::Error, fmt::Display, fs, os::unix::fs::DirBuilderExt, path::PathBuf,
+    sync::Arc, time::Duration,
+};
 
-/// How long a failing request is retried.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit of one request, which may share a slow link with dozens of others.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a failing request is retried. It counts from the first attempt, and so must allow for slow failures.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
+
+const S3_KEYS: [&str; 7] = [
+    "access_key_id",
+    "secret_access_key",
+    "session_token",
+    "region",
+    "endpoint",
+    "allow_http",
+    "virtual_hosted",
+];
+const AZURE_KEYS: [&str; 4] = ["account", "access_key", "endpoint", "allow_http"];
+
+/// The variables of EKS and ECS, and the address of the metadata service.
+const S3_IDENTITY_VARIABLES: [(&str, S3Key); 8] = [
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", S3Key::WebIdentityTokenFile),
+    ("AWS_ROLE_ARN", S3Key::RoleArn),
+    ("AWS_ROLE_SESSION_NAME", S3Key::RoleSessionName),
+    ("AWS_ENDPOINT_URL_STS", S3Key::StsEndpoint),
+    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", S3Key::ContainerCredentialsRelativeUri),
+    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", S3Key::ContainerCredentialsFullUri),
+    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", S3Key::ContainerAuthorizationTokenFile),
+    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", S3Key::MetadataEndpoint),
+];
+/// The variables of AKS.
+const AZURE_IDENTITY_VARIABLES: [(&str, AzureKey); 4] = [
+    ("AZURE_CLIENT_ID", AzureKey::ClientId),
+    ("AZURE_TENANT_ID", AzureKey::AuthorityId),
+    ("AZURE_FEDERATED_TOKEN_FILE", AzureKey::FederatedTokenFile),
+    ("AZURE_AUTHORITY_HOST", AzureKey::AuthorityHost),
+];
 
 /// The source of an object store's credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credentials {
-    /// A TOML file for S3 and Azure, or a service account's JSON key for Google Cloud Storage.
-    File(PathBuf),
-    /// The machine's own identity, from the cloud's metadata service.
+    /// A file in one of the formats that `docs/reference/archive.md` lists. It is read again when it changes.
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The profile to use, if the file is that of the AWS command line.
+        profile: Option<String>,
+    },
+    /// The identity of the pod, the task or the machine.
     Instance,
 }
 
-/// A validated location, with the prefix inside its bucket.
+/// Environment variables, by name.
+pub(super) type Variables = BTreeMap<String, String>;
+
+/// The process's variables that may concern a cloud.
+pub(super) fn cloud_variables() -> Variables {
+    let variables = env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    let is_of_cloud =
+        |name: &str| ["AWS_", "AZURE_", "GOOGLE_"].iter().any(|prefix| name.starts_with(prefix));
+    variables.filter(|(name, value)| is_of_cloud(name) && !value.is_empty()).collect()
+}
+
+/// A validated location.
 pub(super) enum Location {
     Directory(PathBuf),
-    S3(Box<AmazonS3Builder>, Path),
-    Google(Box<GoogleCloudStorageBuilder>, Path),
-    Azure(Box<MicrosoftAzureBuilder>, Path),
+    Bucket(Box<Bucket>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cloud {
+    S3,
+    Google,
+    Azure,
+}
+
+/// Everything that a client for a bucket is built from.
+#[derive(Clone)]
+pub(super) struct Bucket {
+    cloud: Cloud,
+    name: String,
+    prefix: Path,
+    credentials: Credentials,
+    /// The content of the credentials file.
+    file: Option<String>,
+    variables: Variables,
+    sends_checksums: bool,
+}
+
+enum Builder {
+    S3(Box<AmazonS3Builder>),
+    Google(Box<GoogleCloudStorageBuilder>),
+    Azure(Box<MicrosoftAzureBuilder>),
 }
 
 impl Location {
     /// Errors never quote a URL, because it may contain a secret.
-    pub(super) fn parse(location: &str, credentials: Option<&Credentials>) -> Result<Self> {
+    pub(super) fn parse(
+        location: &str,
+        credentials: Option<&Credentials>,
+        variables: Variables,
+    ) -> Result<Self> {
         let Some((scheme, rest)) = location.split_once("://") else {
             return match credentials {
                 _ if location.is_empty() => Err(bad_location("the archive location is empty")),
@@ -43,38 +130,232 @@ impl Location {
                 None => Ok(Self::Directory(location.into())),
             };
         };
-        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        if !is_identifier(bucket) || prefix.contains(['?', '#', '@']) {
+        let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        if !is_identifier(name) || prefix.contains(['?', '#', '@']) {
             return Err(bad_location("the archive URL must consist of only a bucket name and a prefix"));
         }
         let prefix =
             Path::parse(prefix).map_err(|_| bad_location("the archive URL has an invalid prefix"))?;
-        let file = match credentials {
-            Some(Credentials::Instance) => Ok(None),
-            Some(Credentials::File(path)) => secret_file::read(path).map(Some).map_err(bad_file),
-            None => Err(bad_credentials("an object store needs --credentials")),
+        let cloud = match scheme {
+            "s3" => Cloud::S3,
+            "gs" => Cloud::Google,
+            "az" => Cloud::Azure,
+            _ => return Err(bad_location("the archive URL has an unsupported scheme")),
         };
-        match scheme {
-            "s3" => Ok(Self::S3(s3(file?)?.with_bucket_name(bucket).into(), prefix)),
-            "gs" => Ok(Self::Google(google(file?).with_bucket_name(bucket).into(), prefix)),
-            "az" => Ok(Self::Azure(azure(file?)?.with_container_name(bucket).into(), prefix)),
-            _ => Err(bad_location("the archive URL has an unsupported scheme")),
+        let credentials =
+            credentials.ok_or_else(|| bad_credentials("an object store needs --credentials"))?.clone();
+        let file = match &credentials {
+            Credentials::File { path, .. } => Some(secret_file::read(path).map_err(bad_file)?),
+            Credentials::Instance => None,
+        };
+        let (name, sends_checksums) = (name.to_owned(), cloud == Cloud::S3);
+        Ok(Self::Bucket(Box::new(Bucket {
+            cloud,
+            name,
+            prefix,
+            credentials,
+            file,
+            variables,
+            sends_checksums,
+        })))
+    }
+}
+
+impl Bucket {
+    /// Builds a client, without any network request.
+    pub(super) fn connect(&self) -> Result<Arc<dyn ObjectStore>> {
+        quorate_tls::install_default_provider();
+        let (retry, prefix) =
+            (RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() }, self.prefix.clone());
+        match self.builder()? {
+            Builder::S3(builder) => prefixed(builder.with_retry(retry).build(), prefix),
+            Builder::Google(builder) => prefixed(builder.with_retry(retry).build(), prefix),
+            Builder::Azure(builder) => prefixed(builder.with_retry(retry).build(), prefix),
         }
     }
 
-    pub(super) fn open(self, create: bool) -> Result<Arc<dyn ObjectStore>> {
-        quorate_tls::install_default_provider();
-        let retry = RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+    /// Reads the credentials file again. Returns `None` if it is unchanged, or a pipe that can be read only once.
+    pub(super) fn rotated(&self) -> Result<Option<Self>> {
+        let Credentials::File { path, .. } = &self.credentials else { return Ok(None) };
+        if !path.is_file() {
+            return Ok(None);
+        }
+        let file = Some(secret_file::read(path).map_err(bad_file)?);
+        if file == self.file {
+            return Ok(None);
+        }
+        let rotated = Self { file, ..self.clone() };
+        // A half-written file that lacks its endpoint must not send the backup to another store.
+        if rotated.builder()?.destination() != self.builder()?.destination() {
+            return Err(bad_file("it now names another endpoint, region or account, which needs a restart"));
+        }
+        Ok(Some(rotated))
+    }
+
+    /// The same bucket, if it is written with checksums so far.
+    pub(super) fn without_checksums(&self) -> Option<Self> {
+        self.sends_checksums.then(|| Self { sends_checksums: false, ..self.clone() })
+    }
+
+    fn builder(&self) -> Result<Builder> {
+        let has_profiles =
+            self.cloud == Cloud::S3 && self.file.as_deref().is_some_and(Settings::is_aws_format);
+        if self.profile().is_some() && !has_profiles {
+            return Err(bad_file("it has no profiles, but --credentials-profile was given"));
+        }
+        let built = match self.cloud {
+            Cloud::S3 => self.s3().map(|builder| Builder::S3(builder.into())),
+            Cloud::Google => Ok(Builder::Google(self.google().into())),
+            Cloud::Azure => self.azure().map(|builder| Builder::Azure(builder.into())),
+        };
+        built.map_err(|problem| match self.file {
+            Some(_) => bad_file(problem),
+            None => bad_credentials(format!("cannot use instance credentials: {problem}"))
+                .with_remedy("correct the environment variables that the archive reference lists"),
+        })
+    }
+
+    fn profile(&self) -> Option<&str> {
+        match &self.credentials {
+            Credentials::File { profile, .. } => profile.as_deref(),
+            Credentials::Instance => None,
+        }
+    }
+
+    fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str)
+    }
+
+    /// Refuses half of a workload identity, with which the library would silently use that of the machine.
+    fn require_with(&self, present: &str, needed: &str) -> Result<(), String> {
+        match (self.variable(present), self.variable(needed)) {
+            (Some(_), None) => Err(format!("{present} is set, but {needed} is not")),
+            _ => Ok(()),
+        }
+    }
+
+    fn s3(&self) -> Result<AmazonS3Builder, String> {
+        let mut builder = AmazonS3Builder::new().with_bucket_name(&self.name);
+        let environment =
+            || Settings::from_variables(self.variables.iter().map(|(name, value)| (&**name, &**value)));
+        let (settings, default_region) = match &self.file {
+            // The AWS command line keeps the region in another file.
+            Some(text) if Settings::is_aws_format(text) => (
+                Settings::from_aws(text, self.profile())?,
+                environment().optional("region")?.map(str::to_owned),
+            ),
+            Some(text) => (Settings::from_toml(text, &S3_KEYS)?, None),
+            None => (environment(), None),
+        };
+        let region = settings.optional("region")?.or(default_region.as_deref());
+        if self.file.is_some() {
+            builder = builder
+                .with_access_key_id(settings.required("access_key_id")?)
+                .with_secret_access_key(settings.required("secret_access_key")?);
+            if let Some(token) = settings.optional("session_token")? {
+                builder = builder.with_token(token);
+            }
+        } else {
+            region.ok_or("AWS_REGION is not set")?;
+            self.require_with("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN")?;
+            self.require_with(
+                "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+                "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+            )?;
+            for (name, key) in S3_IDENTITY_VARIABLES {
+                if let Some(value) = self.variable(name) {
+                    builder = builder.with_config(key, value.trim_end_matches('/'));
+                }
+            }
+        }
+        match region {
+            Some(region) if !is_identifier(region) => return Err("`region` is not a region name".to_owned()),
+            Some(region) => builder = builder.with_region(region),
+            None => {}
+        }
+        let ((endpoint, options), is_virtual) = (self.endpoint(&settings)?, settings.flag("virtual_hosted")?);
+        if let Some(mut url) = endpoint {
+            // The library expects the endpoint of virtual-hosted requests to include the bucket.
+            if is_virtual {
+                let host = url.domain().map(|domain| format!("{}.{domain}", self.name));
+                host.and_then(|host| url.set_host(Some(&host)).ok())
+                    .ok_or("`virtual_hosted` needs an endpoint with a host name")?;
+            }
+            builder = builder.with_endpoint(url.as_str().trim_end_matches('/'));
+        }
+        if self.sends_checksums {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
+        Ok(builder.with_virtual_hosted_style_request(is_virtual).with_client_options(options))
+    }
+
+    fn google(&self) -> GoogleCloudStorageBuilder {
+        let builder = GoogleCloudStorageBuilder::new()
+            .with_bucket_name(&self.name)
+            .with_client_options(client_options());
+        match (&self.file, self.variable("GOOGLE_APPLICATION_CREDENTIALS")) {
+            (Some(json), _) => builder.with_service_account_key(json),
+            (None, Some(path)) => builder.with_application_credentials(path),
+            (None, None) => builder,
+        }
+    }
+
+    fn azure(&self) -> Result<MicrosoftAzureBuilder, String> {
+        let mut builder = MicrosoftAzureBuilder::new().with_container_name(&self.name);
+        let Some(text) = &self.file else {
+            let account = self.variable("AZURE_STORAGE_ACCOUNT").filter(|account| is_identifier(account));
+            builder = builder.with_account(account.ok_or("AZURE_STORAGE_ACCOUNT is not set")?);
+            self.require_with("AZURE_FEDERATED_TOKEN_FILE", "AZURE_CLIENT_ID")?;
+            self.require_with("AZURE_FEDERATED_TOKEN_FILE", "AZURE_TENANT_ID")?;
+            for (name, key) in AZURE_IDENTITY_VARIABLES {
+                if let Some(value) = self.variable(name) {
+                    builder = builder.with_config(key, value.trim_end_matches('/'));
+                }
+            }
+            return Ok(builder.with_client_options(client_options()));
+        };
+        let settings = Settings::from_toml(text, &AZURE_KEYS)?;
+        let (endpoint, options) = self.endpoint(&settings)?;
+        if let Some(url) = endpoint {
+            builder = builder.with_endpoint(url.into());
+        }
+        Ok(builder
+            .with_account(settings.required("account")?)
+            .with_access_key(settings.required("access_key")?)
+            .with_client_options(options))
+    }
+
+    fn endpoint(&self, settings: &Settings) -> Result<(Option<Url>, ClientOptions), String> {
+        let allow_http = settings.flag("allow_http")?;
+        let Some(endpoint) = settings.optional("endpoint")? else { return Ok((None, client_options())) };
+        let url = Url::parse(endpoint).ok().filter(|_| !endpoint.contains(['@', '?', '#']));
+        let options = match url.as_ref().map(Url::scheme) {
+            Some("https") => client_options(),
+            // A workload identity still needs CA certificates for its token service.
+            Some("http") if allow_http => {
+                client_options().with_allow_http(true).with_no_system_certificates(self.file.is_some())
+            }
+            Some("http") => return Err("an http:// endpoint needs `allow_http = true`".to_owned()),
+            _ => return Err("`endpoint` must have the form https://HOST[:PORT]".to_owned()),
+        };
+        Ok((url, options))
+    }
+}
+
+impl Builder {
+    /// The settings that decide where requests go.
+    fn destination(&self) -> [Option<String>; 2] {
         match self {
-            Self::Directory(path) => directory(&path, create),
-            Self::S3(builder, prefix) => prefixed(builder.with_retry(retry).build(), prefix),
-            Self::Google(builder, prefix) => prefixed(builder.with_retry(retry).build(), prefix),
-            Self::Azure(builder, prefix) => prefixed(builder.with_retry(retry).build(), prefix),
+            Self::S3(builder) => [S3Key::Endpoint, S3Key::Region].map(|key| builder.get_config_value(&key)),
+            Self::Google(_) => [None, None],
+            Self::Azure(builder) => {
+                [AzureKey::Endpoint, AzureKey::AccountName].map(|key| builder.get_config_value(&key))
+            }
         }
     }
 }
 
-fn directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn ObjectStore>> {
+pub(super) fn directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn ObjectStore>> {
     let failed = |error: &dyn Display| {
         BackupError::new(
             errors::ARCHIVE_UNAVAILABLE,
@@ -91,9 +372,17 @@ fn directory(path: &std::path::Path, create: bool) -> Result<Arc<dyn ObjectStore
 
 fn prefixed(store: object_store::Result<impl ObjectStore>, prefix: Path) -> Result<Arc<dyn ObjectStore>> {
     // The library's message may quote the credentials.
-    let store = store.map_err(|_| {
-        bad_credentials("cannot create a client for the object store")
-            .with_cause("the key in the credentials file is malformed, or the system has no CA certificates")
+    let store = store.map_err(|error| {
+        if causes(&error).any(<dyn Error>::is::<reqwest::Error>) {
+            BackupError::new(errors::ARCHIVE_UNAVAILABLE, "cannot set up TLS for the object store")
+                .with_cause("the system has no CA certificates")
+                .with_remedy(
+                    "install the package ca-certificates, or name a CA bundle in the variable SSL_CERT_FILE",
+                )
+        } else {
+            bad_credentials("cannot create a client for the object store")
+                .with_cause("the key in the credentials file is malformed, or of an unsupported type")
+        }
     })?;
     Ok(Arc::new(PrefixStore::new(store, prefix)))
 }
@@ -102,106 +391,8 @@ fn client_options() -> ClientOptions {
     ClientOptions::new().with_timeout(REQUEST_TIMEOUT)
 }
 
-fn s3(file: Option<String>) -> Result<AmazonS3Builder> {
-    let builder = AmazonS3Builder::new().with_client_options(client_options());
-    let Some(text) = file else { return Ok(builder.with_region(instance_variable("AWS_REGION")?)) };
-    let file = Settings::parse(&text, &["access_key_id", "secret_access_key", "session_token", "region"])?;
-    let mut builder = builder
-        .with_access_key_id(file.required("access_key_id")?)
-        .with_secret_access_key(file.required("secret_access_key")?);
-    if let Some(token) = file.optional("session_token")? {
-        builder = builder.with_token(token);
-    }
-    if let Some(region) = file.optional("region")? {
-        if !is_identifier(region) {
-            return Err(bad_file("`region` is not a region name"));
-        }
-        builder = builder.with_region(region);
-    }
-    if let Some((endpoint, options)) = file.endpoint()? {
-        builder = builder.with_endpoint(endpoint).with_client_options(options);
-    }
-    Ok(builder)
-}
-
-fn google(file: Option<String>) -> GoogleCloudStorageBuilder {
-    let builder = GoogleCloudStorageBuilder::new().with_client_options(client_options());
-    match file {
-        Some(json) => builder.with_service_account_key(json),
-        None => builder,
-    }
-}
-
-fn azure(file: Option<String>) -> Result<MicrosoftAzureBuilder> {
-    let builder = MicrosoftAzureBuilder::new().with_client_options(client_options());
-    let Some(text) = file else {
-        return Ok(builder.with_account(instance_variable("AZURE_STORAGE_ACCOUNT")?));
-    };
-    let file = Settings::parse(&text, &["account", "access_key"])?;
-    let builder =
-        builder.with_account(file.required("account")?).with_access_key(file.required("access_key")?);
-    Ok(match file.endpoint()? {
-        Some((endpoint, options)) => builder.with_endpoint(endpoint).with_client_options(options),
-        None => builder,
-    })
-}
-
-fn instance_variable(name: &str) -> Result<String> {
-    env::var(name).ok().filter(|value| is_identifier(value)).ok_or_else(|| {
-        bad_credentials(format!("instance credentials need the environment variable {name}"))
-            .with_remedy(format!("set {name}"))
-    })
-}
-
 fn is_identifier(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-}
-
-/// A TOML credentials file. It is not deserialized with serde, whose errors quote values.
-struct Settings(toml::Table);
-
-impl Settings {
-    fn parse(text: &str, keys: &[&str]) -> Result<Self> {
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-            let line = before.filter(|byte| *byte == b'\n').count() + 1;
-            bad_file(format!("line {line} is not valid TOML; expected key = \"value\""))
-        })?;
-        let keys = [keys, &["endpoint", "allow_http"]].concat();
-        if table.keys().any(|key| !keys.contains(&key.as_str())) {
-            return Err(bad_file(format!("it has a section or a key other than {}", keys.join(", "))));
-        }
-        Ok(Self(table))
-    }
-
-    fn optional(&self, key: &str) -> Result<Option<&str>> {
-        let Some(value) = self.0.get(key) else { return Ok(None) };
-        let text = value
-            .as_str()
-            .filter(|text| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic()));
-        text.map(Some)
-            .ok_or_else(|| bad_file(format!("`{key}` must be a non-empty ASCII string without spaces")))
-    }
-
-    fn required(&self, key: &str) -> Result<&str> {
-        self.optional(key)?.ok_or_else(|| bad_file(format!("`{key}` is missing")))
-    }
-
-    fn endpoint(&self) -> Result<Option<(String, ClientOptions)>> {
-        let allow_http = self.0.get("allow_http").map_or(Some(false), toml::Value::as_bool);
-        let allow_http = allow_http.ok_or_else(|| bad_file("`allow_http` must be true or false"))?;
-        let Some(endpoint) = self.optional("endpoint")? else { return Ok(None) };
-        let url = reqwest::Url::parse(endpoint).ok().filter(|_| !endpoint.contains(['@', '?', '#']));
-        let options = match url.as_ref().map(reqwest::Url::scheme) {
-            Some("https") => client_options(),
-            Some("http") if allow_http => {
-                client_options().with_allow_http(true).with_no_system_certificates(true)
-            }
-            Some("http") => return Err(bad_file("an http:// endpoint needs `allow_http = true`")),
-            _ => return Err(bad_file("`endpoint` must have the form https://HOST[:PORT]")),
-        };
-        Ok(url.map(|url| (url.into(), options)))
-    }
 }
 
 fn bad_location(message: &str) -> BackupError {
@@ -217,47 +408,4 @@ fn bad_credentials(message: impl Into<String>) -> BackupError {
 fn bad_file(problem: impl Display) -> BackupError {
     bad_credentials(format!("cannot use the credentials file: {problem}"))
         .with_remedy("correct the file; `quorate backup --help` shows its format")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    // These tests only parse. They build no store, and so cannot send a request.
-    #[test]
-    fn a_bucket_without_credentials_is_refused() {
-        for url in ["s3://bucket", "gs://bucket/a", "az://bucket/a/b/"] {
-            assert_eq!(Location::parse(url, None).err().unwrap().reason, "ARCHIVE_CREDENTIALS_INVALID");
-        }
-    }
-
-    #[test]
-    fn invalid_urls_are_refused_without_being_quoted() {
-        for url in
-            ["", "s3://", "s3://id:SECRET@bucket", "az://bucket/a?sig=SECRET", "ftp://SECRET", "s3://a/../b"]
-        {
-            let error = Location::parse(url, None).err().unwrap();
-            assert!(
-                error.is(errors::INVALID_ARGUMENT) && !error.message.contains("SECRET"),
-                "{url}: {error}"
-            );
-        }
-    }
-
-    #[test]
-    fn invalid_credentials_are_refused_without_being_quoted() {
-        let valid = "access_key_id = 'id'\r\nsecret_access_key = 'SECRET'\r\n";
-        assert!(s3(Some(valid.to_owned())).is_ok());
-        assert!(s3(Some(String::new())).is_err() && azure(Some("account = 'a'".to_owned())).is_err());
-        for (line, expected) in [
-            ("session_token = SECRET", "line 3"),
-            ("SECRET = 1", "key other than"),
-            ("allow_http = 'SECRET'", "true or false"),
-            ("endpoint = 'http://127.0.0.1:1'", "allow_http"),
-            ("endpoint = 'https://id:SECRET@127.0.0.1:1'", "https://HOST"),
-        ] {
-            let message = s3(Some(format!("{valid}{line}"))).err().unwrap().message;
-            assert!(message.contains(expected) && !message.contains("SECRET"), "{message}");
-        }
-    }
 }

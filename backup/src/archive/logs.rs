@@ -123,7 +123,7 @@ impl Archive {
             return Ok(None);
         };
         match position {
-            Err(error) if error.is(errors::ARCHIVE_CORRUPT) || error.is(errors::ARCHIVE_OBJECT_MISSING) => {
+            Err(error) if error.is_lost_object() => {
                 tracing::warn!("{error}; the group needs a new base");
                 Ok(None)
             }

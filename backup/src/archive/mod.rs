@@ -12,6 +12,7 @@ mod base_reader;
 mod base_writer;
 mod catalogs;
 mod chunker;
+mod credentials_file;
 mod envelope;
 mod key;
 mod listing;
@@ -22,6 +23,7 @@ mod plugins;
 mod prune;
 mod runs;
 mod secret_file;
+mod store;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -33,22 +35,24 @@ mod wire {
 
 pub use base_reader::{Base, StateReader};
 pub use base_writer::{BaseSummary, BaseWriter, history_of};
-pub(crate) use catalogs::whole_of;
+pub(crate) use catalogs::{durable, whole_of};
 pub use key::Key;
 pub use listing::RestorePoint;
 pub use location::Credentials;
 pub use logs::{LOG_OBJECT_BYTES_TARGET, LogBatch, LogReader};
-pub use prune::Pruned;
+pub use prune::{Pruned, Retention};
 pub use runs::RunRecord;
 pub use verify::Verification;
 
 use crate::{Result, plan::Scope};
+use location::{Location, cloud_variables};
 use object_store::ObjectStore;
 use quorate_types::ClusterId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use store::Store;
 use tokio::sync::{Mutex, Semaphore};
 
 /// The location of an archive, and the secrets to access it.
@@ -72,13 +76,13 @@ pub struct Archive {
 }
 
 struct Shared {
-    store: Arc<dyn ObjectStore>,
+    store: Store,
     key: Option<Key>,
     /// Limits the buffers that all base writers together are uploading.
     buffers: Arc<Semaphore>,
     /// The prefixes whose format objects are known to match the key.
     prepared: Mutex<BTreeSet<(ClusterId, Scope)>>,
-    /// The digest of the catalog snapshot that was last written for each tenant.
+    /// The digest of the catalog snapshot that was last written for each tenant or group.
     catalogs: Mutex<BTreeMap<(ClusterId, Scope), [u8; 32]>>,
 }
 
@@ -88,13 +92,17 @@ impl Archive {
     /// # Errors
     /// Fails if the location or the credentials are invalid, or if the directory cannot be opened.
     pub fn open(options: ArchiveOptions) -> Result<Self> {
-        let location = location::Location::parse(&options.location, options.credentials.as_ref())?;
-        Ok(Self::with_store(location.open(options.create)?, options.key))
+        let location = Location::parse(&options.location, options.credentials.as_ref(), cloud_variables())?;
+        Ok(Self::new(Store::open(location, options.create)?, options.key))
     }
 
     /// Opens the archive at the root of `store`, which must have atomic writes and strongly consistent listings.
     #[must_use]
     pub fn with_store(store: Arc<dyn ObjectStore>, key: Option<Key>) -> Self {
+        Self::new(Store::fixed(store), key)
+    }
+
+    fn new(store: Store, key: Option<Key>) -> Self {
         let buffers = Arc::new(Semaphore::new(chunker::BUFFERS_IN_FLIGHT_MAX));
         let shared = Shared { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
         Self { shared: Arc::new(shared), cluster: None }

@@ -5,7 +5,7 @@ use super::{
     envelope::{self, OVERHEAD_BYTES, corrupt},
 };
 use crate::{
-    BackupError, Result,
+    BackupError, Recovery, Result,
     plan::{ObjectName, Part, Scope},
 };
 use bytes::{Bytes, BytesMut};
@@ -14,7 +14,7 @@ use object_store::{Error as StoreError, ObjectStoreExt, path::Path};
 use prost::Message;
 use quorate_proto::errors;
 use quorate_types::{ClusterId, Level};
-use std::{error::Error, fmt::Display, iter};
+use std::{error::Error, fmt::Display, io, iter};
 use tokio::task::spawn_blocking;
 
 /// The largest plugin that a node can be configured to accept.
@@ -41,6 +41,22 @@ impl Archive {
             prepared.insert((cluster, scope));
         }
         Ok(())
+    }
+
+    /// Whether the format objects of `scope` exist. If not, nothing was backed up yet, or the archive was emptied.
+    pub(crate) async fn is_prepared(&self, cluster: ClusterId, scope: &Scope) -> Result<bool> {
+        for scope in self.format_scopes(scope)? {
+            if !self.exists(&ObjectName::Format(cluster, scope)).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Forgets which format objects and catalog snapshots were written, so that lost ones are written again.
+    pub(crate) async fn forget_written(&self) {
+        self.shared.prepared.lock().await.clear();
+        self.shared.catalogs.lock().await.clear();
     }
 
     /// The scopes whose format objects apply to `scope`, largest first. Fails if the key does not cover `scope`.
@@ -83,7 +99,7 @@ impl Archive {
             StoreError::NotFound { .. } => missing(name),
             error => store_error("read", name, &error),
         };
-        let response = self.shared.store.get(&path(name)).await.map_err(failed)?;
+        let response = self.shared.store.current().await.get(&path(name)).await.map_err(failed)?;
         if response.meta.size > bytes_max(name) {
             return Err(corrupt(name, format!("it exceeds the limit of {} bytes", bytes_max(name))));
         }
@@ -97,7 +113,7 @@ impl Archive {
     }
 
     pub(super) async fn exists(&self, name: &ObjectName) -> Result<bool> {
-        match self.shared.store.head(&path(name)).await {
+        match self.shared.store.current().await.head(&path(name)).await {
             Ok(_) => Ok(true),
             Err(StoreError::NotFound { .. }) => Ok(false),
             Err(error) => Err(store_error("read", name, &error)),
@@ -107,8 +123,8 @@ impl Archive {
     /// Deletes objects in any order, and returns their number. An object that is already gone is not an error.
     pub(super) async fn delete(&self, names: Vec<ObjectName>) -> Result<u64> {
         let count = names.len() as u64;
-        let mut results =
-            self.shared.store.delete_stream(stream::iter(names).map(|name| Ok(path(&name))).boxed());
+        let store = self.shared.store.current().await;
+        let mut results = store.delete_stream(stream::iter(names).map(|name| Ok(path(&name))).boxed());
         while let Some(result) = results.next().await {
             match result {
                 Ok(_) | Err(StoreError::NotFound { .. }) => {}
@@ -120,7 +136,7 @@ impl Archive {
 
     /// Passes the name and size of each object under `prefix` to `visit`. Foreign files are skipped.
     pub(super) async fn list(&self, prefix: String, mut visit: impl FnMut(ObjectName, u64)) -> Result<()> {
-        let mut objects = self.shared.store.list(Some(&prefix.as_str().into()));
+        let mut objects = self.shared.store.current().await.list(Some(&prefix.as_str().into()));
         while let Some(object) = objects.next().await {
             let object = object.map_err(|error| store_error("list", &prefix, &error))?;
             if let Some(name) = ObjectName::parse(object.location.as_ref()) {
@@ -174,8 +190,7 @@ pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
 }
 
 pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
-    let innermost = iter::successors(Some(error as &dyn Error), |&error| error.source()).last();
-    let text = innermost.map(ToString::to_string).unwrap_or_default();
+    let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
     // A response body can echo the request, including its session token, so only the error code is kept.
     let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
@@ -183,6 +198,35 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     // The library does not classify the failures of listings.
     let is_denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. })
         || ["401 Unauthorized", "403 Forbidden"].iter().any(|status| summary.contains(status));
-    let kind = if is_denied { errors::ARCHIVE_CREDENTIALS_INVALID } else { errors::ARCHIVE_UNAVAILABLE };
-    BackupError::new(kind, format!("cannot {action} {subject}: {}", detail.trim_end_matches([':', ' '])))
+    let is_full = causes(error)
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|cause| matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
+        || summary.contains("507 Insufficient Storage")
+        || code.ends_with("QuotaExceeded");
+    let message = format!("cannot {action} {subject}: {}", detail.trim_end_matches([':', ' ']));
+    let unavailable = BackupError::new(errors::ARCHIVE_UNAVAILABLE, &message);
+    if is_full {
+        BackupError { recovery: Some(Recovery::FreeSpace.into()), ..unavailable }
+            .with_cause("the archive's volume or bucket is full")
+            .with_remedy(
+                "enlarge it, or free space with `quorate backup prune --immediate` and a shorter --keep",
+            )
+    } else if is_denied {
+        BackupError::new(errors::ARCHIVE_CREDENTIALS_INVALID, message)
+    } else if summary.contains("invalid peer certificate") {
+        unavailable
+            .with_cause(
+                "the store's TLS certificate is expired, names another host, or comes from an unknown CA",
+            )
+            .with_remedy(
+                "check the endpoint; for a private CA, name its certificate in the variable SSL_CERT_FILE",
+            )
+    } else {
+        unavailable
+    }
+}
+
+/// The error and its sources, outermost first.
+pub(super) fn causes(error: &StoreError) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    iter::successors(Some(error as &(dyn Error + 'static)), |&error| error.source())
 }

@@ -2,6 +2,7 @@
 //!
 //! A running backup refers only to its own chunks and to those of a base that existed when it started. The former are
 //! protected by their age. The latter are protected by a retired copy of the manifest, if that base expires meanwhile.
+//! A full archive can afford neither. A backup therefore also checks its chunks before it writes its manifest.
 
 use super::{
     Archive,
@@ -14,34 +15,58 @@ use crate::{
     Result,
     plan::{History, HistoryId, Inventory, ObjectName, Part, Scope, is_past_grace},
 };
-use quorate_proto::{errors, v1::ExportCatalogResponse};
+use quorate_proto::v1::ExportCatalogResponse;
 use std::collections::BTreeSet;
 
 /// The number of full object names that are in memory during a deletion.
 const DELETE_BATCH_OBJECTS: usize = 10_000;
 
+/// What pruning keeps.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Retention {
+    /// The period that must stay restorable.
+    pub keep_ms: u64,
+    /// Whether that period overrides the one that a service recorded for the same scope.
+    pub overrides_service: bool,
+    /// Whether to delete unneeded chunks without a grace period. That needs no write, but fails running backups.
+    pub is_immediate: bool,
+}
+
 /// The result of pruning.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
     /// The number of deleted objects.
     pub objects: u64,
+    /// What was kept although it is older than the requested period, and why.
+    pub warnings: Vec<String>,
 }
 
 impl Archive {
-    /// Deletes what `scope` does not need to restore the last `keep_ms`, or the longer period of an overlapping service.
+    /// Deletes what `scope` does not need to restore the retention period, or the longer period of an overlapping service.
     /// `catalog` must be a current export of the scope; it provides the cluster, the time and the existing groups.
     ///
     /// The call is safe to interrupt, and to run while other processes write or prune.
     pub async fn prune(
         &self,
         scope: &Scope,
-        keep_ms: u64,
+        retention: Retention,
         catalog: &ExportCatalogResponse,
     ) -> Result<Pruned> {
         let (cluster, now_ms) = (cluster_of(catalog)?, catalog.time_ms);
         self.prepare(cluster, scope).await?;
         let mut inventory = Inventory::default();
         self.list_scope(cluster, scope, &Scope::Cluster, &mut inventory).await?;
+        inventory.runs.retain(|(_, of, _)| !retention.overrides_service || of != scope);
+        let keep_ms = retention.keep_ms;
+        let longer = inventory.runs.iter().filter(|(.., keep)| keep.is_none_or(|keep| keep > keep_ms));
+        let mut warnings: Vec<_> = longer
+            .map(|(_, of, keep)| {
+                let record = ObjectName::Run(cluster, of.clone(), *keep);
+                format!(
+                    "the backup service for {of} keeps a longer period; if it was shut down, delete {record}"
+                )
+            })
+            .collect();
         let existing: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
         let is_partial = *scope == Scope::Cluster && !catalog.is_whole_cluster;
         let mut objects = 0;
@@ -52,27 +77,28 @@ impl Archive {
                     || existing.contains(&id.group.0)
                     || self.existed_at(&inventory, id, cutoff_ms).await?;
                 let history = &self.expand(history).await?;
-                self.prune_history(history, inventory.expired(history, exists, cutoff_ms, now_ms), now_ms)
-                    .await
+                let steps = inventory.expired(history, exists, cutoff_ms, now_ms);
+                self.prune_history(history, steps, now_ms, retention.is_immediate).await
             };
             match pruned.await {
-                Err(error) if is_damage(&error) => {
-                    tracing::warn!("cannot prune {id}: {error}");
-                }
+                Err(error) if is_damage(&error) => warnings.push(format!("cannot prune {id}: {error}")),
                 deleted => objects += deleted?,
             }
         }
         let mut expired = Vec::new();
         for ((_, of), times) in inventory.catalogs.iter().filter(|((_, of), _)| scope.includes(of)) {
+            let cutoff_ms = inventory.cutoff_ms(cluster, of, keep_ms, now_ms);
+            // A group's last snapshot is of no use once its backups have expired.
+            let is_orphan = matches!(of, Scope::Group(_)) && inventory.histories_in(of).next().is_none();
             let current =
-                inventory.catalog_at(cluster, of, inventory.cutoff_ms(cluster, of, keep_ms, now_ms));
+                if is_orphan { Some(cutoff_ms) } else { inventory.catalog_at(cluster, of, cutoff_ms) };
             expired.extend(
                 times
                     .range(..current.unwrap_or(0))
                     .map(|time| ObjectName::Catalog(cluster, of.clone(), *time)),
             );
         }
-        Ok(Pruned { objects: objects + self.delete(expired).await? })
+        Ok(Pruned { objects: objects + self.delete(expired).await?, warnings })
     }
 
     /// Whether the newest catalog snapshot up to `time_ms` has the group. Its backups may be much older than its deletion.
@@ -86,11 +112,17 @@ impl Archive {
         Ok(catalog.is_none_or(|catalog| catalog.groups.iter().any(|group| group.id == id.group.0)))
     }
 
-    async fn prune_history(&self, history: &History, steps: Vec<Vec<Part>>, now_ms: u64) -> Result<u64> {
+    async fn prune_history(
+        &self,
+        history: &History,
+        steps: Vec<Vec<Part>>,
+        now_ms: u64,
+        is_immediate: bool,
+    ) -> Result<u64> {
         let mut objects = 0;
         for step in steps {
             for part in &step {
-                if let Part::Base(_) = part {
+                if matches!(part, Part::Base(_)) && !is_immediate {
                     self.retire(&history.id, *part, now_ms).await?;
                 }
             }
@@ -99,7 +131,9 @@ impl Archive {
                 objects += self.delete(names).await?;
             }
         }
-        if history.may_have_garbage(now_ms) {
+        if is_immediate {
+            objects += self.collect_garbage(&history.id, u64::MAX).await?;
+        } else if history.may_have_garbage(now_ms) {
             objects += self.collect_garbage(&history.id, now_ms).await?;
         }
         Ok(objects)
@@ -108,9 +142,7 @@ impl Archive {
     async fn retire(&self, history: &HistoryId, base: Part, now_ms: u64) -> Result<()> {
         match self.get(&history.object(base)).await {
             // Another process has retired it, or no backup can reuse its chunks.
-            Err(error) if error.is(errors::ARCHIVE_OBJECT_MISSING) || error.is(errors::ARCHIVE_CORRUPT) => {
-                Ok(())
-            }
+            Err(error) if error.is_lost_object() => Ok(()),
             manifest => {
                 let retired = Part::Retired { time_ms: now_ms, id: u64::from_le_bytes(random()?) };
                 self.put(&history.object(retired), manifest?.into()).await.map(drop)

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{HistoryId, Inventory, Mark, ObjectName, Scope},
+    plan::{HistoryId, Inventory, Mark, ObjectName, Scope, UnarchivedRange},
 };
 use quorate_types::{ClusterId, GroupId};
 
@@ -27,6 +27,8 @@ pub struct RunRecord {
     pub archived_until_ms: u64,
     /// The progress in each group.
     pub marks: Vec<(HistoryId, Mark)>,
+    /// The ranges that have no base. Nothing else reveals one that has retained events but no keys.
+    pub unarchived: Vec<UnarchivedRange>,
 }
 
 impl Archive {
@@ -67,8 +69,17 @@ impl Archive {
                 sharded: history.sharded.map(|id| id.0),
             })
             .collect();
-        let run =
-            wire::Run { updated_ms: record.updated_ms, archived_until_ms: record.archived_until_ms, marks };
+        let unarchived = record.unarchived.iter().map(|range| wire::UnarchivedRange {
+            sharded: range.sharded.0,
+            group: range.group.0,
+            created_ms: range.created_ms,
+        });
+        let run = wire::Run {
+            updated_ms: record.updated_ms,
+            archived_until_ms: record.archived_until_ms,
+            marks,
+            unarchived: unarchived.collect(),
+        };
         self.put_message(&ObjectName::Run(record.cluster, record.scope.clone(), record.keep_ms), &run)
             .await
             .map(drop)
@@ -93,7 +104,13 @@ impl Archive {
         keep_ms: Option<u64>,
     ) -> Result<RunRecord> {
         let object = ObjectName::Run(cluster, scope.clone(), keep_ms);
-        let wire::Run { updated_ms, archived_until_ms, marks } = self.get_message(&object).await?;
+        let wire::Run { updated_ms, archived_until_ms, marks, unarchived } =
+            self.get_message(&object).await?;
+        let unarchived = unarchived.into_iter().map(|range| UnarchivedRange {
+            sharded: GroupId(range.sharded),
+            group: GroupId(range.group),
+            created_ms: range.created_ms,
+        });
         let marks = marks.into_iter().map(|wire::RunMark { name, group, epoch, index, time_ms, sharded }| {
             // A tenant's record must not affect the backups of other tenants.
             let name = name.parse().ok().filter(|name| scope.contains(name));
@@ -110,6 +127,7 @@ impl Archive {
             updated_ms,
             archived_until_ms,
             marks: marks.collect::<Result<_>>()?,
+            unarchived: unarchived.collect(),
         })
     }
 }

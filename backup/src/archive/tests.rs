@@ -1,11 +1,12 @@
 use super::*;
 use crate::{
     Progress,
-    plan::{BaseName, GRACE_MS, HistoryId, Mark, Selector, Target},
+    plan::{BaseName, GRACE_MS, HistoryId, Mark, Selector, Target, UnarchivedRange},
 };
 use bytes::Bytes;
 use object_store::memory::InMemory;
 use quorate_proto::{entry::EntryBody, v1};
+use quorate_types::GroupId;
 
 const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 const MIB: usize = 1 << 20;
@@ -78,6 +79,10 @@ async fn resolve(archive: &Archive, target: Target) -> Result<RestorePoint> {
     archive.resolve(&Selector::new(id().name, target)).await
 }
 
+fn keep(keep_ms: u64) -> Retention {
+    Retention { keep_ms, ..Retention::default() }
+}
+
 async fn count(archive: &Archive, directory: &str) -> usize {
     archive.list_parts(&id(), directory).await.unwrap().len()
 }
@@ -147,6 +152,7 @@ async fn a_restarted_service_keeps_its_coverage_and_replaces_its_retention() {
         updated_ms: 500,
         archived_until_ms: 500,
         marks,
+        unarchived: vec![UnarchivedRange { sharded: GroupId(1), group: GroupId(2), created_ms: 3 }],
     };
     for run in [first.clone(), RunRecord { keep_ms: Some(5), marks: Vec::new(), ..first }] {
         archive.start_run(&run).await.unwrap();
@@ -161,7 +167,8 @@ async fn a_restarted_service_keeps_its_coverage_and_replaces_its_retention() {
 #[tokio::test]
 async fn pruning_spares_chunks_that_a_running_backup_reuses() {
     let (archive, now) = (archive(), 10 * GRACE_MS);
-    let prune = async |time| archive.prune(&Scope::Cluster, 0, &catalog(time, &[orders()])).await.unwrap();
+    let prune =
+        async |time| archive.prune(&Scope::Cluster, keep(0), &catalog(time, &[orders()])).await.unwrap();
     back_up(&archive, 1, b"reused").await;
     let mut slow = archive.begin_base(description(3), now, true).await.unwrap();
     slow.write_state(b"reused").await.unwrap();
@@ -184,7 +191,7 @@ async fn a_deleted_group_is_kept_for_the_retention_period_after_its_deletion() {
     archive.write_catalog(&Scope::Cluster, &catalog(10, &[orders()])).await.unwrap();
     archive.write_catalog(&Scope::Cluster, &catalog(1_000, &[])).await.unwrap();
     for (now, expected) in [(1_099, (1, 1)), (1_100, (0, 1)), (1_101 + GRACE_MS, (0, 0))] {
-        archive.prune(&Scope::Cluster, 100, &catalog(now, &[])).await.unwrap();
+        archive.prune(&Scope::Cluster, keep(100), &catalog(now, &[])).await.unwrap();
         assert_eq!((count(&archive, "base").await, count(&archive, "chunks").await), expected, "{now}");
         let inventory = archive.inventory(&Scope::Cluster).await.unwrap();
         assert_eq!(
@@ -203,7 +210,7 @@ async fn a_tenant_reads_only_its_own_groups_as_of_a_time() {
         root.write_catalog(&Scope::Cluster, &catalog).await.unwrap();
     }
     let key = root.shared.key.as_ref().unwrap().for_tenant(Some(&id().tenant())).unwrap();
-    let archive = Archive::with_store(root.shared.store.clone(), Some(key));
+    let archive = Archive::with_store(root.shared.store.current().await, Some(key));
     let inventory = archive.inventory(&archive.key_scope()).await.unwrap();
     for (time, expected) in [
         (Target::Time(50), 1),
@@ -212,7 +219,8 @@ async fn a_tenant_reads_only_its_own_groups_as_of_a_time() {
         (Target::Before(150), 1),
         (Target::Latest, 3),
     ] {
-        let catalog = archive.read_catalog(&inventory, &archive.key_scope(), time).await.unwrap();
+        let catalog =
+            archive.read_catalog(&inventory, &archive.key_scope(), time, &Progress::default()).await.unwrap();
         assert_eq!(catalog.groups.iter().map(|group| group.id).collect::<Vec<_>>(), [expected]);
         assert_eq!(catalog.tokens, []);
     }
@@ -231,6 +239,89 @@ async fn a_summarized_log_is_resolved_resumed_and_pruned() {
     let point = archive.resolve_in(&inventory, &Selector::new(id().name, Target::Time(75))).await.unwrap();
     assert_eq!((point.index, point.history.logs.len()), (7, 1));
     assert_eq!(archive.tip(&point.history).await.unwrap().unwrap().index, 9);
-    archive.prune(&Scope::Cluster, 0, &catalog(100, &[orders()])).await.unwrap();
+    archive.prune(&Scope::Cluster, keep(0), &catalog(100, &[orders()])).await.unwrap();
     assert_eq!(count(&archive, "log").await, 4);
+}
+
+#[tokio::test]
+async fn a_name_belongs_to_a_successor_from_its_creation() {
+    let archive = archive();
+    back_up(&archive, 1, b"666").await;
+    archive.write_log(&id(), &position(1), entries(2, 20), Bytes::new()).await.unwrap();
+    let successor = v1::ExportDescription { group: Some(group("acme/orders", 2, 50)), ..description(9) };
+    archive.begin_base(successor, 90, true).await.unwrap().finish(position(9)).await.unwrap();
+    assert_eq!(resolve(&archive, Target::Time(49)).await.unwrap().history.id, id());
+    assert_eq!(resolve(&archive, Target::Time(50)).await.unwrap_err().reason, "BACKUP_POINT_NOT_COVERED");
+    assert_eq!(resolve(&archive, Target::Before(999)).await.unwrap().history.id.group, GroupId(2));
+}
+
+#[tokio::test]
+async fn a_full_archive_is_pruned_without_a_write_and_despite_the_earlier_period() {
+    let archive = archive();
+    back_up(&archive, 1, b"expired").await;
+    let mut running = archive.begin_base(description(3), 30, true).await.unwrap();
+    running.write_state(b"expired").await.unwrap();
+    let kept = back_up(&archive, 2, b"kept").await.name;
+    let (cluster, marks, unarchived) = (id().cluster, Vec::new(), Vec::new());
+    let service = RunRecord {
+        cluster,
+        scope: Scope::Cluster,
+        keep_ms: None,
+        updated_ms: 0,
+        archived_until_ms: 0,
+        marks,
+        unarchived,
+    };
+    archive.write_run(&service).await.unwrap();
+
+    let (immediate, catalog) = (Retention { is_immediate: true, ..keep(0) }, catalog(100, &[orders()]));
+    let pruned = archive.prune(&Scope::Cluster, immediate, &catalog).await.unwrap();
+    assert_eq!((pruned.objects, pruned.warnings.len()), (0, 1));
+    archive
+        .prune(&Scope::Cluster, Retention { overrides_service: true, ..immediate }, &catalog)
+        .await
+        .unwrap();
+    assert_eq!((count(&archive, "chunks").await, count(&archive, "retired").await), (1, 0));
+    assert_eq!(state(&archive, kept).await.unwrap(), b"kept");
+    assert_eq!(running.finish(position(3)).await.unwrap_err().reason, "BACKUP_INCOMPLETE");
+}
+
+#[tokio::test]
+async fn a_lost_chunk_or_base_is_not_restorable() {
+    let archive = archive();
+    back_up(&archive, 1, b"state").await;
+    assert!(archive.is_restorable(&id(), 1).await.unwrap());
+    for directory in ["chunks", "base"] {
+        let (part, _) = archive.list_parts(&id(), directory).await.unwrap().pop_first().unwrap();
+        archive.delete(vec![id().object(part)]).await.unwrap();
+        assert!(!archive.is_restorable(&id(), 1).await.unwrap(), "{directory}");
+    }
+}
+
+#[tokio::test]
+async fn a_corrupt_catalog_snapshot_is_passed_over() {
+    let archive = archive();
+    for time in [100, 200] {
+        archive.write_catalog(&Scope::Cluster, &catalog(time, &[orders()])).await.unwrap();
+    }
+    let (inventory, progress) = (archive.inventory(&Scope::Cluster).await.unwrap(), Progress::default());
+    for (time, expected) in [(200, Ok(100)), (100, Err("ARCHIVE_CORRUPT".to_owned()))] {
+        archive.shared.store.put(&format!("{CLUSTER}/catalog/{time}").into(), "damage".into()).await.unwrap();
+        let read = archive.read_catalog(&inventory, &Scope::Cluster, Target::Latest, &progress).await;
+        assert_eq!(read.map(|catalog| catalog.time_ms).map_err(|error| error.reason), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_snapshot_of_a_group_has_only_its_own_records() {
+    let (archive, scope) = (archive(), Scope::Group(id().name));
+    let mut catalog = catalog(100, &[orders(), group("acme/other", 2, 0)]);
+    catalog.versions = [1, 2].map(|group| v1::GroupVersions { group, plugins: Vec::new() }).into();
+    archive.write_catalog(&scope, &catalog).await.unwrap();
+    assert_eq!(
+        archive.inventory(&scope).await.unwrap().snapshots_of(&id(), u64::MAX, 0),
+        [(100, scope.clone())]
+    );
+    let stored = archive.get_catalog(id().cluster, &scope, 100).await.unwrap();
+    assert_eq!((&stored.groups[..], &stored.versions[..]), (&catalog.groups[..1], &catalog.versions[..1]));
 }

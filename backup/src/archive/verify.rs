@@ -144,7 +144,7 @@ impl Verifier<'_> {
                 for plugin in &catalog.plugins {
                     self.require_plugin(*cluster, owner(&plugin.reference), &plugin.digest)?;
                 }
-                if Some(*time) == newest {
+                if Some(*time) == newest && !matches!(of, Scope::Group(_)) {
                     let active =
                         catalog.groups.into_iter().filter(|group| group.phase() == GroupPhase::Unspecified);
                     expected.extend(active.map(|group| ((*cluster, group.id), group.name)));

@@ -9,16 +9,14 @@ use quorate_proto::v1::{ExportCatalogResponse, Plugin, PluginIdentity};
 use quorate_types::{PluginDigest, TenantName};
 
 impl Capture {
-    /// Archives the catalog after its plugins. Those in `archived` are known to be stored. A group has no catalog.
+    /// Archives the catalog after its plugins. Those in `archived` are known to be stored. A group needs only
+    /// the plugins that it has run.
     pub(super) async fn store_catalog(
         &self,
         catalog: &ExportCatalogResponse,
         archived: &[Plugin],
     ) -> Result<(), BackupError> {
-        if matches!(self.scope, Scope::Group(_)) {
-            return Ok(());
-        }
-        for plugin in &catalog.plugins {
+        for plugin in catalog.plugins.iter().filter(|_| !matches!(self.scope, Scope::Group(_))) {
             if !archived.contains(plugin) {
                 let tenant = parse(plugin.reference.split('/').next().unwrap_or_default())?;
                 let stored = self.store_plugin(None, &tenant, &plugin.digest).await;

@@ -95,12 +95,18 @@ pub async fn create(
         groups.extend(ranges.unwrap_or_else(|error| vec![(name, GroupOutcome::Failed(error))]));
         task.advance(1);
     }
+    let has_failure = |groups: &BTreeMap<GroupName, GroupOutcome>| {
+        groups.values().any(|outcome| matches!(outcome, GroupOutcome::Failed(_)))
+    };
     let record = async |groups: &BTreeMap<GroupName, GroupOutcome>| {
-        if !options.local && !groups.values().any(|outcome| matches!(outcome, GroupOutcome::Failed(_))) {
+        if !options.local && !has_failure(groups) {
             capture.record(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() }).await;
         }
     };
     if matches!(scope, Scope::Group(_)) {
+        if !has_failure(&groups) {
+            capture.store_catalog(&view.catalog, &[]).await?;
+        }
         record(&groups).await;
         return Ok(Backup { cluster: view.cluster, groups, catalog: None });
     }
@@ -140,6 +146,7 @@ pub async fn export_group(
     let group = view.group(name)?;
     let capture = Capture::prepare(client, archive, &scope, &view, progress).await?;
     let capture = Capture { rewrites_plugins: options.full, ..capture };
+    capture.store_catalog(&view.catalog, &[]).await?;
     if let Some(sharded) = group.history.sharded {
         return capture.store_sharded(sharded, &Inventory::default(), *options).await.map(drop);
     }

@@ -9,6 +9,7 @@ mod create;
 mod log;
 mod metrics;
 mod poll;
+mod prune;
 mod run;
 mod sharded;
 mod view;
@@ -16,6 +17,7 @@ mod view;
 pub use base::Exported;
 pub use create::{Backup, ExportOptions, GroupOutcome, create, export_group};
 pub use metrics::Metrics;
+pub use prune::prune;
 pub use run::{RunOptions, Runner};
 
 use crate::{
@@ -34,7 +36,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use view::{View, ViewOptions};
 
 /// Concurrent exports. A node serves four to one caller.
-const EXPORTS_MAX: usize = 4;
+const EXPORTS_MAX: u32 = 4;
 /// Concurrent reads of entries. A node serves eight to one caller, who may run a second service.
 const LOG_READS_MAX: usize = 6;
 /// Log objects that are being read or uploaded, and so are in memory.
@@ -56,6 +58,7 @@ struct Capture {
     exports: Semaphore,
     log_reads: Semaphore,
     log_objects: Semaphore,
+    checks: Semaphore,
     /// Whether to upload plugins that the archive already has, which repairs corrupt ones.
     rewrites_plugins: bool,
     /// The plugins that this command has uploaded. Locked while a plugin is in memory.
@@ -81,9 +84,10 @@ impl Capture {
             scope: scope.clone(),
             progress: progress.clone(),
             unresponsive: watch::Sender::default(),
-            exports: Semaphore::new(EXPORTS_MAX),
+            exports: Semaphore::new(EXPORTS_MAX as usize),
             log_reads: Semaphore::new(LOG_READS_MAX),
             log_objects: Semaphore::new(LOG_OBJECTS_MAX),
+            checks: Semaphore::new(SMALL_REQUESTS_MAX),
             rewrites_plugins: false,
             uploaded_plugins: Mutex::default(),
         })

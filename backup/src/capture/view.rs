@@ -1,7 +1,9 @@
 //! The groups to back up, and where their replicas are.
 
 use crate::{
-    BackupError, nodes,
+    BackupError,
+    archive::durable,
+    nodes,
     plan::{HistoryId, Scope},
 };
 use quorate_client::Client;
@@ -15,7 +17,7 @@ use std::{
     fmt::Display,
     str::FromStr,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 /// The cluster's time, extrapolated from a response. It trails the node's clock by the response's latency.
@@ -127,17 +129,18 @@ impl View {
         self.groups.iter().find(|group| group.whole_name() == *name).ok_or_else(missing)
     }
 
+    /// The catalog by which to prune. One clock that is far ahead must not expire backups early.
+    pub(super) fn retention_catalog(&self) -> ExportCatalogResponse {
+        let time_ms = self.catalog.time_ms.min(UNIX_EPOCH.elapsed().map_or(0, millis));
+        ExportCatalogResponse { time_ms, ..self.catalog.clone() }
+    }
+
     /// Whether the catalogs differ in anything that a restore uses.
     pub(super) fn differs_from(&self, other: &Self) -> bool {
-        let durable = |group: &Group| Group {
-            leader_node: 0,
-            alarms: Vec::new(),
-            node_alarms: Vec::new(),
-            ..group.clone()
-        };
         let (ours, theirs) = (&self.catalog, &other.catalog);
         (&ours.tenants, &ours.plugins, &ours.paused_groups, ours.security)
             != (&theirs.tenants, &theirs.plugins, &theirs.paused_groups, theirs.security)
+            || (&ours.settings, &ours.versions) != (&theirs.settings, &theirs.versions)
             || ours.groups.iter().map(durable).ne(theirs.groups.iter().map(durable))
     }
 }

@@ -33,11 +33,7 @@ impl DecodedBase {
         history: &History,
         index: u64,
     ) -> Result<Self, BackupError> {
-        let name = history.base_for(index).ok_or_else(|| {
-            let message = format!("the archive does not cover index {index} of {}", history.id);
-            BackupError::new(errors::BACKUP_POINT_NOT_COVERED, message)
-        })?;
-        Self::read(archive, history, name).await
+        Self::read(archive, history, base_for(history, index)?).await
     }
 
     pub(super) async fn read(
@@ -52,6 +48,7 @@ impl DecodedBase {
                 kind,
                 format!("cannot read the base at index {} of {}: {cause}", name.index, history.id),
             )
+            .in_base(&history.id, name)
         };
         let corrupt = |cause: &dyn Display| refused(errors::ARCHIVE_CORRUPT, cause);
         let header = decode_header(header).map_err(|fault| corrupt(&fault))?;
@@ -71,6 +68,25 @@ impl DecodedBase {
         identity.settings_at(&header.point).limits.validate().map_err(|error| corrupt(&error))?;
         Ok(Self { stored, header, identity })
     }
+}
+
+pub(super) fn base_for(history: &History, index: u64) -> Result<BaseName, BackupError> {
+    history.base_for(index).ok_or_else(|| {
+        let message = format!("the archive does not cover index {index} of {}", history.id);
+        BackupError::new(errors::BACKUP_POINT_NOT_COVERED, message)
+    })
+}
+
+/// The base with which to try again after `error`. Returns the error unless a damaged base caused it, and the log
+/// connects an older one.
+pub(crate) fn older_base(history: &History, error: &BackupError) -> Result<BaseName, BackupError> {
+    let damaged = error.damaged_base().filter(|(id, _)| **id == history.id);
+    damaged.and_then(|(_, base)| history.base_instead_of(base)).ok_or_else(|| error.clone())
+}
+
+/// The warning for a damaged base that [`older_base`] replaces.
+pub(crate) fn fallback_warning(error: &BackupError, older: BaseName) -> String {
+    format!("{error}; replaying the log from the older base at index {}", older.index)
 }
 
 /// A base's state as a blocking reader.

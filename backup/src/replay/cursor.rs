@@ -1,6 +1,10 @@
 //! Steps through an archived log, and checks every recorded digest on the way.
 
-use super::{ReplayContext, Span, base::DecodedBase, machine::Machine};
+use super::{
+    ReplayContext, Span,
+    base::{DecodedBase, base_for, fallback_warning, older_base},
+    machine::Machine,
+};
 use crate::{BackupError, Task, Unit, archive::LogReader};
 use bytes::Bytes;
 use quorate_proto::{
@@ -25,18 +29,31 @@ pub struct Replay<'a> {
     digest: Option<Bytes>,
     /// The number of recorded digests that matched.
     pub(super) digests: u64,
+    /// Whether a later digest may overrule one that differs. A diverged follower may have supplied the latter.
+    awaits_later_digest: bool,
+    /// The first difference that no later digest has overruled.
+    mismatch: Option<BackupError>,
     /// The names of the plugins in the log so far, by digest.
     pub(super) references: BTreeMap<Bytes, String>,
 }
 
 impl ReplayContext {
-    /// Replays from the nearest base to the start of `span`.
+    /// Replays from the nearest intact base to the start of `span`.
     ///
     /// # Errors
     /// Fails if the archive does not cover the span, if the base cannot be loaded, or as [`Replay::step`].
     pub fn open(&self, span: Span) -> Result<Replay<'_>, BackupError> {
-        let base = self.wait(DecodedBase::for_index(&self.archive, &self.history, span.after))??;
-        let mut replay = Replay::start(self, &base, span.last)?;
+        let mut name = base_for(&self.history, span.after)?;
+        let mut replay = loop {
+            let base = self.wait(DecodedBase::read(&self.archive, &self.history, name))?;
+            match base.and_then(|base| Replay::start(self, &base, span.last)) {
+                Ok(replay) => break replay,
+                Err(error) => {
+                    name = older_base(&self.history, &error)?;
+                    self.progress.warn(fallback_warning(&error, name));
+                }
+            }
+        };
         replay.run_to(span.after)?;
         Ok(replay)
     }
@@ -74,6 +91,8 @@ impl<'a> Replay<'a> {
             pending: VecDeque::new(),
             digest: None,
             digests: 0,
+            awaits_later_digest: false,
+            mismatch: None,
             references: BTreeMap::new(),
         })
     }
@@ -96,7 +115,13 @@ impl<'a> Replay<'a> {
         }
         let replayed = self.machine.apply(entry)?;
         if let Some(digest) = self.digest.take_if(|_| self.pending.is_empty()) {
-            self.check_digest(&digest)?;
+            match self.check_digest(&digest) {
+                Err(error) if self.awaits_later_digest && error.is(errors::REPLAY_DIVERGED) => {
+                    self.mismatch.get_or_insert(error);
+                }
+                Err(error) => return Err(error),
+                Ok(()) => self.overrule_mismatch(),
+            }
         }
         Ok(Some(replayed))
     }
@@ -119,6 +144,22 @@ impl<'a> Replay<'a> {
             task.advance(1);
         }
         Ok(())
+    }
+
+    /// Like `run_to`, but accepts a differing digest if a later one matches, because each covers all earlier entries.
+    pub(super) fn run_to_confirmed(&mut self, index: u64) -> Result<(), BackupError> {
+        self.awaits_later_digest = true;
+        let result = self.run_to(index);
+        self.mismatch.take().map_or(result, Err)
+    }
+
+    fn overrule_mismatch(&mut self) {
+        if let Some(error) = self.mismatch.take() {
+            let (name, index) = (&self.context.history.id.name, self.index());
+            self.context.progress.warn(format!(
+                "{name}: {error}; the digest at index {index} matches, so the earlier one came from a diverged replica"
+            ));
+        }
     }
 
     pub(super) fn check_digest(&mut self, recorded: &[u8]) -> Result<(), BackupError> {

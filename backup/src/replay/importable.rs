@@ -46,7 +46,7 @@ struct ReplayedState {
 /// range takes its outgoing slice back.
 ///
 /// # Errors
-/// Fails if the archive does not cover the index or is damaged, if a recorded digest differs, or if the plugin cannot
+/// Fails if the archive does not cover the index or is damaged, if the last recorded digest differs, or if the plugin cannot
 /// save its state.
 pub async fn state_at(
     archive: &Archive,
@@ -81,7 +81,7 @@ fn replay_state(
     overrides: &SettingsEdit,
 ) -> Result<ImportableState, BackupError> {
     let mut replay = Replay::start(context, base, index)?;
-    replay.run_to(index)?;
+    replay.run_to_confirmed(index)?;
     if returns_outgoing {
         replay.machine.replayer.return_outgoing()?;
     }

@@ -19,6 +19,7 @@ mod tests;
 mod timeline;
 mod verify;
 
+pub(crate) use base::{fallback_warning, older_base};
 pub use bisect::{Bisection, Change, Search};
 pub use compare::Comparison;
 pub use context::{ReplayContext, run};

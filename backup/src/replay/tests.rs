@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     BackupError, Progress,
     archive::{Archive, history_of},
-    plan::{History, Scope},
+    plan::{BaseName, History, Scope},
 };
 use bytes::Bytes;
 use object_store::memory::InMemory;
@@ -26,6 +26,8 @@ enum Flaw {
     Command,
     /// A value in the second base changed after it was written.
     State,
+    /// A diverged replica supplied the digest of entry 2.
+    Digest,
 }
 
 fn position(group: &InMemoryReplica) -> v1::LogPosition {
@@ -80,7 +82,9 @@ async fn record(options: &ReplayOptions, flaw: Flaw) -> (Archive, History, Vec<u
             entries: vec![v1::ExportedEntry { term: 1, data }],
             plugins: Vec::new(),
         };
-        archive.write_log(&id, &previous, entries, position(&group).digest).await.unwrap();
+        let digest =
+            if flaw == Flaw::Digest && index == 2 { vec![0; 32].into() } else { position(&group).digest };
+        archive.write_log(&id, &previous, entries, digest).await.unwrap();
         if index == 3 {
             let mut state = pairs(&group);
             *state.last_mut().unwrap() ^= u8::from(flaw == Flaw::State);
@@ -95,6 +99,27 @@ async fn record(options: &ReplayOptions, flaw: Flaw) -> (Archive, History, Vec<u
 fn assert_diverged<T>(result: Result<T, BackupError>, text: &str) {
     let error = result.err().expect("the flaw is detected");
     assert!(error.is(errors::REPLAY_DIVERGED) && error.message.contains(text), "{error}");
+}
+
+async fn a_damaged_base_and_a_wrong_digest_are_passed_over(options: &ReplayOptions) {
+    let (silent, settings) = (Progress::default(), SettingsEdit::default());
+    let (archive, mut history, expected) = record(options, Flaw::None).await;
+    // A base that is listed but cannot be read.
+    let (newest, lost) =
+        (*history.bases.last().unwrap(), BaseName { index: 4, end: 4, ..*history.bases.last().unwrap() });
+    history.bases.insert(lost);
+    let error = state_at(&archive, &history, 4, false, &settings, options, &silent).await.err().unwrap();
+    assert_eq!(older_base(&history, &error), Ok(newest));
+    let opened = run(&archive, &history, options, &silent, |context| {
+        context.open(Span { after: 4, last: 4 }).map(|replay| replay.index())
+    });
+    assert_eq!(opened.await, Ok(4));
+
+    let (archive, mut history, _) = record(options, Flaw::Digest).await;
+    history.bases.pop_last();
+    let mut state = state_at(&archive, &history, 4, false, &settings, options, &silent).await.unwrap();
+    assert_eq!(state.next_piece().await.unwrap().unwrap(), expected);
+    assert_diverged(state_at(&archive, &history, 2, false, &settings, options, &silent).await, "index 2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -122,6 +147,8 @@ async fn only_a_faithful_history_is_verified_and_restored() {
         state_at(&archive, &history, 4, false, &SettingsEdit::default(), &options, &silent).await,
         "last match was at index 3",
     );
+
+    a_damaged_base_and_a_wrong_digest_are_passed_over(&options).await;
 
     let (archive, history, _) = record(&options, Flaw::State).await;
     assert_diverged(verify_history(&archive, &history, &options, &silent).await, "base at index 3");

@@ -1,11 +1,11 @@
 //! Reads which keys a range held at each index.
 
-use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, run};
+use super::{Replay, ReplayContext, ReplayOptions, base::DecodedBase, older_base, run};
 use crate::{
     Progress, Result,
     archive::Archive,
     plan::{
-        History,
+        BaseName, History,
         cut::{Holding, Step, Timeline},
         sharded::Member,
     },
@@ -21,12 +21,29 @@ pub(crate) async fn timeline(
     options: &ReplayOptions,
     progress: &Progress,
 ) -> Result<Timeline> {
-    let history = archive.expand(member.history).await?;
-    let base = DecodedBase::read(archive, &history, member.base).await?;
+    let (history, mut base) = (archive.expand(member.history).await?, member.base);
+    loop {
+        match timeline_from(archive, &history, base, last, options, progress).await {
+            // The restore reports the damage if it needs that base too.
+            Err(error) => base = older_base(&history, &error)?,
+            timeline => return timeline,
+        }
+    }
+}
+
+async fn timeline_from(
+    archive: &Archive,
+    history: &History,
+    name: BaseName,
+    last: u64,
+    options: &ReplayOptions,
+    progress: &Progress,
+) -> Result<Timeline> {
+    let base = DecodedBase::read(archive, history, name).await?;
     let initial = Holding::of(base.header.point.range.as_deref());
-    let steps = match last_range_order(archive, &history, member.base.index + 1, last).await? {
+    let steps = match last_range_order(archive, history, name.index + 1, last).await? {
         Some(end) => {
-            run(archive, &history, options, progress, move |context| steps(context, &base, end)).await?
+            run(archive, history, options, progress, move |context| steps(context, &base, end)).await?
         }
         None => Vec::new(),
     };

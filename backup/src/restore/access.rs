@@ -15,6 +15,8 @@ pub(super) struct AccessPlan {
     /// Quotas follow the groups, because a tenant keeps what it had before a quota was lowered.
     quotas: Vec<ChangeTenantRequest>,
     tokens: Vec<ExportedToken>,
+    /// Whether a tenant already has a quota of groups, against which every unfinished import counts.
+    pub(super) limits_groups: bool,
 }
 
 impl Restorer {
@@ -56,6 +58,7 @@ impl Restorer {
                 plan.flags.push(ChangeTenantRequest { paused, shares_plugins, ..change.clone() });
             }
             let [now, archived] = [current, tenant].map(|tenant| tenant.quotas.clone().unwrap_or_default());
+            plan.limits_groups |= now.groups_max.is_some();
             if now != archived && may_change("quotas", now == Quotas::default()) {
                 plan.quotas.push(ChangeTenantRequest { quotas: Some(archived), ..change });
             }
@@ -124,6 +127,14 @@ impl Restorer {
 
     pub(super) async fn restore_quotas(&self, plan: AccessPlan, report: &mut RestoreReport) {
         for change in plan.quotas {
+            // A tenant may be above its quotas, which would then refuse the repeated restore.
+            if report.failed.iter().any(|(name, _)| name.split('/').next() == Some(&change.name)) {
+                let tenant = &change.name;
+                report.warnings.push(format!(
+                    "tenant {tenant} gets its quotas once all its groups and plugins are restored"
+                ));
+                continue;
+            }
             let name = format!("the quotas of {}", change.name);
             let changed = self.cancellable(async { Ok(self.client.change_tenant(change).await?) }).await;
             report.failed.extend(changed.err().map(|error| (name, error)));

@@ -1,6 +1,6 @@
 //! Copies a live or deleted group.
 
-use super::{RestoredGroup, Restorer, refused};
+use super::{RestoredGroup, Restorer, group::GroupPlan, refused};
 use crate::{
     BackupError,
     archive::{Archive, ArchiveOptions},
@@ -52,10 +52,9 @@ impl Restorer {
                 &self.progress,
             )
             .await?;
-            self.resolve(&archive, &Selector::new(source.clone(), Target::Latest)).await
+            self.plan_group(&archive, &Selector::new(source.clone(), Target::Latest), name.clone()).await
         };
-        let selection = self.cancellable(export).await?;
-        let with_consumers = source.base() == name;
-        self.import_alone(&archive, selection, name, with_consumers).await
+        let plan = GroupPlan { with_consumers: source.base() == name, ..self.cancellable(export).await? };
+        self.import_alone(&archive, plan).await
     }
 }

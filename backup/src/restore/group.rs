@@ -6,13 +6,14 @@ use super::{
     plugins::Plugins,
     refused, retained,
     selection::Selection,
+    settings::SourceRecord,
 };
 use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
     limits,
-    plan::{Scope, Selector, time_text},
-    replay::{ImportableState, state_at},
+    plan::{Inventory, Scope, Selector, Target, restore::rollback_targets, time_text},
+    replay::{ImportableState, fallback_warning, older_base, state_at},
 };
 use bytes::Bytes;
 use quorate_proto::{
@@ -20,7 +21,7 @@ use quorate_proto::{
     v1::{BeginImportRequest, CreateGroupRequest, GroupSource},
 };
 use quorate_types::GroupName;
-use std::mem;
+use std::{mem, sync::Arc};
 
 /// How far the target cluster's clock may be behind the archive without a warning.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
@@ -29,6 +30,9 @@ const CLOCK_SKEW_MS_MAX: u64 = 1_000;
 pub(super) struct GroupPlan {
     pub(super) name: GroupName,
     pub(super) selection: Selection,
+    /// The listing and the point from which `selection` was resolved.
+    pub(super) inventory: Arc<Inventory>,
+    pub(super) target: Target,
     pub(super) paused: bool,
     pub(super) with_consumers: bool,
 }
@@ -45,18 +49,44 @@ impl Restorer {
         selector: &Selector,
         name: GroupName,
     ) -> Result<RestoreReport, BackupError> {
-        let selection = self.cancellable(self.resolve(archive, selector)).await?;
-        self.cancellable(self.check_target(&name)).await?;
-        let groups = vec![self.import_alone(archive, selection, name, true).await?];
+        let plan = self.cancellable(self.plan_group(archive, selector, name)).await?;
+        self.cancellable(self.check_target(&plan.name)).await?;
+        let warning = self.cancellable(self.successor_warning(archive, selector, &plan)).await?;
+        let mut groups = vec![self.import_alone(archive, plan).await?];
+        groups[0].warnings.extend(warning);
         Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
     }
 
-    pub(super) async fn resolve(
+    pub(super) async fn plan_group(
         &self,
         archive: &Archive,
         selector: &Selector,
-    ) -> Result<Selection, BackupError> {
-        self.select(archive, &archive.inventory(&Scope::Group(selector.name.clone())).await?, selector).await
+        name: GroupName,
+    ) -> Result<GroupPlan, BackupError> {
+        let inventory = Arc::new(archive.inventory(&Scope::Group(selector.name.clone())).await?);
+        let selection = self.select(archive, &inventory, selector).await?;
+        let (target, paused) = (selector.target, self.options.paused);
+        Ok(GroupPlan { name, selection, inventory, target, paused, with_consumers: true })
+    }
+
+    /// A warning if the name has passed on, because an index matched the old group or the new one has no backup.
+    async fn successor_warning(
+        &self,
+        archive: &Archive,
+        Selector { name, target, .. }: &Selector,
+        plan: &GroupPlan,
+    ) -> Result<Option<String>, BackupError> {
+        let points = plan.selection.points();
+        let Some(point) = points.first().filter(|_| name.detached_id().is_none()) else { return Ok(None) };
+        let (id, time_ms) = (&point.history.id, target.time_ms().unwrap_or(u64::MAX));
+        let listed = self.listed_holder(archive, &plan.inventory, id.cluster, name, time_ms).await?;
+        let holder = listed.max(plan.inventory.last_archived_holder(id.cluster, name, time_ms));
+        Ok(holder.filter(|holder| *holder > id.whole()).map(|holder| {
+            format!(
+                "the state is that of {}, whose name has passed to group {holder}",
+                name.detached(id.whole())
+            )
+        }))
     }
 
     pub(super) async fn check_target(&self, name: &GroupName) -> Result<(), BackupError> {
@@ -84,23 +114,41 @@ impl Restorer {
     pub(super) async fn import_alone(
         &self,
         archive: &Archive,
-        selection: Selection,
-        name: GroupName,
-        with_consumers: bool,
+        plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
-        let plan = GroupPlan { name, selection, paused: self.options.paused, with_consumers };
-        let result = self.import(archive, &plan).await;
+        let result = self.import(archive, plan).await;
         if result.is_err() {
             self.withdraw_plugins().await;
         }
         result
     }
 
+    /// Starts over from an older base if one is damaged, which may show only in the middle of the upload.
     pub(super) async fn import(
         &self,
         archive: &Archive,
-        plan: &GroupPlan,
+        mut plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
+        let mut warnings = Vec::new();
+        loop {
+            let error = match Box::pin(self.import_once(archive, &plan)).await {
+                Ok(restored) => {
+                    warnings.extend_from_slice(&restored.warnings);
+                    return Ok(RestoredGroup { warnings, ..restored });
+                }
+                Err(error) => error,
+            };
+            let Some(point) = error.damaged_base().and_then(|(id, _)| plan.selection.point_mut(id)) else {
+                return Err(error);
+            };
+            let older = older_base(&point.history, &error)?;
+            point.history.bases.retain(|base| *base <= older || base.index > point.index);
+            point.base = older;
+            warnings.push(fallback_warning(&error, older));
+        }
+    }
+
+    async fn import_once(&self, archive: &Archive, plan: &GroupPlan) -> Result<RestoredGroup, BackupError> {
         let point = match &plan.selection {
             Selection::Single(point) => point,
             Selection::Sharded(points) => return self.import_sharded(archive, plan, points).await,
@@ -115,13 +163,15 @@ impl Restorer {
             );
             return Err(refused(message, "restore an earlier point, with --at or --index"));
         }
-        let request = self
+        let (request, _) = self
             .cancellable(self.prepare(&mut plugins, archive, plan, point, &state, &mut restored.warnings))
             .await?;
 
         // Not cancellable: only the response names the group that an abort must delete.
-        let group = required(self.client.begin_import(request).await?.group)?;
-        let mut import = Import::of(&self.client, &self.progress, group);
+        let previous = request.previous_plugins.clone();
+        let response = self.client.begin_import(request).await?;
+        restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
+        let mut import = Import::of(&self.client, &self.progress, required(response.group)?);
         let transfer = async {
             let address = self.upload(&mut import, plan, point, state, &mut restored).await?;
             drop(plugins);
@@ -176,7 +226,7 @@ impl Restorer {
         point: &RestorePoint,
         state: &ImportableState,
         warnings: &mut Vec<String>,
-    ) -> Result<BeginImportRequest, BackupError> {
+    ) -> Result<(BeginImportRequest, SourceRecord), BackupError> {
         let history = &point.history;
         let summary = &state.summary;
         let settings =
@@ -186,16 +236,30 @@ impl Restorer {
             warnings
                 .push("the source was frozen after repeated traps; the new group is not frozen".to_owned());
         }
-        let original = state.description.group.clone().unwrap_or_default();
-        let voters = self.voters(&original, warnings);
-        let preferences = original.placement.unwrap_or_default();
+        let record = self.source_record(archive, plan, point, state).await?;
+        let original = &record.group;
+        let voters = self.voters(original, warnings);
+        // A copy is not meant to share the nodes that were reserved for its source.
+        let is_copy = plan.name != history.id.name.logical();
+        let (nodes, witness_nodes) = self.named_nodes(Some(original).filter(|_| !is_copy), warnings);
+        let preferences = original.placement.clone().unwrap_or_default();
+        let plugin = self.provide_plugin(plugins, archive, plan, point, state, warnings).await?;
+        let tenants = [plan.name.tenant(), plugin.split('/').next().unwrap_or_default()];
+        let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);
+        if let Some((last, _)) = record.previous.last().filter(|_| previous_plugins.is_empty() && !is_copy) {
+            warnings.push(format!(
+                "the group cannot be rolled back to {}, which this cluster lacks; to return to it, upload it and \
+                 run `quorate group upgrade`",
+                last.escape_debug()
+            ));
+        }
         let group = CreateGroupRequest {
             name: plan.name.to_string(),
-            plugin: self.provide_plugin(plugins, archive, plan, point, state, warnings).await?,
+            plugin,
             replicas: voters.replicas,
-            nodes: self.options.placement.nodes.clone(),
+            nodes,
             witnesses: voters.witnesses,
-            witness_nodes: self.options.placement.witness_nodes.clone(),
+            witness_nodes,
             limits: Some((&settings.limits).into()),
             checkpoints: original.checkpoints,
             freeze_after_traps: summary.freeze_after,
@@ -212,14 +276,26 @@ impl Restorer {
             time_ms: summary.time_ms,
             digest: Bytes::copy_from_slice(&summary.digest.0),
         };
-        Ok(BeginImportRequest {
+        let request = BeginImportRequest {
             group: Some(group),
             execution: settings.execution.number(),
             source: Some(source),
             replace: self.options.replace,
             paused: plan.paused,
-        })
+            previous_plugins,
+        };
+        Ok((request, record))
     }
+}
+
+/// A warning if the cluster did not record the versions that rollbacks return to.
+pub(super) fn rollback_warning(requested: &[String], recorded: &[String]) -> Option<String> {
+    requested.last().filter(|_| recorded.is_empty()).map(|last| {
+        format!(
+            "the group cannot be rolled back, because the cluster is not finalized at release 0.4.0; to return to \
+             {last}, run `quorate group upgrade`"
+        )
+    })
 }
 
 pub(super) fn name_taken(name: &GroupName) -> BackupError {

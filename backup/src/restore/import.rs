@@ -7,13 +7,15 @@ use quorate_proto::{
     errors, reason,
     v1::{FinishImportResponse, ImportedTimer, UploadStateHeader},
 };
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// How often the user is told what an unfinished import is waiting for.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
+/// How often an import is renewed while its state is prepared. The cluster deletes it after an hour without progress.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// An import that has begun. It must end with a successful [`Import::finish`] or with [`Import::abort`].
 pub(super) struct Import<'a> {
@@ -38,15 +40,30 @@ impl<'a> Import<'a> {
         Self { client, progress, name, group, node, uploaded_to: None, state_bytes: 0 }
     }
 
+    async fn address(&self) -> Result<String, BackupError> {
+        let removed =
+            || BackupError::new(errors::UNREACHABLE, format!("node {} left the cluster", self.node));
+        nodes::addresses(self.client).await?.remove(&self.node).ok_or_else(removed)
+    }
+
+    /// Keeps an import that has no state yet from expiring. An attempt to finish it only renews it.
+    pub(super) async fn keep_alive(&self) -> Infallible {
+        loop {
+            sleep(RENEWAL_INTERVAL).await;
+            // The upload reports a failure that persists.
+            if let Ok(address) = self.address().await {
+                let _ = self.client.finish_import_at(&address, &self.group.name).await;
+            }
+        }
+    }
+
     /// Streams the tables and the state to the receiving node, and returns that node's address.
     pub(super) async fn upload(
         &mut self,
         tables: Bytes,
         mut state: ImportableState,
     ) -> Result<String, BackupError> {
-        let removed =
-            || BackupError::new(errors::UNREACHABLE, format!("node {} left the cluster", self.node));
-        let address = nodes::addresses(self.client).await?.remove(&self.node).ok_or_else(removed)?;
+        let address = self.address().await?;
         let tables_bytes = tables.len() as u64;
         let header = UploadStateHeader {
             name: self.group.name.clone(),

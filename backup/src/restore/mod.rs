@@ -14,6 +14,7 @@ mod report;
 mod retained;
 mod scope;
 mod selection;
+mod settings;
 mod sharded;
 
 pub use placement::Placement;
@@ -56,6 +57,7 @@ pub struct Restorer {
     nodes: Vec<Node>,
     /// Held while a state is replayed and uploaded, so that only one state uses memory at a time.
     plugins: Mutex<plugins::Plugins>,
+    snapshots: Mutex<settings::Snapshots>,
 }
 
 impl Restorer {
@@ -76,7 +78,16 @@ impl Restorer {
             async { tokio::try_join!(client.caller(), client.list_nodes(), client.list_plugins(None)) };
         let (caller, nodes, published) = cancel.run_until_cancelled(read).await.ok_or_else(interrupted)??;
         let plugins = Mutex::new(plugins::Plugins::new(&published)?);
-        Ok(Self { client, options, progress, cancel, caller, nodes: nodes.nodes, plugins })
+        Ok(Self {
+            client,
+            options,
+            progress,
+            cancel,
+            caller,
+            nodes: nodes.nodes,
+            plugins,
+            snapshots: Mutex::default(),
+        })
     }
 
     /// Runs a step that is safe to drop.

@@ -56,7 +56,7 @@ impl Restorer {
     }
 
     pub(super) fn voters(&self, source: &Group, warnings: &mut Vec<String>) -> Voters {
-        let with_role = |role| count(source.members.iter().filter(|member| member.role() == role));
+        let with_role = |role| count(nodes_with(source, role));
         let original =
             Voters { replicas: with_role(MemberRole::Voter), witnesses: with_role(MemberRole::Witness) };
         let (replicas, witnesses) = (self.options.placement.replicas(), self.options.placement.witnesses());
@@ -69,8 +69,45 @@ impl Restorer {
                 original.total()
             ));
         }
+        let learners = with_role(MemberRole::Learner);
+        if replicas.or(witnesses).is_none() && learners > 0 {
+            warnings.push(format!(
+                "the source's learners ({learners}) were not restored; add them with `quorate group members add`"
+            ));
+        }
         voters
     }
+
+    /// The nodes to name for the replicas and the witnesses. A pinned source returns to its own, which pins it again.
+    pub(super) fn named_nodes(
+        &self,
+        source: Option<&Group>,
+        warnings: &mut Vec<String>,
+    ) -> (Vec<u64>, Vec<u64>) {
+        let requested = &self.options.placement;
+        let is_pinned = |source: &&Group| source.placement.as_ref().is_some_and(|placement| placement.pinned);
+        if let Some(source) = source.filter(is_pinned)
+            && requested.replicas().or(requested.witnesses()).is_none()
+        {
+            let (voters, witnesses) =
+                (nodes_with(source, MemberRole::Voter), nodes_with(source, MemberRole::Witness));
+            let is_usable = |node: &u64| self.usable_nodes().any(|usable| usable == *node);
+            if self.is_cluster_admin() && voters.iter().chain(&witnesses).all(is_usable) {
+                return (voters, witnesses);
+            }
+            warnings.push(format!(
+                "the source was pinned to nodes {voters:?}, but the new group is not pinned; an operator can choose \
+                 its nodes with `quorate group members set`"
+            ));
+        }
+        (requested.nodes.clone(), requested.witness_nodes.clone())
+    }
+}
+
+/// The nodes that have a role in a group, once any change in progress is complete.
+fn nodes_with(group: &Group, role: MemberRole) -> Vec<u64> {
+    let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
+    members.iter().filter(|member| member.role() == role).map(|member| member.node).collect()
 }
 
 fn count(items: impl IntoIterator) -> u32 {

@@ -46,12 +46,14 @@ pub struct RestoreReport {
     pub groups: Vec<RestoredGroup>,
     /// The groups that an earlier run restored.
     pub skipped: Vec<GroupName>,
-    /// The groups, plugins and tenant quotas that were not restored, by name.
+    /// The groups, plugins, tenant quotas and settings that were not restored, by name.
     pub failed: Vec<(String, BackupError)>,
     /// The uploaded plugins, as `tenant/name@version`.
     pub plugins: Vec<String>,
     /// The created tenants.
     pub tenants: Vec<String>,
+    /// Descriptions of the cluster's settings that were changed.
+    pub settings: Vec<String>,
     /// The number of imported tokens.
     pub tokens: u64,
     /// Whether the source cluster required tokens, and the target cluster does not.

@@ -15,10 +15,13 @@ use crate::{
 use futures::{StreamExt, stream};
 use quorate_proto::{
     errors,
-    v1::{ExportCatalogResponse, Group},
+    v1::{ClusterSettings, ExportCatalogResponse, Group},
 };
 use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest, PluginReference, TenantName};
-use std::collections::{BTreeSet, HashMap};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 /// The number of groups in flight. One uploads its state while the others wait for their replicas.
 const IMPORTS_MAX: usize = 8;
@@ -43,10 +46,11 @@ struct ScopePlan {
     access: AccessPlan,
     plugins: Vec<(PluginReference, PluginDigest)>,
     groups: Vec<GroupPlan>,
+    settings: Option<ClusterSettings>,
 }
 
 impl Restorer {
-    /// Restores tenants with their plugins, groups, pauses and quotas. Repeating the call resumes the restore.
+    /// Restores tenants with their plugins, groups, pauses and quotas, and a cluster's settings. Repeating the call resumes the restore.
     ///
     /// Each group is restored completely or not at all. A group or plugin that fails or is cancelled does not stop the
     /// others, and is listed in [`RestoreReport::failed`].
@@ -72,8 +76,13 @@ impl Restorer {
             let published = self.cancellable(plugins.publish(&self.client, &name, *digest, component)).await;
             report.failed.extend(published.err().map(|error| (name, error)));
         }
-        self.import_all(archive, &plan.groups, &mut report).await;
+        let at_once = if self.options.replace && plan.access.limits_groups { 1 } else { IMPORTS_MAX };
+        self.import_all(archive, plan.groups, at_once, &mut report).await;
         self.restore_quotas(plan.access, &mut report).await;
+        if let Some(settings) = plan.settings {
+            self.restore_settings(settings, &mut report).await;
+        }
+        self.drop_purged(request.tenant.as_ref(), &mut report).await;
         report.plugins = self.plugins.into_inner().uploaded;
         Ok(report)
     }
@@ -87,8 +96,8 @@ impl Restorer {
         self.check_permission(request.tenant.as_ref().map(TenantName::as_str))?;
         self.check_placement()?;
         let scope = request.tenant.clone().map_or(Scope::Cluster, Scope::Tenant);
-        let inventory = archive.inventory(&scope).await?;
-        let catalog = archive.read_catalog(&inventory, &scope, request.target).await?;
+        let inventory = Arc::new(archive.inventory(&scope).await?);
+        let catalog = archive.read_catalog(&inventory, &scope, request.target, &self.progress).await?;
         let catalog = restrict(catalog, request.tenant.as_ref());
         let cluster = parse(&catalog.cluster)?;
         if catalog.tenants.is_empty()
@@ -97,11 +106,17 @@ impl Restorer {
             && !request.tokens
         {
             let earlier_ms = archive.last_time_with_groups(&inventory, cluster, &scope).await?;
-            return Err(empty_backup(&scope, catalog.time_ms, earlier_ms));
+            let empty = empty_backup(&scope, catalog.time_ms, earlier_ms);
+            // A tenant without any record does not exist, but a cluster does.
+            if scope != Scope::Cluster {
+                return Err(empty);
+            }
+            report.warnings.extend(earlier_ms.map(|_| format!("{empty}; {}", empty.remedy)));
         }
         report.warnings.extend(omitted_groups(&inventory, cluster, &catalog, request.target));
         Ok(ScopePlan {
             cluster,
+            settings: catalog.settings,
             access: self.plan_access(&catalog, request.tokens, report).await?,
             plugins: self.plan_plugins(&catalog, report).await?,
             groups: self
@@ -135,7 +150,7 @@ impl Restorer {
     async fn plan_groups(
         &self,
         archive: &Archive,
-        inventory: &Inventory,
+        inventory: &Arc<Inventory>,
         catalog: &ExportCatalogResponse,
         request: &ScopeRequest,
         report: &mut RestoreReport,
@@ -149,10 +164,18 @@ impl Restorer {
             existing.entry(name).or_default().push(group);
         }
         let (mut plans, mut seen) = (Vec::new(), BTreeSet::new());
+        let (cluster, target) = (parse(&catalog.cluster)?, request.target);
         for group in &catalog.groups {
             let Some((text, id)) = whole_of(group).filter(|whole| seen.insert(*whole)) else { continue };
             let name: GroupName = parse(text)?;
-            let selector = Selector::new(name.detached(GroupId(id)), request.target);
+            // A backup of only this group or its tenant may be newer than the snapshot.
+            let successor = inventory
+                .last_archived_holder(cluster, &name, target.time_ms().unwrap_or(u64::MAX))
+                .filter(|holder| holder.0 > id);
+            report.warnings.extend(successor.map(|holder| {
+                format!("{name} is restored from group {holder}, which replaced group {id} after the catalog was archived")
+            }));
+            let selector = Selector::new(name.detached(successor.unwrap_or(GroupId(id))), target);
             match (self.select(archive, inventory, &selector).await, existing.get(text)) {
                 (Err(error), _) => report.failed.push((text.to_owned(), error)),
                 (Ok(selection), Some(current))
@@ -165,8 +188,17 @@ impl Restorer {
                     report.failed.push((text.to_owned(), error));
                 }
                 (Ok(selection), _) => {
-                    let paused = self.options.paused || catalog.paused_groups.contains(&group.id);
-                    plans.push(GroupPlan { name, selection, paused, with_consumers: true });
+                    let paused = self.options.paused
+                        || successor.is_none() && catalog.paused_groups.contains(&group.id);
+                    let inventory = inventory.clone();
+                    plans.push(GroupPlan {
+                        name,
+                        selection,
+                        inventory,
+                        target,
+                        paused,
+                        with_consumers: true,
+                    });
                 }
             }
         }
@@ -181,18 +213,43 @@ impl Restorer {
         Ok(plans)
     }
 
-    async fn import_all(&self, archive: &Archive, plans: &[GroupPlan], report: &mut RestoreReport) {
+    async fn import_all(
+        &self,
+        archive: &Archive,
+        plans: Vec<GroupPlan>,
+        at_once: usize,
+        report: &mut RestoreReport,
+    ) {
         let task = self.progress.task("restoring", Unit::Groups, Some(plans.len() as u64));
-        let imports = plans.iter().map(|plan| async move { (plan, self.import(archive, plan).await) });
-        let mut results = stream::iter(imports).buffer_unordered(IMPORTS_MAX);
-        while let Some((plan, result)) = results.next().await {
+        let imports = plans
+            .into_iter()
+            .map(|plan| async move { (plan.name.to_string(), self.import(archive, plan).await) });
+        let mut results = stream::iter(imports).buffer_unordered(at_once);
+        while let Some((name, result)) = results.next().await {
             match result {
                 Ok(group) => report.groups.push(group),
-                Err(error) => report.failed.push((plan.name.to_string(), error)),
+                Err(error) => report.failed.push((name, error)),
             }
             task.advance(1);
         }
         report.groups.sort_by(|left, right| left.group.name.cmp(&right.group.name));
+    }
+
+    /// Stops offering replaced groups as an undo if a quota has since caused them to be purged.
+    async fn drop_purged(&self, tenant: Option<&TenantName>, report: &mut RestoreReport) {
+        if report.groups.iter().all(|group| group.replaced.is_none()) {
+            return;
+        }
+        let listing = async { Ok(self.client.list_all_groups(tenant.map(TenantName::as_str)).await?) };
+        let Ok(listed) = self.cancellable(listing).await else { return };
+        let retained: BTreeSet<_> = listed.iter().map(|group| &group.name).collect();
+        for group in &mut report.groups {
+            if let Some(purged) = group.replaced.take_if(|name| !retained.contains(&*name)) {
+                group
+                    .warnings
+                    .push(format!("the replaced group {purged} was purged, because of its tenant's quotas"));
+            }
+        }
     }
 }
 
@@ -204,6 +261,7 @@ fn restrict(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> 
         catalog.plugins.retain(|plugin| is_own(&plugin.reference));
         catalog.groups.retain(|group| is_own(&group.name));
         catalog.tokens.clear();
+        catalog.settings = None;
     }
     catalog
 }

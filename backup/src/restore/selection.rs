@@ -7,7 +7,7 @@ use crate::{
     plan::{
         HistoryId, Inventory, Scope, Selector, Target,
         cut::{self, Piece, Timeline},
-        sharded::Member,
+        sharded::{Member, Moment},
         time_text,
     },
     replay::{ReplayOptions, timeline},
@@ -35,6 +35,18 @@ pub(super) struct RangePoints {
     pub(super) time_ms: u64,
 }
 
+impl RangePoints {
+    fn unarchived_range(&self, inventory: &Inventory) -> Option<GroupId> {
+        let id = &self.ranges.first()?.0.history.id;
+        let members: Vec<_> = self.ranges.iter().map(|(_, piece)| piece.group).collect();
+        inventory.unarchived_range(
+            id.cluster,
+            Moment { time_ms: self.time_ms, sharded: id.whole() },
+            &members,
+        )
+    }
+}
+
 impl Selection {
     /// The points that hold keys.
     pub(super) fn points(&self) -> Vec<&RestorePoint> {
@@ -46,6 +58,15 @@ impl Selection {
                 .filter(|(_, piece)| !piece.bounds.is_empty())
                 .map(|(point, _)| point)
                 .collect(),
+        }
+    }
+
+    pub(super) fn point_mut(&mut self, id: &HistoryId) -> Option<&mut RestorePoint> {
+        match self {
+            Self::Single(point) => Some(&mut **point).filter(|point| point.history.id == *id),
+            Self::Sharded(points) => {
+                points.ranges.iter_mut().map(|(point, _)| point).find(|point| point.history.id == *id)
+            }
         }
     }
 }
@@ -78,6 +99,16 @@ impl Restorer {
         let (selection, problem) = selecting.select(selector).await?;
         if let Some(problem) = problem {
             self.progress.warn(problem);
+        }
+        let is_latest = selector.target == Target::Latest && selector.epoch.is_none();
+        for RestorePoint { history, .. } in selection.points().into_iter().filter(|_| is_latest) {
+            if let Some((epoch, last)) = inventory.longer_epoch(history) {
+                self.progress.warn(format!(
+                    "the recovery of {} discarded entries that the archive has, up to index {last}; to get them, \
+                     restore the group with `--epoch {epoch}`, or with `--at` and a time just before it lost its quorum",
+                    history.id.name
+                ));
+            }
         }
         Ok(selection)
     }
@@ -135,15 +166,16 @@ impl Selecting<'_> {
             }
         }
         let partial_ms = partial.as_ref().map_or(0, |(points, _)| points.time_ms);
-        let mut problem = None;
+        // A range that a service has yet to archive causes no fallback, which could lose hours of commands.
+        let mut absent = best.as_ref().and_then(|points| points.unarchived_range(inventory));
         if best.is_none()
             && let Some((points, range)) = partial
         {
-            best = Some(points);
-            problem = Some(format!(
-                "the backup of {name} lacks range {range}; it has all keys, but may lack retained events"
-            ));
+            (best, absent) = (Some(points), Some(range));
         }
+        let mut problem = absent.map(|range| {
+            format!("the backup of {name} lacks range {range}; it has all keys, but may lack retained events")
+        });
         if let Target::Time(time_ms) = target {
             best = best.filter(|best| time_ms.saturating_sub(best.time_ms) <= CLOCK_SKEW_MS_MAX);
         }

@@ -5,7 +5,7 @@
 
 use super::{
     RestoredGroup, Restorer,
-    group::GroupPlan,
+    group::{GroupPlan, rollback_warning},
     import::{Import, required},
     plugins::Plugins,
     selection::RangePoints,
@@ -35,13 +35,18 @@ impl Restorer {
         restored.ranges_until_ms = Some(points.time_ms);
 
         // Not cancellable: only the response names the group that an abort must delete.
+        let previous = request.previous_plugins.clone();
         let response = self.client.begin_sharded_import(request).await?;
+        restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
         let mut whole = Import::of(&self.client, &self.progress, required(response.group)?);
         let transfer = async {
             let mut uploads = Vec::new();
             for (group, (point, piece)) in response.ranges.into_iter().zip(ranges) {
                 let mut import = Import::of(&self.client, &self.progress, group);
-                let state = self.range_state(archive, point, piece).await?;
+                let state = tokio::select! {
+                    state = self.range_state(archive, point, piece) => state?,
+                    never = import.keep_alive() => match never {},
+                };
                 uploads.push((self.upload(&mut import, plan, point, state, &mut restored).await?, import));
             }
             drop(plugins);
@@ -82,14 +87,16 @@ impl Restorer {
             if !has_keys && state.summary.tables.events.as_ref().is_none_or(|events| events.count() == 0) {
                 continue;
             }
-            let membership =
-                state.description.group.as_ref().and_then(|group| group.range).unwrap_or_default();
-            if point.base.taken_ms >= newest_ms {
-                newest_ms = point.base.taken_ms;
+            let (import, record) = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
+            let membership = record.group.range.unwrap_or_default();
+            if record.read_ms >= newest_ms {
+                newest_ms = record.read_ms;
                 (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
             }
             versions.extend(has_keys.then_some(state.summary.plugin));
-            let import = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
+            if request.ranges.is_empty() {
+                request.previous_plugins = import.previous_plugins;
+            }
             request.ranges.push(ImportedRange {
                 group: import.group,
                 execution: import.execution,
@@ -102,7 +109,8 @@ impl Restorer {
         }
         if versions.len() > 1 {
             warnings.push(
-                "the ranges run different plugin versions; complete the upgrade with `quorate group upgrade`"
+                "the ranges run different plugin versions; name the one for all of them in `quorate group upgrade`, \
+                 because `quorate group rollback` would select that of the first range"
                     .to_owned(),
             );
         }

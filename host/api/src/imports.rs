@@ -13,9 +13,9 @@ use bytes::Bytes;
 use quorate_catalog::{AccessChange, Act, NewToken, RangePolicy, Source, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
-use quorate_runtime::{ActNote, ImportGroup, ImportRange, RequestError, on_behalf_of};
+use quorate_runtime::{ActNote, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
 use quorate_types::{Bounds, ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
-use std::time::Duration;
+use std::{mem, time::Duration};
 use tonic::{Request, Response, Status, Streaming};
 
 /// The longest wait for the next message of an upload.
@@ -72,7 +72,8 @@ impl v1::imports_server::Imports for Api {
         self.answer(request, |request, deadline| async move {
             let group = self.node.imports.begin(import_group(request)?, deadline).await?;
             let node = group.members.first().map_or(0, |member| member.node.0);
-            Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node })
+            let previous_plugins = previous_plugins(&group);
+            Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node, previous_plugins })
         })
         .await
     }
@@ -82,17 +83,29 @@ impl v1::imports_server::Imports for Api {
         request: Request<v1::BeginShardedImportRequest>,
     ) -> Result<Response<v1::BeginShardedImportResponse>, Status> {
         self.answer(request, |request, deadline| async move {
-            let v1::BeginShardedImportRequest { partitioning, policy, ranges, replace, paused } = request;
+            let v1::BeginShardedImportRequest {
+                partitioning,
+                policy,
+                ranges,
+                replace,
+                paused,
+                previous_plugins: mut previous,
+            } = request;
             let partitioning = requests::partitioning(partitioning)?;
             let policy = requests::policy(policy)?.applied_to(RangePolicy::default());
             let ranges = ranges
                 .into_iter()
-                .map(|range| import_range(range, replace, paused))
+                .map(|range| import_range(range, replace, paused, mem::take(&mut previous)))
                 .collect::<Result<_, _>>()?;
             let (group, ranges) =
                 self.node.imports.begin_sharded(partitioning, policy, ranges, deadline).await?;
             let ranges = ranges.iter().map(convert::group).collect();
-            Ok(v1::BeginShardedImportResponse { group: Some(convert::group(&group)), ranges })
+            let previous_plugins = previous_plugins(&group);
+            Ok(v1::BeginShardedImportResponse {
+                group: Some(convert::group(&group)),
+                ranges,
+                previous_plugins,
+            })
         })
         .await
     }
@@ -216,10 +229,27 @@ async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part
         .ok_or_else(|| validate::invalid("part", "the upload ended early"))
 }
 
-fn import_range(range: v1::ImportedRange, replace: bool, paused: bool) -> Result<ImportRange, ApiError> {
+fn previous_plugins(group: &GroupView) -> Vec<String> {
+    group.origin.iter().flat_map(|origin| &origin.source.previous_plugins).map(ToString::to_string).collect()
+}
+
+/// The sharded group inherits the `previous_plugins` of its first range.
+fn import_range(
+    range: v1::ImportedRange,
+    replace: bool,
+    paused: bool,
+    previous_plugins: Vec<String>,
+) -> Result<ImportRange, ApiError> {
     let v1::ImportedRange { group, execution, source, bounds, manual } = range;
     Ok(ImportRange {
-        import: import_group(v1::BeginImportRequest { group, execution, source, replace, paused })?,
+        import: import_group(v1::BeginImportRequest {
+            group,
+            execution,
+            source,
+            replace,
+            paused,
+            previous_plugins,
+        })?,
         bounds: bounds.map(|v1::Bounds { start, end }| Bounds { start, end }),
         is_manual: manual,
     })
@@ -249,6 +279,9 @@ fn import_group(request: v1::BeginImportRequest) -> Result<ImportGroup, ApiError
             term: source.term,
             time_ms: source.time_ms,
             digest: StateDigest(digest),
+            previous_plugins: (request.previous_plugins.iter())
+                .map(|reference| validate::name("previous_plugins", reference))
+                .collect::<Result<_, _>>()?,
         },
         replace: request.replace,
         paused: request.paused,

@@ -5,7 +5,7 @@
 
 use crate::NewGroup;
 use quorate_replica::ports::StateDigest;
-use quorate_types::{GroupId, GroupName, NodeId};
+use quorate_types::{GroupId, GroupName, NodeId, PluginReference};
 use std::sync::Arc;
 
 /// The phase of a group's life.
@@ -80,6 +80,8 @@ pub struct Source {
     /// The log time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     pub digest: StateDigest,
+    /// The versions that successive rollbacks would have returned to, oldest first.
+    pub previous_plugins: Vec<PluginReference>,
 }
 
 /// The beginning of an imported group.

@@ -205,7 +205,14 @@ impl Group {
     /// remembered.
     #[must_use]
     pub fn before(&self) -> Option<&PluginReference> {
-        let mut before = Vec::new();
+        self.previous_plugins().pop()
+    }
+
+    /// The versions that successive rollbacks return to, oldest first. A restored group inherits those of its source.
+    #[must_use]
+    pub fn previous_plugins(&self) -> Vec<&PluginReference> {
+        let mut before: Vec<_> =
+            self.origin.iter().flat_map(|origin| &origin.source.previous_plugins).collect();
         for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.is_done() && upgrade.edit.is_none()) {
             if upgrade.is_rollback {
                 before.pop();
@@ -213,7 +220,7 @@ impl Group {
                 before.push(&upgrade.from);
             }
         }
-        before.pop()
+        before
     }
 
     /// Whether a plugin must stay published, because the group runs it, is to run it, or may be rolled back to it.

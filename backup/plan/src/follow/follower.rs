@@ -4,7 +4,7 @@ use super::{Poll, Position};
 use crate::{History, Mark};
 use quorate_types::NodeId;
 
-/// Bounds of the exponential backoff after a failed export.
+/// Bounds of the exponential backoff after a failed export or check.
 const BACKOFF_MS_MIN: u64 = 1_000;
 const BACKOFF_MS_MAX: u64 = 300_000;
 
@@ -18,6 +18,12 @@ pub enum Action {
         sources: Vec<NodeId>,
         /// Whether the node must keep the entries after the export, because no cursor holds them yet.
         holds_log: bool,
+    },
+    /// Check that the archive can still restore this index, and call [`Follower::checked`] or
+    /// [`Follower::check_failed`].
+    Check {
+        /// The newest index that is believed to be restorable.
+        index: u64,
     },
     /// Archive one log object, and call [`Follower::fetched`].
     Fetch {
@@ -57,6 +63,9 @@ pub struct Follower {
     export_state: Option<Position>,
     fetch: Option<Fetch>,
     is_exporting: bool,
+    is_checking: bool,
+    /// The last time at which the base was written, or found in the archive.
+    checked_ms: u64,
     backoff_ms: u64,
     retry_at_ms: u64,
 }
@@ -124,12 +133,13 @@ impl Follower {
         self.is_exporting && self.base.is_none()
     }
 
-    /// The last time at which the newest base was current, or 0 if there is none.
+    /// The last time at which the newest base was known to be both current and stored, or 0 if there is none.
     pub(super) fn base_ms(&self) -> u64 {
-        self.base.map_or(0, |base| base.time_ms)
+        self.base.map_or(0, |base| base.time_ms.min(self.checked_ms))
     }
 
     /// Handles a poll that was sent at `now_ms`. A base is due unless one was current at or after `due_ms`.
+    /// Otherwise a check is due, because nothing else would reveal that an idle group's base was lost.
     pub fn polled(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
         let confirmed = poll.confirmed_index().map(|index| Mark { index, time_ms: now_ms });
         for mark in [&mut self.base, &mut self.restorable].into_iter().flatten() {
@@ -147,9 +157,15 @@ impl Follower {
         }
         let holds_log = self.is_continuous && self.log.is_none();
         let is_due = holds_log || self.base.is_none_or(|base| base.time_ms < due_ms);
-        if is_due && !self.is_exporting && now_ms >= self.retry_at_ms && poll.is_available() {
+        if self.is_exporting || self.is_checking || now_ms < self.retry_at_ms {
+            return actions;
+        }
+        if is_due && poll.is_available() {
             self.is_exporting = true;
             actions.push(Action::Export { sources: poll.sources(), holds_log });
+        } else if let Some(Mark { index, .. }) = self.restorable.filter(|_| self.checked_ms < due_ms) {
+            self.is_checking = true;
+            actions.push(Action::Check { index });
         }
         actions
     }
@@ -161,7 +177,8 @@ impl Follower {
 
     /// Handles the result of a fetch. Returns the next fetch if a backlog remains.
     pub fn fetched(&mut self, result: Fetched) -> Option<Action> {
-        let fetch = self.fetch.take()?;
+        // Without a log, a check has found the base missing while this fetch was in flight.
+        let fetch = self.fetch.take().filter(|_| self.log.is_some())?;
         match result {
             Fetched::All(end) | Fetched::Part(end) => {
                 self.log = Some(end);
@@ -186,6 +203,7 @@ impl Follower {
     pub fn exported(&mut self, end: Position, taken_ms: u64) {
         (self.is_exporting, self.export_state, self.backoff_ms) = (false, None, 0);
         self.base = Some(Mark { index: end.index, time_ms: taken_ms });
+        self.checked_ms = taken_ms;
         self.advance(end, taken_ms);
         if self.is_continuous {
             // An intact log must not skip ahead to the base, because that would leave a gap.
@@ -196,6 +214,29 @@ impl Follower {
     /// Handles a failed export. A later poll retries it.
     pub fn export_failed(&mut self, now_ms: u64) {
         (self.is_exporting, self.export_state) = (false, None);
+        self.back_off(now_ms);
+    }
+
+    /// Handles the result of a check that ended at `now_ms`. After a loss, the history starts over with a new base.
+    pub fn checked(&mut self, is_restorable: bool, now_ms: u64) {
+        (self.is_checking, self.checked_ms) = (false, now_ms);
+        if !is_restorable {
+            (self.base, self.restorable, self.log) = (None, None, None);
+        }
+    }
+
+    /// Handles a check that could not read the archive. A later poll retries it.
+    pub fn check_failed(&mut self, now_ms: u64) {
+        self.is_checking = false;
+        self.back_off(now_ms);
+    }
+
+    /// Makes a check due without waiting for the next backup.
+    pub fn request_check(&mut self) {
+        self.checked_ms = 0;
+    }
+
+    fn back_off(&mut self, now_ms: u64) {
         self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
         self.retry_at_ms = now_ms.saturating_add(self.backoff_ms);
     }

@@ -53,11 +53,42 @@ fn followers_are_preferred_unless_they_lag() {
 }
 
 #[test]
-fn an_idle_group_needs_no_action_even_when_a_backup_is_due() {
+fn an_idle_group_needs_only_a_check_when_a_backup_is_due() {
     for mut follower in [with_base(false), with_base(true)] {
-        assert_eq!(follower.polled(&leader_at(10), 900, 800), []);
-        assert_eq!(follower.restorable(), mark(10, 900));
+        assert_eq!(follower.polled(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);
+        assert_eq!(follower.polled(&leader_at(10), 910, 800), []);
+        follower.checked(true, 920);
+        assert_eq!(follower.polled(&leader_at(10), 930, 800), []);
+        assert_eq!(follower.restorable(), mark(10, 930));
     }
+}
+
+#[test]
+fn a_backup_is_not_complete_until_a_lost_base_is_replaced() {
+    for is_continuous in [false, true] {
+        let (mut schedule, mut follower) = (Schedule::new(100, 900), with_base(is_continuous));
+        follower.polled(&leader_at(10), 900, 900);
+        let write = schedule.next_catalog([&follower], 900).expect("the first catalog");
+        assert_eq!(write.completes_ms, None);
+        schedule.catalog_written(write);
+
+        follower.checked(false, 910);
+        assert_eq!((follower.restorable(), schedule.next_catalog([&follower], 910)), (None, None));
+        assert_eq!(follower.polled(&leader_at(10), 920, 900), [export(is_continuous)]);
+        follower.exported(at(10), 920);
+        assert_eq!(schedule.next_catalog([&follower], 930), Some(CatalogWrite { completes_ms: Some(920) }));
+    }
+}
+
+#[test]
+fn entries_that_continue_a_lost_base_are_not_restorable() {
+    let mut follower = with_base(true);
+    follower.request_check();
+    assert_eq!(follower.polled(&leader_at(20), 200, 100), [fetch(10), Action::Check { index: 10 }]);
+    follower.checked(false, 210);
+    follower.fetched(Fetched::All(at(20)));
+    assert_eq!(follower.restorable(), None);
+    assert_eq!(follower.polled(&leader_at(20), 300, 100), [export(true)]);
 }
 
 #[test]

@@ -57,17 +57,38 @@ impl Runner {
             group.source = source.clone();
             self.groups.insert(source.history.clone(), group);
         }
-        previous.values().for_each(|group| self.published.retire(group));
+        for group in previous.values() {
+            self.published.retire(group);
+            self.warn_of_lost_range(group);
+        }
+    }
+
+    /// Reports a range that a merge removed before its first base. The other ranges do not show that loss.
+    fn warn_of_lost_range(&self, Tracked { source, follower, .. }: &Tracked) {
+        let (id, current) = (&source.history, || self.groups.keys());
+        if follower.restorable().is_none()
+            && current().any(|other| id.sharded.is_some() && other.sharded == id.sharded)
+            && !current().any(|other| other.group == id.group)
+        {
+            self.metrics.gaps.inc();
+            tracing::warn!(
+                group = %source.name,
+                "the range was removed before it had a base; the times at which it held keys cannot be restored"
+            );
+        }
     }
 
     pub(super) async fn resume_groups(&mut self) -> Result<()> {
         let (archive, options) = (&self.capture.archive, &self.options);
         let inventory = &archive.inventory(&self.options.scope).await?;
+        let now_ms = self.view.clock.now_ms();
         let resumes = self.groups.iter_mut().map(|(id, group)| async move {
             if let Some(history) = inventory.histories.get(id)
                 && let Some(tip) = archive.tip(history).await?
+                && archive.has_base_for(history, tip.index).await?
             {
                 group.follower = Follower::resume(options.archives_log(id), history, from_wire(&tip));
+                group.follower.checked(true, now_ms);
             }
             Ok(())
         });
@@ -106,6 +127,11 @@ impl Runner {
                 let result = capture.store_log(&group, after, &sources).await;
                 Event::Fetched(group.history, result)
             }),
+            Action::Check { index } => self.tasks.spawn(async move {
+                let _permit = capture.checks.acquire().await;
+                let result = capture.archive.is_restorable(&group.history, index).await;
+                Event::Checked(group.history, result)
+            }),
             Action::Export { sources, holds_log } => {
                 let holder = if holds_log { self.holder.clone() } else { String::new() };
                 let (clock, starts) = (self.view.clock, self.export_starts_sender.clone());
@@ -142,6 +168,23 @@ impl Runner {
             Err(error) => {
                 group.follower.export_failed(self.view.clock.now_ms());
                 self.report_failure(format_args!("back up group {}", history.name), &error);
+            }
+        }
+    }
+
+    pub(super) fn checked(&mut self, history: &HistoryId, result: Result<bool>) {
+        let (Some(group), now_ms) = (self.groups.get_mut(history), self.view.clock.now_ms()) else { return };
+        match result {
+            Ok(is_restorable) => {
+                group.follower.checked(is_restorable, now_ms);
+                if !is_restorable {
+                    self.metrics.gaps.inc();
+                    tracing::warn!(group = %history.name, "the archive has lost the latest backup; a new base will follow");
+                }
+            }
+            Err(error) => {
+                group.follower.check_failed(now_ms);
+                self.report_failure(format_args!("check the backup of group {}", history.name), &error);
             }
         }
     }

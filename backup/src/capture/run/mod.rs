@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     BackupError, Progress, Result,
-    archive::{Archive, Pruned},
+    archive::{Archive, Pruned, Retention},
     plan::{
         HistoryId, Scope,
         follow::{CatalogWrite, Fetched, Position, Schedule},
@@ -72,12 +72,16 @@ enum Event {
     Refreshed(Result<Box<View>>),
     Exported(HistoryId, Result<Exported>),
     Fetched(HistoryId, Result<Fetched>),
+    /// Carries whether the history is still restorable.
+    Checked(HistoryId, Result<bool>),
     /// Carries the plugins of the archived catalog.
     CatalogWritten(CatalogWrite, Result<Vec<Plugin>>),
     /// Carries the number of retired marks that were stored.
     RecordWritten(Result<usize>),
     Pruned(Result<Pruned>),
     Reported,
+    /// The archive's format objects are gone.
+    Emptied,
 }
 
 /// A backup service. It keeps no local state, and resumes from the archive.
@@ -125,10 +129,25 @@ impl Runner {
         };
         runner.track_groups();
         runner.resume_groups().await?;
-        runner.capture.archive.start_run(&runner.record()).await?;
+        runner.start_record().await?;
         runner.publish_lag();
         tracing::info!(groups = runner.groups.len(), "backing up {}", runner.options.scope);
         Ok(runner)
+    }
+
+    /// Writes the first record. In a full archive, the new retention period is applied first.
+    async fn start_record(&self) -> Result<()> {
+        let (archive, record) = (&self.capture.archive, self.record());
+        match (archive.start_run(&record).await, record.keep_ms) {
+            (Err(error), Some(keep_ms)) if error.is_archive_full() => {
+                tracing::warn!("{error}; deleting expired backups");
+                let retention = Retention { keep_ms, overrides_service: true, is_immediate: true };
+                let pruned = archive.prune(&record.scope, retention, &self.view.retention_catalog()).await?;
+                publish::log_pruned(&pruned);
+                archive.start_run(&record).await
+            }
+            (started, _) => started,
+        }
     }
 
     /// The service's metrics.
@@ -224,6 +243,8 @@ impl Runner {
             Event::Refreshed(result) => self.refreshed(result)?,
             Event::Exported(history, result) => self.exported(&history, result),
             Event::Fetched(history, result) => self.fetched(&history, result),
+            Event::Checked(history, result) => self.checked(&history, result),
+            Event::Emptied => self.emptied(),
             Event::CatalogWritten(write, result) => self.catalog_written(write, result),
             Event::RecordWritten(result) => self.record_written(result),
             Event::Pruned(result) => self.pruned(result),
@@ -249,7 +270,8 @@ impl Runner {
         Ok(())
     }
 
-    fn report_failure(&self, action: impl Display, error: &BackupError) {
+    fn report_failure(&mut self, action: impl Display, error: &BackupError) {
+        self.published.is_archive_full |= error.is_archive_full();
         self.metrics.failures.inc();
         tracing::warn!(reason = %error.reason, "cannot {action}, and will retry: {}", error.message);
     }

@@ -3,19 +3,24 @@
 use super::{Event, Runner, groups::Tracked};
 use crate::{
     Result,
-    archive::{Pruned, RunRecord},
+    archive::{Pruned, Retention, RunRecord},
     capture::{
-        SMALL_REQUESTS_MAX,
+        EXPORTS_MAX, SMALL_REQUESTS_MAX,
         view::{ViewOptions, millis},
     },
-    plan::{HistoryId, Mark, follow::CatalogWrite, time_text},
+    plan::{HistoryId, Mark, UnarchivedRange, follow::CatalogWrite, time_text},
 };
 use futures::future::try_join_all;
 use quorate_proto::v1::{Plugin, RecordBackupRequest};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-/// How often the record is written while no group changes. This is the only request that an idle scope causes.
+/// How often the record is written while no group changes.
 const IDLE_RECORD_INTERVAL: Duration = Duration::from_secs(60);
+/// The same with log archiving, where only the record makes recent times restorable. It is below the default interval
+/// of polls, so that each of them writes it.
+const CONTINUOUS_RECORD_INTERVAL: Duration = Duration::from_secs(4);
+/// How often a full archive is pruned.
+const FULL_PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 const LAG_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the cluster is told the progress, and how late that may be before the cluster warns.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -31,6 +36,9 @@ pub(super) struct Published {
     plugins: Vec<Plugin>,
     is_writing_record: bool,
     is_pruning: bool,
+    /// Whether a write has failed for lack of space since `pruned_when_full`.
+    pub(super) is_archive_full: bool,
+    pruned_when_full: Option<Instant>,
     lag_warning: Option<Instant>,
     reported: Option<Instant>,
 }
@@ -67,9 +75,21 @@ impl Runner {
         };
         let capture = self.capture.clone();
         self.tasks.spawn(async move {
+            if capture.archive.is_prepared(capture.cluster, &capture.scope).await == Ok(false) {
+                capture.archive.forget_written().await;
+                return Event::Emptied;
+            }
             capture.record(request).await;
             Event::Reported
         });
+    }
+
+    pub(super) fn emptied(&mut self) {
+        self.metrics.failures.inc();
+        tracing::warn!("the archive appears to have been emptied; checking all backups");
+        self.groups.values_mut().for_each(|group| group.follower.request_check());
+        self.published.plugins.clear();
+        self.schedule.catalog_changed(self.view.clock.now_ms());
     }
 
     fn furthest_behind(&self) -> Option<&Tracked> {
@@ -108,7 +128,14 @@ impl Runner {
     }
 
     pub(super) fn record(&self) -> RunRecord {
+        let without_base =
+            self.groups.values().filter(|group| !group.source.is_deleted && group.live_mark().is_none());
+        let unarchived = without_base.filter_map(|Tracked { source, .. }| {
+            let (sharded, group) = (source.history.sharded?, source.history.group);
+            Some(UnarchivedRange { sharded, group, created_ms: source.created_ms })
+        });
         RunRecord {
+            unarchived: unarchived.collect(),
             cluster: self.view.cluster,
             scope: self.options.scope.clone(),
             keep_ms: self.options.keep.map(millis),
@@ -125,7 +152,13 @@ impl Runner {
     fn publish_record(&mut self) {
         let record = self.record();
         let indexes: Vec<_> = record.marks.iter().map(|(_, mark)| mark.index).collect();
-        let is_fresh = matches!(&self.published.record, Some((at, written)) if *written == indexes && at.elapsed() < IDLE_RECORD_INTERVAL);
+        let interval =
+            if self.options.is_continuous { CONTINUOUS_RECORD_INTERVAL } else { IDLE_RECORD_INTERVAL };
+        let is_fresh = self
+            .published
+            .record
+            .as_ref()
+            .is_some_and(|(at, written)| *written == indexes && at.elapsed() < interval);
         if is_fresh || self.published.is_writing_record || self.is_stopping {
             return;
         }
@@ -165,8 +198,14 @@ impl Runner {
         let followers =
             self.groups.values().filter(|group| !group.source.is_deleted).map(|group| &group.follower);
         let Some(write) = self.schedule.next_catalog(followers, self.view.clock.now_ms()) else { return };
-        let (capture, archived) = (self.capture.clone(), self.published.plugins.clone());
+        // A complete backup relies on nothing that was written earlier, because that may have been deleted.
+        let is_complete = write.completes_ms.is_some();
+        let archived = if is_complete { Vec::new() } else { self.published.plugins.clone() };
+        let capture = self.capture.clone();
         let stored = async move {
+            if is_complete {
+                capture.archive.forget_written().await;
+            }
             let catalog = capture.read_view(ViewOptions { access: true, local: false }).await?.catalog;
             capture.store_catalog(&catalog, &archived).await?;
             Ok(catalog.plugins)
@@ -195,25 +234,36 @@ impl Runner {
 
     fn prune(&mut self) {
         let Some(keep) = self.options.keep else { return };
-        if self.published.is_pruning || self.is_stopping || !self.schedule.take_retention() {
+        let published = &mut self.published;
+        let is_immediate = published.is_archive_full
+            && published.pruned_when_full.is_none_or(|last| last.elapsed() >= FULL_PRUNE_INTERVAL);
+        if published.is_pruning || self.is_stopping || !(self.schedule.take_retention() || is_immediate) {
             return;
         }
-        self.published.is_pruning = true;
-        let (capture, mut catalog) = (self.capture.clone(), self.view.catalog.clone());
-        // One clock that is far ahead must not expire backups early.
-        catalog.time_ms = catalog.time_ms.min(UNIX_EPOCH.elapsed().map_or(0, millis));
+        published.is_pruning = true;
+        if is_immediate {
+            (published.is_archive_full, published.pruned_when_full) = (false, Some(Instant::now()));
+        }
+        let retention = Retention { keep_ms: millis(keep), overrides_service: false, is_immediate };
+        let (capture, catalog) = (self.capture.clone(), self.view.retention_catalog());
         self.tasks.spawn(async move {
-            Event::Pruned(capture.archive.prune(&capture.scope, millis(keep), &catalog).await)
+            // Without a grace period, pruning would delete the chunks of this service's running exports.
+            let _permits =
+                if is_immediate { capture.exports.acquire_many(EXPORTS_MAX).await.ok() } else { None };
+            Event::Pruned(capture.archive.prune(&capture.scope, retention, &catalog).await)
         });
     }
 
     pub(super) fn pruned(&mut self, result: Result<Pruned>) {
         self.published.is_pruning = false;
         match result {
-            Ok(Pruned { objects }) => {
-                tracing::info!(deleted_objects = objects, "applied the retention period");
-            }
+            Ok(pruned) => log_pruned(&pruned),
             Err(error) => self.report_failure("delete expired backups", &error),
         }
     }
+}
+
+pub(super) fn log_pruned(Pruned { objects, warnings }: &Pruned) {
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    tracing::info!(deleted_objects = objects, "applied the retention period");
 }

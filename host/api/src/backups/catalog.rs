@@ -1,13 +1,13 @@
 //! Builds the parts of a catalog export.
 
 use super::messages::membership;
-use crate::{access::is_of, convert, tenancy};
+use crate::{access::is_of, convert, placement, tenancy};
 use bytes::Bytes;
-use quorate_catalog::{CatalogState, Phase, Token};
+use quorate_catalog::{CatalogState, Phase, Token, limits::UPGRADES_MAX};
 use quorate_proto::v1::{self, ExportCatalogRequest, ExportCatalogResponse};
 use quorate_runtime::{GroupView, NodeHandle, backups::Parts};
-use quorate_types::TenantName;
-use std::{iter, sync::Arc};
+use quorate_types::{GroupId, Level, TenantName};
+use std::{collections::BTreeSet, iter, sync::Arc};
 
 /// The maximum number of records of each kind in one message.
 const RECORDS_MAX: usize = 100;
@@ -39,6 +39,7 @@ fn records(
         .tokens()
         .filter(|token| request.access && is_selected(token.grant.tenant().map_or("", TenantName::as_str)));
     let mut audit = state.audit().filter(|record| request.access && is_selected(&record.tenant));
+    let mut seen = BTreeSet::new();
     let parts = iter::repeat_with(|| {
         let groups = node.backups.group_views(groups.by_ref().take(RECORDS_MAX));
         let paused = groups.iter().filter(|group| access.paused_groups().contains(&group.id));
@@ -51,12 +52,37 @@ fn records(
             plugins: plugins.by_ref().take(RECORDS_MAX).map(convert::plugin).collect(),
             groups: groups.iter().map(|group| exported_group(state, group)).collect(),
             paused_groups: paused.map(|group| group.id.0).collect(),
+            versions: groups.iter().filter_map(|group| versions(state, group.id, &mut seen)).collect(),
             tokens: tokens.by_ref().take(RECORDS_MAX).map(exported_token).collect(),
             audit: audit.by_ref().take(RECORDS_MAX).map(tenancy::audit_record).collect(),
             ..Default::default()
         }
     });
     parts.take_while(|part| *part != ExportCatalogResponse::default()).collect()
+}
+
+pub(super) fn settings(state: &CatalogState) -> v1::ClusterSettings {
+    v1::ClusterSettings {
+        delete_retention_ms: state.delete_retention_ms(),
+        placement: placement::messages::status(state).settings.filter(|_| state.level() >= Level::PLACEMENT),
+    }
+}
+
+/// The versions of a group, or of a range's sharded group, unless that is in `seen` or cannot be rolled back.
+fn versions(state: &CatalogState, id: GroupId, seen: &mut BTreeSet<GroupId>) -> Option<v1::GroupVersions> {
+    let group = state.group(id)?;
+    let whole = state.sharded_of(group).map_or(group, |sharded| &sharded.record);
+    let previous = whole.previous_plugins();
+    if previous.is_empty() || !seen.insert(whole.id) {
+        return None;
+    }
+    let recent = previous[previous.len().saturating_sub(UPGRADES_MAX)..].iter().copied();
+    let plugins = recent.chain([&whole.plugin]).map(|reference| v1::PluginIdentity {
+        digest: (state.plugin(reference))
+            .map_or_else(Bytes::new, |plugin| Bytes::copy_from_slice(plugin.digest.as_bytes())),
+        reference: reference.to_string(),
+    });
+    Some(v1::GroupVersions { group: whole.id.0, plugins: plugins.collect() })
 }
 
 fn exported_group(state: &CatalogState, group: &GroupView) -> v1::Group {

@@ -135,6 +135,7 @@ impl v1::backups_server::Backups for Api {
                 time_ms,
                 security: tenancy::security(&self.node).step,
                 is_whole_cluster: request.tenant.is_empty(),
+                settings: request.tenant.is_empty().then(|| catalog::settings(&state)),
                 ..Default::default()
             };
             let parts = catalog::parts(self.node.clone(), state, request, first);

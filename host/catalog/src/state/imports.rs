@@ -13,10 +13,10 @@ use crate::{
     Phase, Source, Token,
     limits::{
         ACTOR_BYTES_MAX, IMPORT_STALL_MS_MAX, SOURCE_AHEAD_MS_MAX, SOURCE_CLUSTER_BYTES_MAX,
-        TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX,
+        TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX, UPGRADES_MAX,
     },
 };
-use quorate_types::{GroupId, GroupName, MemberRole, Position};
+use quorate_types::{GroupId, GroupName, Level, MemberRole, Position};
 use std::sync::Arc;
 
 /// No group commits more entries per millisecond, on average over its life.
@@ -35,9 +35,25 @@ struct Admission {
     /// See [`CatalogState::start_ms`].
     start_ms: u64,
     time_ms: u64,
+    /// Whether every replica reads [`Source::previous_plugins`]. Those of release 0.3.0 ignore the field.
+    keeps_previous_plugins: bool,
 }
 
 impl Admission {
+    /// Refuses versions through which a rollback could run another tenant's private plugin.
+    fn check_previous_plugins(&self, new: &NewGroup, source: &Source) -> Result<(), CatalogError> {
+        let (previous, tenants) = (&source.previous_plugins, [new.name.tenant(), new.plugin.name.tenant()]);
+        let is_valid = previous.len() <= UPGRADES_MAX
+            && previous.iter().all(|plugin| tenants.contains(&plugin.name.tenant()));
+        if is_valid || !self.keeps_previous_plugins {
+            return Ok(());
+        }
+        let cause = format!(
+            "an import takes up to {UPGRADES_MAX} previous plugins, of its own tenant or of its plugin's"
+        );
+        Err(CatalogError::Malformed { cause })
+    }
+
     /// Turns the record of a new group into one that waits for its state.
     fn detach(&self, group: &mut Group, new: &NewGroup, source: &Source) {
         group.name = group.name.detached(group.id);
@@ -45,8 +61,12 @@ impl Admission {
         group.founders.truncate(1);
         // Terms need the same headroom as indexes, because a recovery from quorum loss skips 2^24 of them.
         let index = self.start_ms.saturating_mul(INDEXES_PER_MS);
+        let mut source = source.clone();
+        if !self.keeps_previous_plugins {
+            source.previous_plugins.clear();
+        }
         group.origin = Some(Arc::new(Origin {
-            source: source.clone(),
+            source,
             index,
             term: index,
             lead_ms: self.start_ms - self.time_ms,
@@ -86,6 +106,7 @@ impl CatalogState {
             replaced: aborted.into_iter().chain(replaces).map(|group| self.weight(group)).sum(),
             start_ms: self.start_ms(name, sources, time_ms)?,
             time_ms,
+            keeps_previous_plugins: self.level >= Level::RELEASE_0_4,
         })
     }
 
@@ -95,6 +116,9 @@ impl CatalogState {
             return Err(CatalogError::Malformed { cause: "each imported range needs a source".into() });
         }
         let admission = self.admit_import(name, &new.sources, new.replace, time_ms)?;
+        for (range, source) in ranges.iter().zip(&new.sources) {
+            admission.check_previous_plugins(&range.group, source)?;
+        }
         let record = self.add_sharded(&new.sharded, admission.replaced, time_ms, |place, group| {
             admission.detach(group, &ranges[place].group, &new.sources[place]);
         })?;
@@ -113,6 +137,7 @@ impl CatalogState {
         let source = &new.source;
         let admission =
             self.admit_import(&new.group.name, std::slice::from_ref(source), new.replace, time_ms)?;
+        admission.check_previous_plugins(&new.group, source)?;
         let mut group = self.plan_group(&new.group, admission.replaced, time_ms)?;
         admission.detach(&mut group, &new.group, source);
         let purged = self.purge_all(&admission.aborted, time_ms);

@@ -1,5 +1,5 @@
 use super::fixtures::{
-    cluster, complete, create, delete, furnished, group, ids, must, publish, raise, remove_plugin,
+    cluster, complete, create, delete, furnished, group, ids, must, publish, raise, remove_plugin, rollback,
     set_members, voters,
 };
 use crate::{
@@ -75,6 +75,7 @@ pub(super) fn begin(target: &str, nodes: &[u64], replace: bool, index: u64) -> L
         term: 2,
         time_ms: 3,
         digest: StateDigest([4; 32]),
+        previous_plugins: Vec::new(),
     };
     BeginImport(Box::new(NewImport { group, source, replace, paused: false }))
 }
@@ -86,6 +87,41 @@ fn finish(import: &str) -> [LifecycleChange; 2] {
 pub(super) fn groups_max(max: u64) -> Change {
     let quotas = Some(Quotas { groups_max: Some(max), ..Quotas::default() });
     Change::Access(AccessChange::ChangeTenant { name: acme(), shares_plugins: None, paused: None, quotas })
+}
+
+fn begin_after(previous: &str) -> LifecycleChange {
+    let BeginImport(mut import) = begin("acme/b", &[1], false, 7) else { unreachable!() };
+    import.source.previous_plugins = vec![previous.parse().expect("a reference")];
+    BeginImport(import)
+}
+
+#[test]
+fn a_restored_group_is_rolled_back_like_its_source() {
+    let mut state = new_cluster();
+    must(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
+    assert!(matches!(step(&mut state, 0, begin_after("other/kv@0")), Err(CatalogError::Malformed { .. })));
+    steps(&mut state, 0, [begin_after("acme/kv@0")]);
+    steps(&mut state, 0, finish("acme/b~2"));
+    assert!(apply(&mut state, NOW_MS, remove_plugin("acme/kv@0")).is_err());
+    must(&mut state, [rollback("acme/b")]);
+    assert_eq!(group(&state, "acme/b").wanted_code().plugin, quorate_types::PluginDigest::of(b"kv 0"));
+}
+
+#[test]
+fn previous_plugins_are_ignored_like_in_release_0_3_until_finalization() {
+    let mut state = furnished();
+    let raise = Change::RaiseLevel {
+        level: Level(Level::RELEASE_0_4.0 - 1),
+        cluster: cluster(7),
+        readers: ids(&[1, 2, 3, 4]),
+        is_new: true,
+        placement_mode: PlacementMode::Advise,
+    };
+    must(&mut state, [raise]);
+    let mut released = state.clone();
+    steps(&mut released, 0, [begin("acme/b", &[1], false, 7)]);
+    steps(&mut state, 0, [begin_after("other/kv@0")]);
+    assert_eq!(state.encode(), released.encode());
 }
 
 #[test]

@@ -52,6 +52,7 @@ impl From<&Source> for v1::Source {
             term: source.term,
             time_ms: source.time_ms,
             digest: Bytes::copy_from_slice(&source.digest.0),
+            previous_plugins: source.previous_plugins.iter().map(ToString::to_string).collect(),
         }
     }
 }
@@ -69,6 +70,11 @@ impl TryFrom<v1::Source> for Source {
             term: source.term,
             time_ms: source.time_ms,
             digest: StateDigest(digest),
+            previous_plugins: source
+                .previous_plugins
+                .iter()
+                .map(|text| parse(text))
+                .collect::<Result<_, _>>()?,
         })
     }
 }

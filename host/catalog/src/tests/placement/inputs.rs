@@ -105,6 +105,7 @@ fn an_import_keeps_its_preferences_and_is_repaired_once_it_has_its_state() {
         term: 1,
         time_ms: 1,
         digest: StateDigest([0; 32]),
+        previous_plugins: Vec::new(),
     };
     let import = NewImport { group, source, replace: false, paused: false };
     let begin = Change::Lifecycle(LifecycleChange::BeginImport(Box::new(import)));

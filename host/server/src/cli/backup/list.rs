@@ -36,14 +36,15 @@ pub(super) async fn run(arguments: &ListArguments, output: Output) -> Result<(),
     let archive = arguments.source.open()?;
     let scope = arguments.scope.scope().unwrap_or_else(|| archive.key_scope());
     let inventory = archive.inventory(&scope).await?;
-    let catalogs =
-        inventory.catalogs.iter().filter(|((_, of), _)| scope.includes(of)).map(|((cluster, of), times)| {
-            CatalogReport {
-                scope: of.clone(),
-                cluster: cluster.to_string(),
-                tenant: of.tenant(),
-                times_ms: times.clone(),
-            }
+    let catalogs = inventory
+        .catalogs
+        .iter()
+        .filter(|((_, of), _)| scope.includes(of) && !matches!(of, Scope::Group(_)))
+        .map(|((cluster, of), times)| CatalogReport {
+            scope: of.clone(),
+            cluster: cluster.to_string(),
+            tenant: of.tenant(),
+            times_ms: times.clone(),
         });
     output.print(&Listing {
         groups: inventory.histories_in(&scope).map(GroupReport::from).collect(),

@@ -5,6 +5,7 @@ mod key;
 mod list;
 pub(crate) mod options;
 pub(crate) mod progress;
+mod prune;
 pub(crate) mod restore;
 pub(crate) mod run;
 mod status;
@@ -25,8 +26,9 @@ Credentials file for s3:// (TOML):
   access_key_id = "..."
   secret_access_key = "..."
   region = "eu-west-1"
-  # Optional: session_token, endpoint, allow_http
+  # Optional: session_token, endpoint, allow_http, virtual_hosted
 
+The AWS command line's credentials file also works, and so does a file with lines such as AWS_ACCESS_KEY_ID=...
 For az://, the file has `account` and `access_key`. For gs://, it is a service account's JSON key."#;
 
 /// `quorate backup`
@@ -43,6 +45,8 @@ pub(crate) enum BackupCommand {
     Verify(verify::VerifyArguments),
     /// Restore a group, a tenant or a cluster from an archive.
     Restore(Box<restore::RestoreArguments>),
+    /// Delete the backups that are older than a retention period.
+    Prune(prune::PruneArguments),
     /// Show the latest backup of each scope, as recorded in the cluster.
     Status(ClusterArguments),
     /// Stop tracking a scope's backups, so that they are not reported as overdue. The archive is not changed.
@@ -59,6 +63,7 @@ pub(super) async fn run(command: BackupCommand, output: Output) -> Result<Exit, 
         BackupCommand::List(arguments) => list::run(&arguments, output).await?,
         BackupCommand::Verify(arguments) => verify::run(&arguments, output).await?,
         BackupCommand::Restore(arguments) => restore::run(*arguments, output).await?,
+        BackupCommand::Prune(arguments) => prune::run(&arguments, output).await?,
         BackupCommand::Status(arguments) => status::show(&arguments.server, output).await?,
         BackupCommand::Forget(arguments) => status::forget(&arguments, output).await?,
         BackupCommand::Key(command) => key::run(command, output)?,

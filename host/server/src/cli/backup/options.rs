@@ -28,10 +28,13 @@ pub(crate) struct ArchiveArguments {
     /// Use an archive that is neither encrypted nor protected against tampering.
     #[arg(long, conflicts_with = "key")]
     no_encryption: bool,
-    /// File that contains the object store's credentials (see `quorate backup --help`), or `instance` to request them
-    /// from the cloud's metadata service.
+    /// File that contains the object store's credentials (see `quorate backup --help`), or `instance` for the identity
+    /// of the pod, the task or the machine.
     #[arg(long, value_name = "FILE")]
     credentials: Option<PathBuf>,
+    /// Profile to use, if --credentials names a file of the AWS command line. [default: `default`, or the only one]
+    #[arg(long, value_name = "NAME", requires = "credentials")]
+    credentials_profile: Option<String>,
 }
 
 impl ArchiveArguments {
@@ -40,11 +43,20 @@ impl ArchiveArguments {
         self.open(true)
     }
 
-    fn open(&self, create: bool) -> Result<Archive, Failure> {
+    pub(super) fn open(&self, create: bool) -> Result<Archive, Failure> {
         let key = if self.no_encryption { None } else { Some(read_key(self.key.as_deref())?) };
-        let credentials = self.credentials.clone().map(|path| {
-            if path.as_os_str() == "instance" { Credentials::Instance } else { Credentials::File(path) }
-        });
+        let credentials = match (self.credentials.clone(), self.credentials_profile.clone()) {
+            (None, _) => None,
+            (Some(path), profile) if path.as_os_str() != "instance" => {
+                Some(Credentials::File { path, profile })
+            }
+            (Some(_), None) => Some(Credentials::Instance),
+            (Some(_), Some(_)) => {
+                return Err(Failure::new(reason::INVALID_ARGUMENT, "instance credentials have no profiles")
+                    .cure("omit --credentials-profile, or pass a file to --credentials")
+                    .exit(Exit::Usage));
+            }
+        };
         Archive::open(ArchiveOptions { location: self.archive.clone(), credentials, key, create }).map_err(
             |error| {
                 let exit = if error.is(errors::ARCHIVE_UNAVAILABLE) { Exit::Failed } else { Exit::Usage };

@@ -25,7 +25,8 @@ const HELP: &str = "\
 A restore creates a new group, which gets its name only when it is complete. Its indexes continue above the old ones, \
 and client sessions and watches end. Retained events, consumers and idempotency keys return to the restored point.
 
-A tenant or cluster is restored with its plugins, quotas and pauses. Each group is consistent, but groups are not \
+A tenant or cluster is restored with its plugins, quotas and pauses, and a cluster also with its settings. \
+Each group is consistent, but groups are not \
 restored to one common instant. Existing quotas, and groups that are not in the backup, are left alone. Repeat an \
 interrupted command to resume it.
 
@@ -103,7 +104,7 @@ pub(super) async fn run(arguments: RestoreArguments, output: Output) -> Result<(
         let error = BackupError::new(errors::INTERRUPTED, "the restore was interrupted");
         Err(error.with_remedy("repeat the command, which skips the groups that are already restored").into())
     } else {
-        let message = format!("{failures} of the groups, plugins or quotas could not be restored");
+        let message = format!("{failures} of the groups, plugins, quotas or settings could not be restored");
         Err(BackupError::new(errors::RESTORE_INCOMPLETE, message).into())
     }
 }

@@ -24,7 +24,8 @@ use std::{io::ErrorKind, net::SocketAddr, ops::RangeInclusive, time::Duration};
 use tokio::net::TcpListener;
 
 /// The bounds of `--every` and `--keep`: one second to 100 years.
-const PERIODS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(100 * 31_557_600);
+pub(super) const PERIODS: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(100 * 31_557_600);
 /// Nodes release their log holds after ten minutes without a poll.
 const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(300);
 /// `timeout` signals both its child and the process group. The duplicate must not abort the final flush.
@@ -51,8 +52,8 @@ pub(crate) struct RunArguments {
     /// The interval between backups. They start at multiples of it: with 6h, at 00:00, 06:00, 12:00 and 18:00 UTC.
     #[arg(long, value_name = "TIME", default_value = "6h", value_parser = |text: &str| duration(text, &PERIODS))]
     every: Duration,
-    /// The period that stays restorable, such as 30d. Older data is deleted after each complete backup.
-    /// [default: delete nothing]
+    /// The period that stays restorable, such as 30d. Older data is deleted after each complete backup, and when
+    /// the archive is full. [default: delete nothing]
     #[arg(long, value_name = "TIME", value_parser = |text: &str| duration(text, &PERIODS))]
     keep: Option<Duration>,
     /// Also archive the log, so that any time or index between backups can be restored.
@@ -68,7 +69,7 @@ pub(crate) struct RunArguments {
     server: ServerArguments,
 }
 
-fn duration(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
+pub(super) fn duration(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
     let duration = parse_duration(text).map_err(|error| error.to_string())?;
     if !range.contains(&duration) {
         return Err(format!(

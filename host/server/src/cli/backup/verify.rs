@@ -10,7 +10,12 @@ use crate::cli::{
     replay::ScratchArguments,
 };
 use clap::Args;
-use quorate_backup::{BackupError, plan::ResolveError, replay::verify_history, restore::Selecting};
+use quorate_backup::{
+    BackupError,
+    plan::{ResolveError, Scope},
+    replay::verify_history,
+    restore::Selecting,
+};
 use serde::Serialize;
 
 const HELP: &str = "\
@@ -40,7 +45,9 @@ pub(super) async fn run(arguments: &VerifyArguments, output: Output) -> Result<(
     let scope = arguments.scope.scope().unwrap_or_else(|| archive.key_scope());
     let inventory = archive.inventory(&scope).await?;
     let histories: Vec<_> = inventory.histories_in(&scope).collect();
-    if histories.is_empty() && !inventory.catalogs.keys().any(|(_, of)| scope.includes(of)) {
+    if histories.is_empty()
+        && !inventory.catalogs.keys().any(|(_, of)| scope.includes(of) && !matches!(of, Scope::Group(_)))
+    {
         return Err(BackupError::from(ResolveError::NotFound(scope, None)).into());
     }
     let verified = archive.verify(&inventory, &scope, &progress).await?;

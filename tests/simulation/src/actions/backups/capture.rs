@@ -170,6 +170,11 @@ impl Simulation {
             Job::Queued(Action::Export { sources, holds_log }) => {
                 return self.start_export(process, id, &sources, holds_log);
             }
+            Job::Queued(Action::Check { index }) => {
+                let is_restorable = self.backups.archive.history(id).range_of(index).is_some();
+                process.followers.get_mut(id)?.checked(is_restorable, now_ms);
+                return None;
+            }
             Job::Writing { writes, started_ms, goal } => (writes, started_ms, goal),
         };
         let count = usize::try_from(self.random.backups.between(0, WRITES_PER_ROUND_MAX)).unwrap_or(0);

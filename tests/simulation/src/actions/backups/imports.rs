@@ -133,6 +133,7 @@ impl Simulation {
             term,
             time_ms,
             digest,
+            previous_plugins: Vec::new(),
         };
         let new = NewImport { group, source: source.clone(), replace: random.chance(900), paused: false };
         self.change_lifecycle(LifecycleChange::BeginImport(Box::new(new)));

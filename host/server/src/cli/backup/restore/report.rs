@@ -147,6 +147,7 @@ pub(super) struct RestoreSummary {
     failed: Vec<Failed>,
     plugins: Vec<String>,
     tenants: Vec<String>,
+    settings: Vec<String>,
     tokens: Option<Tokens>,
     warnings: Vec<String>,
 }
@@ -187,6 +188,7 @@ impl RestoreSummary {
                 .collect(),
             plugins: report.plugins,
             tenants: report.tenants,
+            settings: report.settings,
             tokens: admin_token_file
                 .map(|admin_token_file| Tokens { count: report.tokens, admin_token_file }),
             warnings,
@@ -219,6 +221,7 @@ impl Report for RestoreSummary {
             self.skipped.iter().map(|name| format!("skipped {name}: already restored from this backup")),
         );
         lines.extend(self.groups.iter().map(Report::human));
+        lines.extend(self.settings.iter().map(|setting| format!("restored {setting}")));
         if let Some(tokens) = &self.tokens {
             let imported = count(tokens.count, "token", "tokens");
             lines.push(format!("imported {imported}; the new admin token is in {}", tokens.admin_token_file));

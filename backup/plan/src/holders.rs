@@ -1,0 +1,73 @@
+//! Decides which group had a name at a given time.
+//!
+//! A group's log does not show when it lost its name, because a retained group still holds elections. A name passes
+//! only to groups with higher IDs, so it belongs to the highest one that existed.
+
+use crate::{History, Inventory, Scope, Selector, Target};
+use quorate_types::{ClusterId, GroupId, GroupName};
+use std::collections::BTreeMap;
+
+impl Inventory {
+    /// One history of each group that took its name from another archived group. The manifests of these provide
+    /// [`created_ms`](Self::created_ms).
+    #[must_use]
+    pub fn successors(&self) -> Vec<&History> {
+        let mut names = BTreeMap::<_, BTreeMap<_, &History>>::new();
+        for history in self.histories.values().filter(|history| !history.bases.is_empty()) {
+            let id = &history.id;
+            let first = names
+                .entry((id.cluster, id.name.logical()))
+                .or_default()
+                .entry(id.whole())
+                .or_insert(history);
+            if id.group < first.id.group {
+                *first = history;
+            }
+        }
+        names.into_values().flat_map(|groups| groups.into_values().skip(1)).collect()
+    }
+
+    /// The last group with this name that has a state from `time_ms` or earlier.
+    #[must_use]
+    pub fn last_archived_holder(
+        &self,
+        cluster: ClusterId,
+        name: &GroupName,
+        time_ms: u64,
+    ) -> Option<GroupId> {
+        self.histories_in(&Scope::Group(name.clone()))
+            .filter(|history| history.id.cluster == cluster)
+            .filter(|history| history.bases.iter().any(|base| base.time_ms <= time_ms))
+            .map(|history| history.id.whole())
+            .max()
+    }
+
+    /// The histories with the selected name, without the groups that had lost it by the selected time.
+    pub(crate) fn histories_named(&self, cluster: Option<ClusterId>, selector: &Selector) -> Vec<&History> {
+        let mut histories: Vec<_> = self
+            .histories_in(&Scope::Group(selector.name.clone()))
+            .filter(|history| cluster.is_none_or(|cluster| cluster == history.id.cluster))
+            .collect();
+        // An index has no time, and stays the way to select a point of a group that a restore has replaced.
+        if !matches!(selector.target, Target::Index(_)) {
+            let (time_ms, mut holders) = (selector.target.time_ms().unwrap_or(u64::MAX), BTreeMap::new());
+            for History { id, .. } in
+                histories.iter().filter(|history| self.exists_since_ms(history) <= time_ms)
+            {
+                let holder = holders.entry(id.cluster).or_insert(id.whole());
+                *holder = id.whole().max(*holder);
+            }
+            histories.retain(|History { id, .. }| {
+                holders.get(&id.cluster).is_none_or(|holder| id.whole() >= *holder)
+            });
+        }
+        histories
+    }
+
+    fn exists_since_ms(&self, history: &History) -> u64 {
+        let created_ms = self.created_ms.get(&(history.id.cluster, history.id.whole())).copied();
+        let first_ms = history.bases.iter().map(|base| base.time_ms).chain(created_ms).min();
+        // Marks count only if all bases are lost, because that of a local backup may precede the creation.
+        first_ms.or_else(|| history.marks.iter().map(|mark| mark.time_ms).min()).unwrap_or(u64::MAX)
+    }
+}

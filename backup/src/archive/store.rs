@@ -1,0 +1,99 @@
+//! The client of an archive's store. It is replaced when the credentials file changes, or the store refuses checksums.
+
+#[cfg(test)]
+mod tests;
+
+use super::{
+    location::{Bucket, Location, directory},
+    objects::causes,
+};
+use crate::{BackupError, Result};
+use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutPayload, path::Path};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::{sync::Mutex, task::spawn_blocking};
+
+/// How often the credentials file is read while requests are made.
+const REREAD_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Store(Mutex<State>);
+
+struct State {
+    client: Arc<dyn ObjectStore>,
+    /// What `client` was built from; `None` for a directory.
+    bucket: Option<Arc<Bucket>>,
+    read_at: Instant,
+    /// The last problem with the credentials file, which is reported only once.
+    problem: Option<BackupError>,
+}
+
+impl Store {
+    pub(super) fn open(location: Location, create: bool) -> Result<Self> {
+        Ok(match location {
+            Location::Directory(path) => Self::fixed(directory(&path, create)?),
+            Location::Bucket(bucket) => Self::new(bucket.connect()?, Some(bucket.into())),
+        })
+    }
+
+    pub(super) fn fixed(client: Arc<dyn ObjectStore>) -> Self {
+        Self::new(client, None)
+    }
+
+    fn new(client: Arc<dyn ObjectStore>, bucket: Option<Arc<Bucket>>) -> Self {
+        Self(Mutex::new(State { client, bucket, read_at: Instant::now(), problem: None }))
+    }
+
+    /// The client for the next request.
+    pub(super) async fn current(&self) -> Arc<dyn ObjectStore> {
+        self.refreshed().await.0
+    }
+
+    async fn refreshed(&self) -> (Arc<dyn ObjectStore>, Option<Arc<Bucket>>) {
+        let mut state = self.0.lock().await;
+        if let Some(bucket) = state.bucket.clone().filter(|_| state.read_at.elapsed() >= REREAD_INTERVAL) {
+            state.read_at = Instant::now();
+            match reconnect(move || bucket.rotated()).await {
+                Ok(None) => state.problem = None,
+                Ok(Some((client, bucket))) => {
+                    (state.client, state.bucket, state.problem) = (client, Some(bucket), None);
+                }
+                // The file may be half written, and the previous credentials still valid.
+                Err(error) => {
+                    if state.problem.replace(error.clone()).as_ref() != Some(&error) {
+                        tracing::warn!("{error}; keeping the previous credentials");
+                    }
+                }
+            }
+        }
+        (state.client.clone(), state.bucket.clone())
+    }
+
+    /// Writes an object. A bucket with Object Lock requires a checksum, but some stores refuse its header.
+    pub(super) async fn put(&self, path: &Path, payload: PutPayload) -> Result<(), StoreError> {
+        let (client, bucket) = self.refreshed().await;
+        let Err(error) = client.put(path, payload.clone()).await else { return Ok(()) };
+        if let Some(bucket) = bucket.filter(|_| may_concern_header(&error))
+            && let Ok(Some((client, bucket))) = reconnect(move || Ok(bucket.without_checksums())).await
+            && client.put(path, payload).await.is_ok()
+        {
+            let mut state = self.0.lock().await;
+            (state.client, state.bucket) = (client, Some(bucket));
+            return Ok(());
+        }
+        Err(error)
+    }
+}
+
+/// Builds a client if `change` returns a bucket. Both steps read files.
+async fn reconnect(
+    change: impl FnOnce() -> Result<Option<Bucket>> + Send + 'static,
+) -> Result<Option<(Arc<dyn ObjectStore>, Arc<Bucket>)>> {
+    spawn_blocking(|| change()?.map(|bucket| Ok((bucket.connect()?, Arc::new(bucket)))).transpose()).await?
+}
+
+fn may_concern_header(error: &StoreError) -> bool {
+    let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
+    ["400 Bad Request", "501 Not Implemented"].iter().any(|status| text.contains(status))
+}
