@@ -15,7 +15,7 @@ async fn fixture(nodes: u64, configuration: &str) -> Fixture {
     Fixture::start_with(settings).await.with_groups().await
 }
 
-async fn logged(service: &Background, text: &str, times: usize) {
+pub(super) async fn logged(service: &Background, text: &str, times: usize) {
     wait::until(text, async || {
         (service.log().matches(text).count() >= times).then_some(()).ok_or_else(|| service.log())
     })
@@ -61,7 +61,7 @@ async fn submit(fixture: &Fixture, group: &str, command: &str) -> u64 {
 }
 
 /// Submits a command, and waits until it is restorable.
-async fn archive(fixture: &Fixture, group: &str, command: &str) {
+pub(super) async fn archive(fixture: &Fixture, group: &str, command: &str) {
     let index = submit(fixture, group, command).await;
     wait::until(&format!("{group} is archived up to {index}"), async || {
         let ranges = listed(fixture, group, "ranges");
