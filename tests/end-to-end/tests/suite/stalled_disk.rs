@@ -2,7 +2,7 @@
 
 use quorate_end_to_end::{Cluster, Settings, plain_http, say_skipped, wait};
 use quorate_proto::reason;
-use quorate_volatile_disk::VolatileDisk;
+use quorate_volatile_disk::{SyncFault, VolatileDisk};
 
 const VICTIM: u64 = 3;
 
@@ -72,4 +72,34 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     cluster.replicas_are_equal("busy").await;
     cluster.replicas_are_equal("idle").await;
     assert_eq!(cluster.answer("busy", "get").await, "3");
+}
+
+#[tokio::test]
+async fn after_a_failed_sync_of_the_states_a_restart_is_advised_and_loses_nothing() {
+    let disk = match VolatileDisk::mount() {
+        Ok(disk) => disk,
+        Err(error) => return say_skipped("a sync that fails", &error.to_string()),
+    };
+    let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
+    let (node, data) = (cluster.node(1), disk.path().join("data"));
+    node.reconfigure(&format!("folder = {:?}", node.data()), &format!("folder = {data:?}"));
+    cluster.node_mut(1).start();
+    cluster.ready().await;
+    cluster.upload("kv").await;
+    cluster.create("pairs", "kv").await;
+    cluster.reply("pairs", "put before 1").await;
+
+    disk.fail_next_sync("data/state".as_ref(), "log", SyncFault::Error).expect("the node has a state");
+    assert_ne!(cluster.quorate(&["group", "snapshot", "test/pairs"]).code, 0);
+    wait::until("a problem advises a restart", async || {
+        let _ = cluster.submit_to(1, "pairs", "put after 2").await;
+        let problems = cluster.quorate(&["cluster", "problems"]).stdout;
+        if problems.contains("restart the node") { Ok(()) } else { Err(problems) }
+    })
+    .await;
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    assert_eq!(cluster.answer("pairs", "get before").await, "1");
+    cluster.reply("pairs", "put after 3").await;
+    assert_eq!(cluster.quorate(&["group", "snapshot", "test/pairs"]).code, 0);
 }
