@@ -1631,7 +1631,9 @@ type WatchRequest struct {
 	//	*WatchRequest_Consumer
 	Start isWatchRequest_Start `protobuf_oneof:"start"`
 	// Whether to send `progress` messages.
-	Progress      bool `protobuf:"varint,7,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress bool `protobuf:"varint,7,opt,name=progress,proto3" json:"progress,omitempty"`
+	// A routing key to filter by. Events without a known key are always delivered.
+	Key           []byte `protobuf:"bytes,8,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1728,6 +1730,13 @@ func (x *WatchRequest) GetProgress() bool {
 		return x.Progress
 	}
 	return false
+}
+
+func (x *WatchRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
 }
 
 type isWatchRequest_Start interface {
@@ -1997,7 +2006,12 @@ type Event struct {
 	// An opaque ASCII string, for resuming after this event or acknowledging it.
 	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// In a watch of a sharded group, the ID of the range to whose log `position` refers.
-	Range         *uint64 `protobuf:"varint,5,opt,name=range,proto3,oneof" json:"range,omitempty"`
+	Range *uint64 `protobuf:"varint,5,opt,name=range,proto3,oneof" json:"range,omitempty"`
+	// An opaque ASCII string of at most 100 characters that identifies the event within its group. Unlike `cursor`, it is
+	// the same in every delivery, so it suits as the idempotency key of a side effect. Nodes before 0.4.0 omit it.
+	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
+	// The routing key of the command that emitted the event; absent if it is not known.
+	Key           []byte `protobuf:"bytes,7,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2065,6 +2079,20 @@ func (x *Event) GetRange() uint64 {
 		return *x.Range
 	}
 	return 0
+}
+
+func (x *Event) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Event) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
 }
 
 // A gap in the stream: the watcher was too slow, the replica was restored from a snapshot, or it cannot resume after
@@ -2228,7 +2256,7 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12-\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x13.quorate.v1.OutcomeR\aoutcome\x12\x19\n" +
 	"\x05range\x18\x03 \x01(\x04H\x00R\x05range\x88\x01\x01B\b\n" +
-	"\x06_range\"\xdd\x01\n" +
+	"\x06_range\"\xfc\x01\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2238,8 +2266,10 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\vfrom_oldest\x18\x05 \x01(\bH\x00R\n" +
 	"fromOldest\x12\x1c\n" +
 	"\bconsumer\x18\x06 \x01(\tH\x00R\bconsumer\x12\x1a\n" +
-	"\bprogress\x18\a \x01(\bR\bprogressB\a\n" +
-	"\x05start\"\xe8\x01\n" +
+	"\bprogress\x18\a \x01(\bR\bprogress\x12\x15\n" +
+	"\x03key\x18\b \x01(\fH\x01R\x03key\x88\x01\x01B\a\n" +
+	"\x05startB\x06\n" +
+	"\x04_key\"\xe8\x01\n" +
 	"\rWatchResponse\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x18.quorate.v1.WatchStartedH\x00R\astarted\x12)\n" +
 	"\x05event\x18\x02 \x01(\v2\x11.quorate.v1.EventH\x00R\x05event\x122\n" +
@@ -2250,14 +2280,17 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12\x1a\n" +
 	"\bretained\x18\x02 \x01(\bR\bretained\"'\n" +
 	"\rWatchProgress\x12\x16\n" +
-	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"\xa6\x01\n" +
+	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"\xd5\x01\n" +
 	"\x05Event\x120\n" +
 	"\bposition\x18\x01 \x01(\v2\x14.quorate.v1.PositionR\bposition\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x03 \x01(\fR\apayload\x12\x16\n" +
 	"\x06cursor\x18\x04 \x01(\tR\x06cursor\x12\x19\n" +
-	"\x05range\x18\x05 \x01(\x04H\x00R\x05range\x88\x01\x01B\b\n" +
-	"\x06_range\"$\n" +
+	"\x05range\x18\x05 \x01(\x04H\x00R\x05range\x88\x01\x01\x12\x0e\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\x12\x15\n" +
+	"\x03key\x18\a \x01(\fH\x01R\x03key\x88\x01\x01B\b\n" +
+	"\x06_rangeB\x06\n" +
+	"\x04_key\"$\n" +
 	"\fEventsMissed\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count*\x8f\x01\n" +
 	"\vConsistency\x12\x1b\n" +

@@ -385,7 +385,9 @@ type Range struct {
 	// Whether the lower bound was set on request, so that the placement driver does not remove it.
 	Manual bool `protobuf:"varint,10,opt,name=manual,proto3" json:"manual,omitempty"`
 	// The plugin version that the range runs, as `tenant/name@version`.
-	Plugin        string `protobuf:"bytes,11,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Plugin string `protobuf:"bytes,11,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	// The obstacle to deleting a range that a merge has emptied, for people. Set only with `statistics`.
+	WaitsFor      string `protobuf:"bytes,12,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -493,6 +495,13 @@ func (x *Range) GetManual() bool {
 func (x *Range) GetPlugin() string {
 	if x != nil {
 		return x.Plugin
+	}
+	return ""
+}
+
+func (x *Range) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
 	}
 	return ""
 }
@@ -1069,7 +1078,8 @@ type MergeRangesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the lower range, as `tenant/name:ID`; with `at`, the group name, as `tenant/name`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// A key of the upper range.
+	// The border to remove: the first key of the upper range. In a hashed group, the position of that border is accepted
+	// too.
 	At            []byte `protobuf:"bytes,2,opt,name=at,proto3,oneof" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1389,7 +1399,7 @@ const file_quorate_v1_ranges_proto_rawDesc = "" +
 	"\fpartitioning\x18\x01 \x01(\x0e2\x18.quorate.v1.PartitioningR\fpartitioning\x122\n" +
 	"\x06policy\x18\x02 \x01(\v2\x1a.quorate.v1.ShardingPolicyR\x06policy\x12\x16\n" +
 	"\x06ranges\x18\x03 \x01(\rR\x06ranges\x12 \n" +
-	"\vreshardings\x18\x04 \x01(\rR\vreshardings\"\xec\x02\n" +
+	"\vreshardings\x18\x04 \x01(\rR\vreshardings\"\x89\x03\n" +
 	"\x05Range\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12*\n" +
@@ -1408,7 +1418,8 @@ const file_quorate_v1_ranges_proto_rawDesc = "" +
 	"millicores\x88\x01\x01\x12\x16\n" +
 	"\x06manual\x18\n" +
 	" \x01(\bR\x06manual\x12\x16\n" +
-	"\x06plugin\x18\v \x01(\tR\x06pluginB\r\n" +
+	"\x06plugin\x18\v \x01(\tR\x06plugin\x12\x1b\n" +
+	"\twaits_for\x18\f \x01(\tR\bwaitsForB\r\n" +
 	"\v_size_bytesB\r\n" +
 	"\v_millicores\"\x8b\x02\n" +
 	"\n" +

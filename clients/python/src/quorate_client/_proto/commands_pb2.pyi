@@ -259,7 +259,7 @@ class QueryResponse(_message.Message):
     def __init__(self, applied: _Optional[int] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., range: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("group", "topics", "after", "after_index", "from_oldest", "consumer", "progress")
+    __slots__ = ("group", "topics", "after", "after_index", "from_oldest", "consumer", "progress", "key")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
@@ -267,6 +267,7 @@ class WatchRequest(_message.Message):
     FROM_OLDEST_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     group: str
     topics: _containers.RepeatedScalarFieldContainer[str]
     after: str
@@ -274,7 +275,8 @@ class WatchRequest(_message.Message):
     from_oldest: bool
     consumer: str
     progress: bool
-    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., after_index: _Optional[int] = ..., from_oldest: bool = ..., consumer: _Optional[str] = ..., progress: bool = ...) -> None: ...
+    key: bytes
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., after_index: _Optional[int] = ..., from_oldest: bool = ..., consumer: _Optional[str] = ..., progress: bool = ..., key: _Optional[bytes] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ("started", "event", "missed", "progress")
@@ -303,18 +305,22 @@ class WatchProgress(_message.Message):
     def __init__(self, cursor: _Optional[str] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("position", "topic", "payload", "cursor", "range")
+    __slots__ = ("position", "topic", "payload", "cursor", "range", "id", "key")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     position: _quorate_pb2.Position
     topic: str
     payload: bytes
     cursor: str
     range: int
-    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., cursor: _Optional[str] = ..., range: _Optional[int] = ...) -> None: ...
+    id: str
+    key: bytes
+    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., cursor: _Optional[str] = ..., range: _Optional[int] = ..., id: _Optional[str] = ..., key: _Optional[bytes] = ...) -> None: ...
 
 class EventsMissed(_message.Message):
     __slots__ = ("count",)

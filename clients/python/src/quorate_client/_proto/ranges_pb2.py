@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from . import quorate_pb2 as quorate_dot_v1_dot_quorate__pb2
 
 
-DESCRIPTOR = POOL.AddSerializedFile(b'\n\x17quorate/v1/ranges.proto\x12\nquorate.v1\x1a\x18quorate/v1/quorate.proto\"1\n\x06\x42ounds\x12\r\n\x05start\x18\x01 \x01(\x0c\x12\x10\n\x03\x65nd\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x06\n\x04_end\"\xec\x01\n\x0eShardingPolicy\x12\x12\n\x05\x66ixed\x18\x01 \x01(\x08H\x00\x88\x01\x01\x12\x18\n\x0bsplit_bytes\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12\x1d\n\x10split_millicores\x18\x03 \x01(\x04H\x02\x88\x01\x01\x12\x1b\n\x0esplit_after_ms\x18\x04 \x01(\x04H\x03\x88\x01\x01\x12\x1b\n\x0emerge_after_ms\x18\x05 \x01(\x04H\x04\x88\x01\x01\x42\x08\n\x06_fixedB\x0e\n\x0c_split_bytesB\x13\n\x11_split_millicoresB\x11\n\x0f_split_after_msB\x11\n\x0f_merge_after_ms\"\x8f\x01\n\x0fShardingOptions\x12.\n\x0cpartitioning\x18\x01 \x01(\x0e\x32\x18.quorate.v1.Partitioning\x12\x10\n\x08split_at\x18\x02 \x03(\x0c\x12\x0e\n\x06ranges\x18\x03 \x01(\r\x12*\n\x06policy\x18\x04 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\"\x8b\x01\n\x08Sharding\x12.\n\x0cpartitioning\x18\x01 \x01(\x0e\x32\x18.quorate.v1.Partitioning\x12*\n\x06policy\x18\x02 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\x12\x0e\n\x06ranges\x18\x03 \x01(\r\x12\x13\n\x0breshardings\x18\x04 \x01(\r\"\x85\x02\n\x05Range\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\x04\x12\"\n\x06\x62ounds\x18\x03 \x01(\x0b\x32\x12.quorate.v1.Bounds\x12\x12\n\ngeneration\x18\x04 \x01(\x04\x12\x13\n\x0bleader_node\x18\x05 \x01(\x04\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\r\n\x05nodes\x18\x07 \x03(\x04\x12\x17\n\nsize_bytes\x18\x08 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nmillicores\x18\t \x01(\x04H\x01\x88\x01\x01\x12\x0e\n\x06manual\x18\n \x01(\x08\x12\x0e\n\x06plugin\x18\x0b \x01(\tB\r\n\x0b_size_bytesB\r\n\x0b_millicores\"\xb9\x01\n\nResharding\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06source\x18\x02 \x01(\t\x12\x0e\n\x06target\x18\x03 \x01(\t\x12\r\n\x05merge\x18\x04 \x01(\x08\x12\x13\n\x06\x62order\x18\x05 \x01(\x0cH\x00\x88\x01\x01\x12\x10\n\x08stopping\x18\x06 \x01(\x08\x12\x12\n\nstarted_ms\x18\x07 \x01(\x04\x12\x13\n\x0bmoved_bytes\x18\x08 \x01(\x04\x12\x11\n\twaits_for\x18\t \x01(\tB\t\n\x07_border\"s\n\x12\x46inishedResharding\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\x12\x10\n\x08\x65nded_ms\x18\x02 \x01(\x04\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\"~\n\x11ListRangesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x12\n\nstatistics\x18\x04 \x01(\x08\x12 \n\x05route\x18\x05 \x01(\x0b\x32\x11.quorate.v1.Route\"\xec\x01\n\x12ListRangesResponse\x12&\n\x08sharding\x18\x01 \x01(\x0b\x32\x14.quorate.v1.Sharding\x12!\n\x06ranges\x18\x02 \x03(\x0b\x32\x11.quorate.v1.Range\x12+\n\x0breshardings\x18\x03 \x03(\x0b\x32\x16.quorate.v1.Resharding\x12\x17\n\x0fnext_page_token\x18\x04 \x01(\t\x12\x30\n\x08\x66inished\x18\x05 \x03(\x0b\x32\x1e.quorate.v1.FinishedResharding\x12\x13\n\x0bmap_version\x18\x06 \x01(\x04\"M\n\x11ShardGroupRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12*\n\x06policy\x18\x02 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\"<\n\x12ShardGroupResponse\x12&\n\x08sharding\x18\x01 \x01(\x0b\x32\x14.quorate.v1.Sharding\"9\n\x11SplitRangeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x02\x61t\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x05\n\x03_at\"@\n\x12SplitRangeResponse\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\":\n\x12MergeRangesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x02\x61t\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x05\n\x03_at\"A\n\x13MergeRangesResponse\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\"%\n\x15StopReshardingRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"E\n\x16StopReshardingResponse\x12+\n\x0breshardings\x18\x01 \x03(\x0b\x32\x16.quorate.v1.Resharding\"8\n\x13ReplaceRangeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x02 \x01(\x08\"$\n\x14ReplaceRangeResponse\x12\x0c\n\x04name\x18\x01 \x01(\t*_\n\x0cPartitioning\x12\x1c\n\x18PARTITIONING_UNSPECIFIED\x10\x00\x12\x18\n\x14PARTITIONING_ORDERED\x10\x01\x12\x17\n\x13PARTITIONING_HASHED\x10\x02\x42\x38\n\rio.quorate.v1B\x0bRangesProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3')
+DESCRIPTOR = POOL.AddSerializedFile(b'\n\x17quorate/v1/ranges.proto\x12\nquorate.v1\x1a\x18quorate/v1/quorate.proto\"1\n\x06\x42ounds\x12\r\n\x05start\x18\x01 \x01(\x0c\x12\x10\n\x03\x65nd\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x06\n\x04_end\"\xec\x01\n\x0eShardingPolicy\x12\x12\n\x05\x66ixed\x18\x01 \x01(\x08H\x00\x88\x01\x01\x12\x18\n\x0bsplit_bytes\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12\x1d\n\x10split_millicores\x18\x03 \x01(\x04H\x02\x88\x01\x01\x12\x1b\n\x0esplit_after_ms\x18\x04 \x01(\x04H\x03\x88\x01\x01\x12\x1b\n\x0emerge_after_ms\x18\x05 \x01(\x04H\x04\x88\x01\x01\x42\x08\n\x06_fixedB\x0e\n\x0c_split_bytesB\x13\n\x11_split_millicoresB\x11\n\x0f_split_after_msB\x11\n\x0f_merge_after_ms\"\x8f\x01\n\x0fShardingOptions\x12.\n\x0cpartitioning\x18\x01 \x01(\x0e\x32\x18.quorate.v1.Partitioning\x12\x10\n\x08split_at\x18\x02 \x03(\x0c\x12\x0e\n\x06ranges\x18\x03 \x01(\r\x12*\n\x06policy\x18\x04 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\"\x8b\x01\n\x08Sharding\x12.\n\x0cpartitioning\x18\x01 \x01(\x0e\x32\x18.quorate.v1.Partitioning\x12*\n\x06policy\x18\x02 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\x12\x0e\n\x06ranges\x18\x03 \x01(\r\x12\x13\n\x0breshardings\x18\x04 \x01(\r\"\x98\x02\n\x05Range\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\x04\x12\"\n\x06\x62ounds\x18\x03 \x01(\x0b\x32\x12.quorate.v1.Bounds\x12\x12\n\ngeneration\x18\x04 \x01(\x04\x12\x13\n\x0bleader_node\x18\x05 \x01(\x04\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\r\n\x05nodes\x18\x07 \x03(\x04\x12\x17\n\nsize_bytes\x18\x08 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nmillicores\x18\t \x01(\x04H\x01\x88\x01\x01\x12\x0e\n\x06manual\x18\n \x01(\x08\x12\x0e\n\x06plugin\x18\x0b \x01(\t\x12\x11\n\twaits_for\x18\x0c \x01(\tB\r\n\x0b_size_bytesB\r\n\x0b_millicores\"\xb9\x01\n\nResharding\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06source\x18\x02 \x01(\t\x12\x0e\n\x06target\x18\x03 \x01(\t\x12\r\n\x05merge\x18\x04 \x01(\x08\x12\x13\n\x06\x62order\x18\x05 \x01(\x0cH\x00\x88\x01\x01\x12\x10\n\x08stopping\x18\x06 \x01(\x08\x12\x12\n\nstarted_ms\x18\x07 \x01(\x04\x12\x13\n\x0bmoved_bytes\x18\x08 \x01(\x04\x12\x11\n\twaits_for\x18\t \x01(\tB\t\n\x07_border\"s\n\x12\x46inishedResharding\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\x12\x10\n\x08\x65nded_ms\x18\x02 \x01(\x04\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\"~\n\x11ListRangesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x12\n\nstatistics\x18\x04 \x01(\x08\x12 \n\x05route\x18\x05 \x01(\x0b\x32\x11.quorate.v1.Route\"\xec\x01\n\x12ListRangesResponse\x12&\n\x08sharding\x18\x01 \x01(\x0b\x32\x14.quorate.v1.Sharding\x12!\n\x06ranges\x18\x02 \x03(\x0b\x32\x11.quorate.v1.Range\x12+\n\x0breshardings\x18\x03 \x03(\x0b\x32\x16.quorate.v1.Resharding\x12\x17\n\x0fnext_page_token\x18\x04 \x01(\t\x12\x30\n\x08\x66inished\x18\x05 \x03(\x0b\x32\x1e.quorate.v1.FinishedResharding\x12\x13\n\x0bmap_version\x18\x06 \x01(\x04\"M\n\x11ShardGroupRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12*\n\x06policy\x18\x02 \x01(\x0b\x32\x1a.quorate.v1.ShardingPolicy\"<\n\x12ShardGroupResponse\x12&\n\x08sharding\x18\x01 \x01(\x0b\x32\x14.quorate.v1.Sharding\"9\n\x11SplitRangeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x02\x61t\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x05\n\x03_at\"@\n\x12SplitRangeResponse\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\":\n\x12MergeRangesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x02\x61t\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x05\n\x03_at\"A\n\x13MergeRangesResponse\x12*\n\nresharding\x18\x01 \x01(\x0b\x32\x16.quorate.v1.Resharding\"%\n\x15StopReshardingRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"E\n\x16StopReshardingResponse\x12+\n\x0breshardings\x18\x01 \x03(\x0b\x32\x16.quorate.v1.Resharding\"8\n\x13ReplaceRangeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x02 \x01(\x08\"$\n\x14ReplaceRangeResponse\x12\x0c\n\x04name\x18\x01 \x01(\t*_\n\x0cPartitioning\x12\x1c\n\x18PARTITIONING_UNSPECIFIED\x10\x00\x12\x18\n\x14PARTITIONING_ORDERED\x10\x01\x12\x17\n\x13PARTITIONING_HASHED\x10\x02\x42\x38\n\rio.quorate.v1B\x0bRangesProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,8 +33,8 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, __name__, _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'\n\rio.quorate.v1B\013RangesProtoP\001Z\030quorate/client/quoratev1'
-  _globals['_PARTITIONING']._serialized_start=2178
-  _globals['_PARTITIONING']._serialized_end=2273
+  _globals['_PARTITIONING']._serialized_start=2197
+  _globals['_PARTITIONING']._serialized_end=2292
   _globals['_BOUNDS']._serialized_start=65
   _globals['_BOUNDS']._serialized_end=114
   _globals['_SHARDINGPOLICY']._serialized_start=117
@@ -44,33 +44,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SHARDING']._serialized_start=502
   _globals['_SHARDING']._serialized_end=641
   _globals['_RANGE']._serialized_start=644
-  _globals['_RANGE']._serialized_end=905
-  _globals['_RESHARDING']._serialized_start=908
-  _globals['_RESHARDING']._serialized_end=1093
-  _globals['_FINISHEDRESHARDING']._serialized_start=1095
-  _globals['_FINISHEDRESHARDING']._serialized_end=1210
-  _globals['_LISTRANGESREQUEST']._serialized_start=1212
-  _globals['_LISTRANGESREQUEST']._serialized_end=1338
-  _globals['_LISTRANGESRESPONSE']._serialized_start=1341
-  _globals['_LISTRANGESRESPONSE']._serialized_end=1577
-  _globals['_SHARDGROUPREQUEST']._serialized_start=1579
-  _globals['_SHARDGROUPREQUEST']._serialized_end=1656
-  _globals['_SHARDGROUPRESPONSE']._serialized_start=1658
-  _globals['_SHARDGROUPRESPONSE']._serialized_end=1718
-  _globals['_SPLITRANGEREQUEST']._serialized_start=1720
-  _globals['_SPLITRANGEREQUEST']._serialized_end=1777
-  _globals['_SPLITRANGERESPONSE']._serialized_start=1779
-  _globals['_SPLITRANGERESPONSE']._serialized_end=1843
-  _globals['_MERGERANGESREQUEST']._serialized_start=1845
-  _globals['_MERGERANGESREQUEST']._serialized_end=1903
-  _globals['_MERGERANGESRESPONSE']._serialized_start=1905
-  _globals['_MERGERANGESRESPONSE']._serialized_end=1970
-  _globals['_STOPRESHARDINGREQUEST']._serialized_start=1972
-  _globals['_STOPRESHARDINGREQUEST']._serialized_end=2009
-  _globals['_STOPRESHARDINGRESPONSE']._serialized_start=2011
-  _globals['_STOPRESHARDINGRESPONSE']._serialized_end=2080
-  _globals['_REPLACERANGEREQUEST']._serialized_start=2082
-  _globals['_REPLACERANGEREQUEST']._serialized_end=2138
-  _globals['_REPLACERANGERESPONSE']._serialized_start=2140
-  _globals['_REPLACERANGERESPONSE']._serialized_end=2176
+  _globals['_RANGE']._serialized_end=924
+  _globals['_RESHARDING']._serialized_start=927
+  _globals['_RESHARDING']._serialized_end=1112
+  _globals['_FINISHEDRESHARDING']._serialized_start=1114
+  _globals['_FINISHEDRESHARDING']._serialized_end=1229
+  _globals['_LISTRANGESREQUEST']._serialized_start=1231
+  _globals['_LISTRANGESREQUEST']._serialized_end=1357
+  _globals['_LISTRANGESRESPONSE']._serialized_start=1360
+  _globals['_LISTRANGESRESPONSE']._serialized_end=1596
+  _globals['_SHARDGROUPREQUEST']._serialized_start=1598
+  _globals['_SHARDGROUPREQUEST']._serialized_end=1675
+  _globals['_SHARDGROUPRESPONSE']._serialized_start=1677
+  _globals['_SHARDGROUPRESPONSE']._serialized_end=1737
+  _globals['_SPLITRANGEREQUEST']._serialized_start=1739
+  _globals['_SPLITRANGEREQUEST']._serialized_end=1796
+  _globals['_SPLITRANGERESPONSE']._serialized_start=1798
+  _globals['_SPLITRANGERESPONSE']._serialized_end=1862
+  _globals['_MERGERANGESREQUEST']._serialized_start=1864
+  _globals['_MERGERANGESREQUEST']._serialized_end=1922
+  _globals['_MERGERANGESRESPONSE']._serialized_start=1924
+  _globals['_MERGERANGESRESPONSE']._serialized_end=1989
+  _globals['_STOPRESHARDINGREQUEST']._serialized_start=1991
+  _globals['_STOPRESHARDINGREQUEST']._serialized_end=2028
+  _globals['_STOPRESHARDINGRESPONSE']._serialized_start=2030
+  _globals['_STOPRESHARDINGRESPONSE']._serialized_end=2099
+  _globals['_REPLACERANGEREQUEST']._serialized_start=2101
+  _globals['_REPLACERANGEREQUEST']._serialized_end=2157
+  _globals['_REPLACERANGERESPONSE']._serialized_start=2159
+  _globals['_REPLACERANGERESPONSE']._serialized_end=2195
 # @@protoc_insertion_point(module_scope)

@@ -64,7 +64,7 @@ class Sharding(_message.Message):
     def __init__(self, partitioning: _Optional[_Union[Partitioning, str]] = ..., policy: _Optional[_Union[ShardingPolicy, _Mapping]] = ..., ranges: _Optional[int] = ..., reshardings: _Optional[int] = ...) -> None: ...
 
 class Range(_message.Message):
-    __slots__ = ("name", "id", "bounds", "generation", "leader_node", "leader_address", "nodes", "size_bytes", "millicores", "manual", "plugin")
+    __slots__ = ("name", "id", "bounds", "generation", "leader_node", "leader_address", "nodes", "size_bytes", "millicores", "manual", "plugin", "waits_for")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     BOUNDS_FIELD_NUMBER: _ClassVar[int]
@@ -76,6 +76,7 @@ class Range(_message.Message):
     MILLICORES_FIELD_NUMBER: _ClassVar[int]
     MANUAL_FIELD_NUMBER: _ClassVar[int]
     PLUGIN_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     bounds: Bounds
@@ -87,7 +88,8 @@ class Range(_message.Message):
     millicores: int
     manual: bool
     plugin: str
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., bounds: _Optional[_Union[Bounds, _Mapping]] = ..., generation: _Optional[int] = ..., leader_node: _Optional[int] = ..., leader_address: _Optional[str] = ..., nodes: _Optional[_Iterable[int]] = ..., size_bytes: _Optional[int] = ..., millicores: _Optional[int] = ..., manual: bool = ..., plugin: _Optional[str] = ...) -> None: ...
+    waits_for: str
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., bounds: _Optional[_Union[Bounds, _Mapping]] = ..., generation: _Optional[int] = ..., leader_node: _Optional[int] = ..., leader_address: _Optional[str] = ..., nodes: _Optional[_Iterable[int]] = ..., size_bytes: _Optional[int] = ..., millicores: _Optional[int] = ..., manual: bool = ..., plugin: _Optional[str] = ..., waits_for: _Optional[str] = ...) -> None: ...
 
 class Resharding(_message.Message):
     __slots__ = ("number", "source", "target", "merge", "border", "stopping", "started_ms", "moved_bytes", "waits_for")
