@@ -13,6 +13,12 @@ type Event struct {
 	Topic   string
 	Payload []byte
 	Cursor  Cursor // resumes after this event, or acknowledges it
+
+	// ID is the same in every delivery, so it suits as an idempotency key. From a node before 0.4.0,
+	// only the retained events of an unsharded group have one.
+	ID string
+	// Key is the routing key of the emitting command. It is nil if the key is not known.
+	Key []byte
 }
 
 // A Gap means that events may have been skipped, because the group did not retain them.

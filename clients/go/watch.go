@@ -16,6 +16,7 @@ type WatchOption func(*watchOptions)
 
 type watchOptions struct {
 	topics   []string
+	key      []byte // nil for no filter
 	progress bool
 	starts   []*pb.WatchRequest
 }
@@ -25,7 +26,14 @@ func Topics(topics ...string) WatchOption {
 	return func(o *watchOptions) { o.topics = append(o.topics, topics...) }
 }
 
-// WithProgress also delivers [Progress] items. A consumer that filters by topic should acknowledge
+// Key skips the events of other routing keys. Events without a known key are always delivered.
+// Nil is the empty key.
+func Key(key []byte) WatchOption {
+	key = append([]byte{}, key...)
+	return func(o *watchOptions) { o.key = key }
+}
+
+// WithProgress also delivers [Progress] items. A consumer that has a filter should acknowledge
 // them, so that the group can remove the events that the filter skipped.
 func WithProgress() WatchOption { return func(o *watchOptions) { o.progress = true } }
 
@@ -155,7 +163,12 @@ func (w *Watch) accept(message *pb.WatchResponse) Item {
 		w.cursor, w.backoff = Cursor(m.Event.Cursor), backoff{}
 		at := position(m.Event.Position)
 		at.Range = m.Event.GetRange()
-		return Event{Position: at, Topic: m.Event.Topic, Payload: m.Event.Payload, Cursor: w.cursor}
+		id := m.Event.Id
+		// Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+		if id == "" && w.Retained() && at.Range == 0 {
+			id = m.Event.Cursor
+		}
+		return Event{Position: at, Topic: m.Event.Topic, Payload: m.Event.Payload, Cursor: w.cursor, ID: id, Key: m.Event.Key}
 	case *pb.WatchResponse_Missed:
 		return Gap{Count: m.Missed.Count}
 	case *pb.WatchResponse_Progress:
@@ -184,7 +197,7 @@ func (w *Watch) resume(f *failure) error {
 
 func (w *Watch) connect(start *pb.WatchRequest) error {
 	g := w.group
-	request := &pb.WatchRequest{Group: g.name, Topics: w.options.topics, Start: start.Start, Progress: true}
+	request := &pb.WatchRequest{Group: g.name, Topics: w.options.topics, Key: w.options.key, Start: start.Start, Progress: true}
 	c := g.client.newCall(g, time.Now().Add(g.client.config.Timeout))
 	if w.stream != nil {
 		c.avoid(w.stream.node)

@@ -48,7 +48,7 @@ impl GroupHandle {
         self.follow_with(query, WatchOptions::default().topics(topics)).await
     }
 
-    /// Like [`GroupHandle::follow`], with the topics and the reconnection settings of `options`.
+    /// Like [`GroupHandle::follow`], with the topics, the key filter and the reconnection settings of `options`.
     ///
     /// # Errors
     /// Also returns `INVALID_ARGUMENT` if `options` sets a starting point or asks for progress.

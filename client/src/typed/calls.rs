@@ -38,11 +38,15 @@ fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serializ
         quorate_values::to_json(args).map_err(|error| format!("invalid arguments for {method}: {error}"))?;
     let args = if args.is_null() { serde_json::json!({}) } else { args };
     if !P::ROUTING_KEYS.is_empty() {
-        let declared = P::ROUTING_KEYS.iter().find(|(name, _)| *name == method);
-        *group = group
-            .for_key(declared.and_then(|(_, field)| args[field].as_str()).unwrap_or_default().to_owned());
+        *group = group.for_key(declared_key::<P>(method, &args).unwrap_or_default());
     }
     Ok(format!(r#"{{"method":{},"args":{args}}}"#, serde_json::Value::from(method)))
+}
+
+/// The value of the argument that `method` declares as its routing key.
+fn declared_key<P: Plugin>(method: &str, args: &Value) -> Option<String> {
+    let (_, field) = P::ROUTING_KEYS.iter().find(|(name, _)| *name == method)?;
+    args[field].as_str().map(str::to_owned)
 }
 
 /// Sets one argument of an encoded request to `null`.
@@ -167,15 +171,22 @@ impl<P: Plugin, T: DeserializeOwned> Query<P, T> {
         Ok((decode(&response.outcome)?, response))
     }
 
-    /// Streams the query's result, and then every later event on the topics of `options`.
+    /// Streams the query's result, and then every later event on the topics of `options`. If the query declares a
+    /// routing key, that is the default for [`WatchOptions::key`].
     ///
     /// # Errors
     /// Fails like [`GroupHandle::follow_with`], and with `INVALID_ARGUMENT` if the query is not linearizable.
-    pub async fn follow(self, options: WatchOptions) -> Result<Follow<P, T>, ClientError> {
+    pub async fn follow(self, mut options: WatchOptions) -> Result<Follow<P, T>, ClientError> {
         if self.consistency != Consistency::Linearizable {
             return Err(ClientError::invalid("follow requires a linearizable query"));
         }
-        self.group.follow_with(self.request.map_err(ClientError::invalid)?, options).await.map(Follow::new)
+        let request = self.request.map_err(ClientError::invalid)?;
+        if P::FOLLOWS_BY_KEY && options.key.is_none() {
+            let call: Value = serde_json::from_str(&request).unwrap_or_default();
+            let method = call["method"].as_str().unwrap_or_default();
+            options.key = declared_key::<P>(method, &call["args"]).map(Into::into);
+        }
+        self.group.follow_with(request, options).await.map(Follow::new)
     }
 }
 

@@ -28,6 +28,9 @@ pub trait Plugin: 'static {
     /// Whether commands with an idempotency key use the encoding that all languages share. Clients that release 0.3.0
     /// generated keep that release's encoding.
     const CANONICAL_REQUESTS: bool = false;
+    /// Whether following a query with a routing key filters events by that key. Clients that release 0.3.0 generated
+    /// receive all events.
+    const FOLLOWS_BY_KEY: bool = false;
 }
 
 /// A generated enum of events or rejections.

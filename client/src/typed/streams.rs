@@ -13,7 +13,7 @@ use std::{
 pub struct Event<E> {
     /// The decoded event, or `None` if the plugin did not declare it at generation time.
     pub typed: Option<E>,
-    /// The topic, payload, log position and cursor.
+    /// The topic, payload, ID, routing key, log position and cursor.
     pub raw: crate::Event,
 }
 

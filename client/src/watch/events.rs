@@ -36,7 +36,7 @@ pub enum WatchStart {
 #[must_use]
 pub struct WatchOptions {
     topics: Vec<String>,
-    key: Option<Bytes>,
+    pub(crate) key: Option<Bytes>,
     pub(crate) start: WatchStart,
     pub(crate) progress: bool,
     idle_timeout: Option<Duration>,

@@ -99,7 +99,11 @@ impl Reader {
             Resume::Anywhere { idle_timeout, .. } => Some(idle_timeout),
         };
         let item = match self.call.message(idle_timeout).await.map(|response| response.message) {
-            Ok(Some(Message::Event(event))) => {
+            Ok(Some(Message::Event(mut event))) => {
+                // Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+                if event.id.is_empty() && self.call.started.retained && event.range.is_none() {
+                    event.id.clone_from(&event.cursor);
+                }
                 self.last_event = Some(EventId::next(self.last_event, &event));
                 self.is_merged = event.range.is_some();
                 WatchItem::Event(event)

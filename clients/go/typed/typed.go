@@ -21,6 +21,7 @@ type Group struct {
 	rejections  map[string]func(*Rejection) error
 	routingKeys map[string]string
 	canonical   bool
+	followByKey bool
 }
 
 // NewGroup returns a Group that knows only the rejection codes that every typed plugin has.
@@ -47,17 +48,26 @@ func DefineRoutingKey(g *Group, method, argument string) { g.routingKeys[method]
 // do not call it, and keep that release's encoding.
 func UseCanonicalRequests(g *Group) { g.canonical = true }
 
-// routed returns the handle for a request. It reads the key from the JSON, as the plugin does.
+// FollowByKey makes [Follow] filter events by the routing key of a query that declares one. Clients that release 0.3.0
+// generated do not call it, and receive all events.
+func FollowByKey(g *Group) { g.followByKey = true }
+
+// routed returns the handle for a request.
 func (g *Group) routed(method string, request []byte) *quorate.Group {
 	if len(g.routingKeys) == 0 {
 		return g.untyped
 	}
-	var envelope struct{ Args map[string]any }
-	var key string
-	if argument, ok := g.routingKeys[method]; ok && json.Unmarshal(request, &envelope) == nil {
-		key, _ = envelope.Args[argument].(string)
-	}
+	key, _ := g.declaredKey(method, request)
 	return g.untyped.ForKey([]byte(key))
+}
+
+// declaredKey reads a request's routing key from the JSON, as the plugin does.
+func (g *Group) declaredKey(method string, request []byte) (key string, found bool) {
+	var envelope struct{ Args map[string]any }
+	if argument, ok := g.routingKeys[method]; ok && json.Unmarshal(request, &envelope) == nil {
+		key, found = envelope.Args[argument].(string)
+	}
+	return key, found
 }
 
 // Submit calls a command. It fails like [quorate.Group.Submit], or with a [*DecodeError].

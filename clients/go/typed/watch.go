@@ -68,6 +68,7 @@ func (w *Watch) All() iter.Seq2[quorate.Item, error] {
 
 // Follow yields a query's result as a [Snapshot], and then the later events with one of the topics, or with any
 // topic if none is given. If events are lost, it yields a new Snapshot. The iteration ends after the first error.
+// With [FollowByKey], a query that declares a routing key skips the events of other keys.
 func Follow[R any](ctx context.Context, g *Group, method string, args any, topics ...string) iter.Seq2[quorate.Item, error] {
 	request, err := encodeRequest(method, args)
 	return func(yield func(quorate.Item, error) bool) {
@@ -75,7 +76,11 @@ func Follow[R any](ctx context.Context, g *Group, method string, args any, topic
 			yield(nil, err)
 			return
 		}
-		for item, err := range g.routed(method, request).Follow(ctx, request, topics...) {
+		options := []quorate.WatchOption{quorate.Topics(topics...)}
+		if key, ok := g.declaredKey(method, request); ok && g.followByKey {
+			options = append(options, quorate.Key([]byte(key)))
+		}
+		for item, err := range g.routed(method, request).FollowWith(ctx, request, options...) {
 			if snapshot, ok := item.(quorate.Snapshot); ok {
 				var value R
 				value, err = unmarshal[R](snapshot.Payload, "the result of "+method)

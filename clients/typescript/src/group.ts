@@ -113,10 +113,12 @@ export class Group {
    * To stop, leave the loop, abort `options.signal` or close the client.
    *
    * In a sharded group, the snapshot is that of the routing key's range, and the events are those of all ranges.
+   * `options.key` narrows them to one routing key.
    */
   async *follow(query: Payload, options: FollowOptions = {}): AsyncGenerator<FollowItem, undefined> {
     const { topics, signal, timeoutMs, traceparent } = options;
     const request = bytes(query);
+    const key = options.key === undefined ? undefined : routingKey(options.key);
     const settings = { signal, timeoutMs, traceparent };
     let started = false;
     for (let restarts = 0; ; restarts++) {
@@ -127,7 +129,7 @@ export class Group {
         // again, because the snapshot would also reflect events of the key's previous range.
         const { events, payload, index, range } = await this.#routed(settings, async (owner) => {
           watch?.close();
-          watch = await this.watch({ ...settings, topics });
+          watch = await this.watch({ ...settings, topics, key });
           return { events: watch, ...(await this.#cluster.request(this.#query(owner, request, {}), settings)) };
         });
         started = true;

@@ -48,6 +48,8 @@ export interface QueryOptions extends CallOptions {
 export interface FollowOptions extends CallOptions {
   /** Up to 64 topics to receive. The default is all topics. */
   topics?: readonly string[] | undefined;
+  /** Skips the events of other routing keys, but not those without a known key. It does not route a query. */
+  key?: Payload | undefined;
 }
 
 /** Settings of a watch. Set at most one starting point; the default is after the newest event. */
@@ -60,7 +62,7 @@ export interface WatchOptions extends FollowOptions {
   fromOldest?: boolean | undefined;
   /** Starts after the last event that this consumer acknowledged. */
   consumer?: string | undefined;
-  /** Also yields `progress` items, so that a consumer can acknowledge events that its topic filter skipped. */
+  /** Also yields `progress` items, so that a consumer can acknowledge events that its filters skipped. */
   progress?: boolean | undefined;
 }
 

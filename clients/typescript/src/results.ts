@@ -35,6 +35,13 @@ export interface GroupEvent extends Content, Position {
   readonly range?: bigint;
   /** An opaque string, for resuming after this event or acknowledging it. */
   readonly cursor: string;
+  /**
+   * The same in every delivery, so it suits as an idempotency key. From a node before 0.4.0, it is empty unless the
+   * event is retained by an unsharded group.
+   */
+  readonly id: string;
+  /** The routing key of the command that emitted the event, if it is known. */
+  readonly key?: Uint8Array;
 }
 
 /** Events may have been lost here, because the group did not retain them. Query the state to catch up. */

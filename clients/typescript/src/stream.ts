@@ -12,6 +12,8 @@ interface Data {
   count?: string;
   topic?: string;
   range?: string;
+  id?: string;
+  key?: string;
   payload?: string;
   position?: { index?: string; ordinal?: number; timeMs?: string };
 }
@@ -19,7 +21,7 @@ interface Data {
 type Message = WatchItem | { type: "started"; cursor: string; retained: boolean };
 
 /** Returns `undefined` for kinds of message that later releases may add. */
-function decode({ event = "message", data }: EventSourceMessage): Message | undefined {
+function decode({ event = "message", data }: EventSourceMessage, isRetained: boolean): Message | undefined {
   if (event === "ended") throw parseError(data);
   const {
     cursor = "",
@@ -29,6 +31,8 @@ function decode({ event = "message", data }: EventSourceMessage): Message | unde
     payload = "",
     position,
     range,
+    id = "",
+    key,
   } = JSON.parse(data) as Data;
   switch (event) {
     case "started":
@@ -43,6 +47,9 @@ function decode({ event = "message", data }: EventSourceMessage): Message | unde
         type: "event",
         topic,
         cursor,
+        // Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+        id: id || (isRetained && !range ? cursor : ""),
+        ...(key !== undefined && { key: fromBase64(key) }),
         index: BigInt(index),
         ordinal,
         timeMs: Number(timeMs),
@@ -58,12 +65,14 @@ async function* messages(reader: ReadableStreamDefaultReader<Uint8Array>): Async
   const decoder = new TextDecoder();
   const parsed: EventSourceMessage[] = [];
   const parser = createParser({ onEvent: (event) => parsed.push(event), maxBufferSize: MESSAGE_CHARACTERS_MAX });
+  let retained = false;
   for (;;) {
     const { done, value } = await reader.read();
     if (done) throw new Error("the event stream ended");
     parser.feed(decoder.decode(value, { stream: true }));
     for (const event of parsed.splice(0)) {
-      const message = decode(event);
+      const message = decode(event, retained);
+      if (message?.type === "started") retained = message.retained;
       if (message) yield message;
     }
   }

@@ -1,6 +1,8 @@
+import { routingKey } from "./arguments.js";
 import type { Cluster } from "./cluster.js";
-import { invalid, QuorateError } from "./errors.js";
+import { invalid, QuorateError, reasonOf } from "./errors.js";
 import type { WatchOptions } from "./options.js";
+import { routeParameters } from "./range-map.js";
 import type { WatchItem } from "./results.js";
 import { isTransient } from "./retry.js";
 import { readStream, type Stream } from "./stream.js";
@@ -22,7 +24,24 @@ function operation(path: string, options: WatchOptions): Operation<Stream> {
   if (typeof options.topics === "string") throw invalid("`topics` is a string", "pass an array of topics");
   for (const topic of options.topics ?? []) query.append("topic", topic);
   query.set("progress", "true");
+  const route = options.key === undefined ? undefined : { key: routingKey(options.key), before: false };
+  for (const [name, value] of Object.entries(routeParameters(route))) query.set(name, value);
   return { method: "GET", path: `${path}/events?${query.toString()}`, read: readStream };
+}
+
+/** A node before 0.4.0 refuses the key filter. It serves all events instead, as it does over gRPC. */
+async function connect(
+  path: string,
+  options: WatchOptions,
+  send: (operation: Operation<Stream>) => Promise<Stream>,
+): Promise<Stream> {
+  const filtered = operation(path, options);
+  try {
+    return await send(filtered);
+  } catch (error) {
+    if (options.key === undefined || reasonOf(error) !== "INVALID_ARGUMENT") throw error;
+    return send(operation(path, { ...options, key: undefined }));
+  }
 }
 
 /**
@@ -43,7 +62,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   private constructor(cluster: Cluster, path: string, options: WatchOptions) {
     this.#cluster = cluster;
     this.#path = path;
-    this.#options = { ...options };
+    this.#options = { ...options, key: options.key === undefined ? undefined : routingKey(options.key) };
     onAbort(this.#stop.signal, cluster.reserveWatch());
     onAbort(this.#stop.signal, link(this.#stop, [cluster.closed, options.signal]));
     onAbort(this.#stop.signal, () => this.#stream?.close());
@@ -53,7 +72,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   static async open(cluster: Cluster, path: string, options: WatchOptions): Promise<Watch> {
     const watch = new Watch(cluster, path, options);
     try {
-      watch.#attach(await cluster.request(operation(path, options), options));
+      watch.#attach(await connect(path, watch.#options, (request) => cluster.request(request, options)));
       return watch;
     } catch (error) {
       watch.close();
@@ -124,12 +143,12 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   async #resume(failures: number): Promise<void> {
     const { signal } = this.#stop;
-    const resume = operation(this.#path, { topics: this.#options.topics, after: this.#cursor });
+    const resume = { topics: this.#options.topics, key: this.#options.key, after: this.#cursor };
     for (;;) {
       await race([], signal, backoffMs(failures++));
       const call = this.#cluster.call({ ...this.#options, signal });
       try {
-        this.#attach(await call.run(() => this.#cluster.send(resume, call)));
+        this.#attach(await call.run(() => connect(this.#path, resume, (request) => this.#cluster.send(request, call))));
         return;
       } catch (error) {
         if (!call.expired && !isTransient(error)) throw error;

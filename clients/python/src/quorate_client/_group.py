@@ -130,6 +130,7 @@ class AsyncGroup:
         self,
         topics: str | Iterable[str] = (),
         *,
+        key: bytes | str | None = None,
         after: str | None = None,
         after_index: int | None = None,
         from_oldest: bool = False,
@@ -144,6 +145,7 @@ class AsyncGroup:
 
         Args:
             topics: The topics to receive; by default, all.
+            key: Skips the events of other routing keys. Events without a known key are always delivered.
             after: Starts after this cursor.
             after_index: Starts after this log index, such as `Answer.index`. Requires retention.
             from_oldest: Starts with the oldest retained event. Requires retention.
@@ -161,21 +163,27 @@ class AsyncGroup:
         )
         if from_oldest:
             start.from_oldest = True
-        subscription = self._subscription(topics, start)
+        subscription = self._subscription(topics, key, start)
         await subscription.open(deadline)
         return AsyncWatch(self._cluster, subscription, progress)
 
     async def follow(
-        self, query: bytes | str, topics: str | Iterable[str] = (), *, timeout: float | None = None
+        self,
+        query: bytes | str,
+        topics: str | Iterable[str] = (),
+        *,
+        key: bytes | str | None = None,
+        timeout: float | None = None,
     ) -> AsyncFollower:
         """Yields the answer to a linearizable query as a `Snapshot`, and then every later `Event`.
 
         If events were missed, the follower starts over with a new snapshot, so it needs no retention.
         `timeout` applies to the first snapshot. The query can raise `Rejected` or `Trapped` at any snapshot.
         In a sharded group, the snapshot is that of the routing key's range, and events come from all ranges.
+        `key` filters the events as in `watch`. It does not route the query: use `for_key` for that.
         """
         deadline = self._cluster.deadline(timeout)
-        request, subscription = self._query(query), self._subscription(topics, pb.WatchRequest())
+        request, subscription = self._query(query), self._subscription(topics, key, pb.WatchRequest())
         first, source = await take_snapshot(self._cluster, self._router, subscription, request, deadline)
         return AsyncFollower(self._cluster, self._router, subscription, request, first, source)
 
@@ -247,7 +255,11 @@ class AsyncGroup:
             message.max_staleness_ms = round(_validate.seconds("max_staleness", max_staleness) * 1000)
         return Query(message, _validate.traceparent(traceparent))
 
-    def _subscription(self, topics: str | Iterable[str], request: pb.WatchRequest) -> Subscription:
+    def _subscription(
+        self, topics: str | Iterable[str], key: bytes | str | None, request: pb.WatchRequest
+    ) -> Subscription:
+        if key is not None:
+            request.key = _validate.routing_key(key)
         request.group = self._name
         request.topics.extend([topics] if isinstance(topics, str) else topics)
         request.progress = True

@@ -104,7 +104,10 @@ class Subscription:
                 event = response.event
                 self.cursor = event.cursor
                 position, source = _outcome.position(event.position), event.range or None
-                return Event(event.topic, event.payload, position, event.cursor, source)
+                # Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+                event_id = event.id or (event.cursor if self.retained and source is None else "")
+                key = event.key if event.HasField("key") else None
+                return Event(event.topic, event.payload, position, event.cursor, source, event_id, key)
             case "progress":
                 self.cursor = response.progress.cursor
                 return Progress(self.cursor)
@@ -123,9 +126,9 @@ class Subscription:
 
     async def _resume(self, failure: Failure) -> None:
         self.close()
-        request = pb.WatchRequest(
-            group=self._request.group, topics=self._request.topics, after=self.cursor, progress=True
-        )
+        request = pb.WatchRequest()
+        request.CopyFrom(self._request)
+        request.after = self.cursor  # replaces any other starting point
         call = _Open(self._cluster, _Start(request), math.inf)
         delay = call.route.retry_delay(self._connection.address, failure)
         if delay is None:

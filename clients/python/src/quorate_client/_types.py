@@ -58,6 +58,9 @@ class Event(_Payload):
     """An event that the plugin emitted. Use the opaque `cursor` to resume after it or to acknowledge it.
 
     In a sharded group, `range` is the ID of the range to whose log `position` refers.
+
+    `id` is the same in every delivery, so it suits as an idempotency key. From a node before 0.4.0, only the
+    retained events of an unsharded group have one. `key` is the command's routing key, if it is known.
     """
 
     topic: str
@@ -65,6 +68,8 @@ class Event(_Payload):
     position: Position
     cursor: str
     range: int | None = None
+    id: str = ""
+    key: bytes | None = None
 
 
 @dataclass(frozen=True, slots=True)

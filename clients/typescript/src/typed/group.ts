@@ -68,7 +68,10 @@ export abstract class TypedGroup<A extends Api> {
     return typed;
   }
 
-  /** Like `Group.follow`: yields the query's result, then every later event, and a new result if events were lost. */
+  /**
+   * Like `Group.follow`: yields the query's result, then every later event, and a new result if events were lost. If
+   * the query declares a routing key, that is the default for `options.key`.
+   */
   async *follow<Q extends keyof A["queries"] & string, T extends Topic<A> = Topic<A>>(
     query: Q,
     args: A["queries"][Q]["args"],
@@ -76,7 +79,8 @@ export abstract class TypedGroup<A extends Api> {
   ): AsyncGenerator<TypedSnapshot<A["queries"][Q]["result"]> | TypedEvent<A, T>, undefined> {
     try {
       const request = encodeRequest(query, args);
-      for await (const item of this.#routed(query, request).follow(request, options)) {
+      const key = options?.key ?? (this.#schema.followsByKey ? this.#declaredKey(query, request) : undefined);
+      for await (const item of this.#routed(query, request).follow(request, { ...options, key })) {
         const step = item.type === "event" ? this.#event<T>(item) : { ...item, value: this.#result(query, item) };
         if (step) yield step;
       }
@@ -106,13 +110,16 @@ export abstract class TypedGroup<A extends Api> {
     return this.#result(method, await answer.catch((error: unknown) => this.#rethrow(error))) as R;
   }
 
-  /** Reads the routing key from the JSON, as the plugin does. */
   #routed(method: string, request: string): Group {
-    if (!this.#schema.keys) return this.group;
-    const argument = own(this.#schema.keys, method);
-    if (argument === undefined) return this.group.forKey("");
+    return this.#schema.keys ? this.group.forKey(this.#declaredKey(method, request) ?? "") : this.group;
+  }
+
+  /** Reads the routing key from the JSON, as the plugin does. */
+  #declaredKey(method: string, request: string): string | undefined {
+    const argument = own(this.#schema.keys ?? {}, method);
+    if (argument === undefined) return undefined;
     const key = (JSON.parse(request) as { args?: Record<string, unknown> }).args?.[argument];
-    return this.group.forKey(typeof key === "string" ? key : "");
+    return typeof key === "string" ? key : undefined;
   }
 
   #result(method: string, content: Content): unknown {

@@ -45,6 +45,7 @@ class FollowOptions(TypedDict, total=False):
 class WatchOptions(TypedDict, total=False):
     """The options of `Group.watch`."""
 
+    key: bytes | str | None
     after: str | None
     after_index: int | None
     from_oldest: bool
@@ -61,6 +62,8 @@ class _Base(Generic[G]):
     _routing_keys: ClassVar[Mapping[str, str]] = {}
     # Clients that release 0.3.0 generated leave this unset, and keep that release's encoding.
     _canonical: ClassVar[bool] = False
+    # They also leave this unset, so their followers receive the events of all routing keys.
+    _follows_by_key: ClassVar[bool] = False
 
     def __init__(self, group: G) -> None:
         self.group: G = group
@@ -81,9 +84,15 @@ class _Base(Generic[G]):
     def _routed(self, method: Method[T], request: bytes) -> G:
         if not self._routing_keys:
             return self.group
+        return self.group.for_key(self._declared_key(method, request) or "")
+
+    def _filter(self, method: Method[T], request: bytes) -> str | None:
+        return self._declared_key(method, request) if self._follows_by_key else None
+
+    def _declared_key(self, method: Method[T], request: bytes) -> str | None:
         argument = self._routing_keys.get(method.name)
         key = None if argument is None else json.loads(request)["args"].get(argument)
-        return self.group.for_key(key if isinstance(key, str) else "")
+        return key if isinstance(key, str) else None
 
 
 class Client(_Base[Group], Generic[E]):
@@ -116,8 +125,9 @@ class Client(_Base[Group], Generic[E]):
 
     def _follow(self, method: Method[T], args: object, options: FollowOptions) -> Stream[Snapshot[T] | E]:
         request = method.encode(args)
+        key = self._filter(method, request)
         with self._decoder.rejections():
-            follower = self._routed(method, request).follow(request, **options)
+            follower = self._routed(method, request).follow(request, key=key, **options)
         return Stream(AsyncStream(follower._inner, self._decoder, method))
 
 
@@ -150,6 +160,7 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
         self, method: Method[T], args: object, options: FollowOptions
     ) -> AsyncStream[Snapshot[T] | E]:
         request = method.encode(args)
+        key = self._filter(method, request)
         with self._decoder.rejections():
-            follower = await self._routed(method, request).follow(request, **options)
+            follower = await self._routed(method, request).follow(request, key=key, **options)
         return AsyncStream(follower, self._decoder, method)

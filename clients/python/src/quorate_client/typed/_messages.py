@@ -48,6 +48,8 @@ class Event(Generic[T]):
     position: _types.Position
     cursor: str
     range: int | None = None
+    id: str = ""
+    key: bytes | None = None
 
 
 @dataclass(frozen=True)
@@ -102,7 +104,7 @@ class Decoder:
             return item
         if event := self._events.get(item.topic):
             value = _decode(_type_argument(event), item.payload, f"the event `{item.topic}`")
-            return event(value, item.position, item.cursor, item.range)
+            return event(value, item.position, item.cursor, item.range, item.id, item.key)
         return None
 
     @contextmanager

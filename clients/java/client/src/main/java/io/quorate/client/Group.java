@@ -9,6 +9,7 @@ import io.quorate.v1.CreateConsumerResponse;
 import io.quorate.v1.DeleteConsumerRequest;
 import io.quorate.v1.DeleteConsumerResponse;
 import io.quorate.v1.ListConsumersRequest;
+import io.quorate.v1.WatchRequest.StartCase;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -147,7 +148,22 @@ public final class Group {
      * routing key's range, and the events are those of all ranges.
      */
     public CompletableFuture<Watch> follow(ByteString query, String... topics) {
-        WatchOptions options = WatchOptions.fromNow().withTopics(topics);
+        return follow(query, WatchOptions.fromNow().withTopics(topics));
+    }
+
+    /** Follows a text query. See {@link #follow(ByteString, WatchOptions)}. */
+    public CompletableFuture<Watch> follow(String query, WatchOptions options) {
+        return follow(ByteString.copyFromUtf8(query), options);
+    }
+
+    /**
+     * Like {@link #follow(ByteString, String...)}, with the topics and the key filter of {@code options}, which must
+     * start from now and not ask for progress. The filter does not route the query: use {@code forKey} for that.
+     */
+    public CompletableFuture<Watch> follow(ByteString query, WatchOptions options) {
+        Arguments.require(
+                options.request.getStartCase() == StartCase.START_NOT_SET && !options.request.getProgress(),
+                "follow supports neither a starting point nor progress items");
         return new Subscription(cluster, name, options, Objects.requireNonNull(query, "query"), routingKey).launch();
     }
 

@@ -6,6 +6,7 @@ import io.grpc.Status;
 import io.quorate.v1.CommandsGrpc;
 import io.quorate.v1.WatchRequest;
 import io.quorate.v1.WatchResponse;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 
@@ -158,8 +159,12 @@ final class Subscription {
             request.setAfter(event.getCursor());
             Position position = Position.of(event.getPosition());
             if (position.index() > snapshotIndex || event.hasRange() && event.getRange() != snapshotRange) {
+                // Nodes before 0.4.0 send no ID. Only this kind of cursor is the same in every delivery.
+                boolean usesCursor = event.getId().isEmpty() && stream.retained && !event.hasRange();
+                String id = usesCursor ? event.getCursor() : event.getId();
+                Optional<ByteString> key = event.hasKey() ? Optional.of(event.getKey()) : Optional.empty();
                 watch.add(new WatchItem.Event(
-                        event.getTopic(), event.getPayload(), position, event.getCursor(), event.getRange()));
+                        event.getTopic(), event.getPayload(), position, event.getCursor(), event.getRange(), id, key));
             }
         } else if (response.hasProgress()) {
             backoff.reset();
@@ -224,6 +229,7 @@ final class Subscription {
     private final class EventStream extends Rpc<WatchRequest, WatchResponse> {
         private final Operation<EventStream> opening;
         private final Attempt attempt;
+        private boolean retained;
         private int requested;
         private Failure end;
 
@@ -257,6 +263,7 @@ final class Subscription {
                 opening.fail(Failure.unexpected("the node at " + connection.address + " does not support cursors"));
             } else {
                 request.setAfter(response.getStarted().getCursor());
+                retained = response.getStarted().getRetained();
                 attempt.cancel = () -> {};
                 opening.finish(this, null);
             }

@@ -1,5 +1,6 @@
 package io.quorate.client;
 
+import com.google.protobuf.ByteString;
 import io.quorate.v1.WatchRequest;
 import java.util.List;
 
@@ -40,6 +41,16 @@ public final class WatchOptions {
     /** Delivers only events with one of up to 64 topics, or all events if there is none. */
     public WatchOptions withTopics(String... topics) {
         return new WatchOptions(request.toBuilder().clearTopics().addAllTopics(List.of(topics)));
+    }
+
+    /** Filters by a text key. See {@link #withKey(ByteString)}. */
+    public WatchOptions withKey(String key) {
+        return withKey(ByteString.copyFromUtf8(key));
+    }
+
+    /** Skips the events of other routing keys. Events without a known key are always delivered. */
+    public WatchOptions withKey(ByteString key) {
+        return new WatchOptions(request.toBuilder().setKey(new RoutingKey(key, false).bytes()));
     }
 
     /** Also delivers {@link WatchItem.Progress}, so that a consumer can acknowledge events that its filter skips. */

@@ -38,6 +38,7 @@ public final class TypedGroup {
     private final Map<String, String> routingKeys = new ConcurrentHashMap<>();
     private final List<List<String>> nulls = new ArrayList<>();
     private volatile boolean canonical;
+    private volatile boolean followByKey;
 
     /** Wraps a handle, with no events or rejection codes defined. */
     public TypedGroup(Group group) {
@@ -73,6 +74,14 @@ public final class TypedGroup {
     }
 
     /**
+     * Makes followers of a query that declares a routing key skip the events of other keys. Clients that release 0.3.0
+     * generated do not call this, and receive all events.
+     */
+    public void followByKey() {
+        followByKey = true;
+    }
+
+    /**
      * Returns a handle whose calls send null for one argument. A record omits an optional field that is null.
      *
      * @param path the field's name in JSON, after the names or list indexes of the values that contain it
@@ -86,6 +95,7 @@ public final class TypedGroup {
         copy.rejections.putAll(rejections);
         copy.routingKeys.putAll(routingKeys);
         copy.canonical = canonical;
+        copy.followByKey = followByKey;
         copy.nulls.addAll(nulls);
         copy.nulls.add(List.of(path));
         return copy;
@@ -119,7 +129,7 @@ public final class TypedGroup {
 
     /**
      * Delivers a query's result as a snapshot, and then every later event with one of the topics, or with any topic if
-     * there is none. If events are lost, a new snapshot takes their place.
+     * there is none. If events are lost, a new snapshot takes their place. See also {@link #followByKey()}.
      */
     public <A, R> CompletableFuture<TypedWatch> follow(
             String method,
@@ -129,7 +139,12 @@ public final class TypedGroup {
             BiFunction<R, Long, TypedItem> snapshot,
             String... topics) {
         JsonObject request = request(method, codec, args);
-        return open(routed(method, request).follow(request.toString(), topics), item -> {
+        WatchOptions options = WatchOptions.fromNow().withTopics(topics);
+        String key = declaredKey(method, request);
+        if (followByKey && key != null) {
+            options = options.withKey(key);
+        }
+        return open(routed(method, request).follow(request.toString(), options), item -> {
             if (item instanceof WatchItem.Snapshot raw) {
                 R value = result.parse(raw.reply().payload(), "the result of " + method);
                 return snapshot.apply(value, raw.reply().index());
@@ -188,13 +203,19 @@ public final class TypedGroup {
     }
 
     private Group routed(String method, JsonObject request) {
+        String key = declaredKey(method, request);
+        return routingKeys.isEmpty() ? group : group.forKey(key == null ? "" : key);
+    }
+
+    /** Returns null if the method declares no routing key. */
+    private String declaredKey(String method, JsonObject request) {
         String argument = routingKeys.get(method);
         if (argument != null
                 && request.get("args") instanceof JsonObject args
                 && args.get(argument) instanceof JsonPrimitive key) {
-            return group.forKey(key.getAsString());
+            return key.getAsString();
         }
-        return routingKeys.isEmpty() ? group : group.forKey("");
+        return null;
     }
 
     private TypedItem decodeEvent(WatchItem item) {
