@@ -26,6 +26,9 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
 
     file.methods();
     let mut definitions = file.events() + &file.rejections();
+    if !description.routing_keys().is_empty() {
+        definitions += "\ttyped.FollowByKey(g)\n";
+    }
     for (method, field) in description.routing_keys() {
         definitions += &format!("\ttyped.DefineRoutingKey(g, {}, {})\n", quoted(method), quoted(field));
     }

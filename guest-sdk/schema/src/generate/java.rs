@@ -60,6 +60,9 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         Class { description: &description, names, definitions: String::new(), body: String::new() };
 
     class.methods(client);
+    if !description.routing_keys().is_empty() {
+        class.definitions += "        this.group.followByKey();\n";
+    }
     for (method, field) in description.routing_keys() {
         class.definitions +=
             &format!("        this.group.defineRoutingKey({}, {});\n", quoted(method), quoted(field));

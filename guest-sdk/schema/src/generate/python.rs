@@ -164,6 +164,7 @@ impl Module {
         let keys: Vec<_> =
             keys.map(|(method, field)| format!("{}: {}", quoted(method), quoted(field))).collect();
         if !keys.is_empty() {
+            body += "    _follows_by_key = True\n";
             body += &wrapped("    ", "_routing_keys = {", &keys, "}");
         }
         for ((method, name), follower) in

@@ -37,7 +37,9 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let keys = if keys.is_empty() {
         keys
     } else {
-        format!("    const ROUTING_KEYS: &[(&str, &str)] = &[\n{keys}    ];\n")
+        format!(
+            "    const FOLLOWS_BY_KEY: bool = true;\n    const ROUTING_KEYS: &[(&str, &str)] = &[\n{keys}    ];\n"
+        )
     };
     Ok(format!(
         "// {HEADER}

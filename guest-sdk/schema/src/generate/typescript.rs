@@ -168,6 +168,7 @@ impl File {
         let entries = keys.iter().map(|(method, field)| format!("{method}: {},", quoted(field)));
         block([
             "canonical: true,".to_owned(),
+            if keys.is_empty() { String::new() } else { "followsByKey: true,".to_owned() },
             if keys.is_empty() { String::new() } else { format!("keys: {},", block(entries)) },
             format!("results: {},", block(results)),
             format!("events: {},", block(events)),
