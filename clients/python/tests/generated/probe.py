@@ -210,6 +210,7 @@ class Probe(typed.Client[ProbeEvent]):
     _canonical = True
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
+    _follows_by_key = True
     _routing_keys = {
         "cancel": "route",
         "fill": "route",
@@ -442,6 +443,7 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     _canonical = True
     _events = [AddedEvent, EchoedEvent, RanEvent]
     _rejections = [NegativeRejection, RefusedRejection]
+    _follows_by_key = True
     _routing_keys = {
         "cancel": "route",
         "fill": "route",

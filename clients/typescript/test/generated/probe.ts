@@ -205,6 +205,7 @@ export class Probe extends quorate.TypedGroup<ProbeApi> {
 
 const schema: quorate.Schema = {
   canonical: true,
+  followsByKey: true,
   keys: {
     cancel: "route",
     fill: "route",

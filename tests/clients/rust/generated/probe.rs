@@ -86,6 +86,7 @@ impl typed::Plugin for Probe {
     type Event = ProbeEvent;
     type Rejection = ProbeRejection;
     const CANONICAL_REQUESTS: bool = true;
+    const FOLLOWS_BY_KEY: bool = true;
     const ROUTING_KEYS: &[(&str, &str)] = &[
         ("cancel", "route"),
         ("fill", "route"),

@@ -25,6 +25,7 @@ func NewProbe(group *quorate.Group) *Probe {
 	typed.DefineEvent[RanEvent](g, "ran")
 	typed.DefineRejection[NegativeError](g, "NEGATIVE")
 	typed.DefineRejection[RefusedError](g, "REFUSED")
+	typed.FollowByKey(g)
 	typed.DefineRoutingKey(g, "cancel", "route")
 	typed.DefineRoutingKey(g, "fill", "route")
 	typed.DefineRoutingKey(g, "plan", "route")

@@ -28,6 +28,7 @@ public final class Probe {
     public Probe(Group group) {
         this.group = new TypedGroup(group);
         this.group.useCanonicalRequests();
+        this.group.followByKey();
         this.group.defineRoutingKey("cancel", "route");
         this.group.defineRoutingKey("fill", "route");
         this.group.defineRoutingKey("plan", "route");
