@@ -183,7 +183,8 @@ func TestProbe(t *testing.T) {
 		item, err, _ := next()
 		equal(t, must(item, err).(probe.ListSnapshot).Value.Rows[0].Key.Item1, 7)
 		must(client.Echo(ctx, probe.Values{}))
-		must(client.Add(ctx, probe.AddArgs{Name: "c", Amount: 4}))
+		must(client.Add(ctx, probe.AddArgs{Name: "c", Amount: 1})) // has the empty key, so the follower skips it
+		must(client.Group().Submit(ctx, []byte(`{"method":"add","args":{"name":"c","amount":3}}`)))
 		item, err, _ = next()
 		equal(t, must(item, err).(probe.AddedEvent).Value.Total, 4)
 		for _, err = range client.FollowList(ctx, probe.ListArgs{}) {

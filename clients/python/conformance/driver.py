@@ -46,9 +46,9 @@ def encode(value: object) -> Json:
         case qc.Answer():
             return payload("reply", value.payload, index=value.index)
         case qc.Event():
-            return payload(
-                "event", value.payload, topic=value.topic, index=value.position.index, cursor=value.cursor
-            )
+            key = None if value.key is None else b64encode(value.key).decode()
+            fields = {"topic": value.topic, "cursor": value.cursor, "event_id": value.id, "key": key}
+            return payload("event", value.payload, index=value.position.index, **fields)
         case qc.Gap():
             return {"result": "gap"}
         case qc.Progress():
@@ -137,6 +137,7 @@ class Driver:
         data = b64decode(request.get("payload", ""))
         if "key" in request:
             group = (group.before_key if request.get("before") else group.for_key)(b64decode(request["key"]))
+        key = b64decode(request["filter_key"]) if "filter_key" in request else None
         match request["op"]:
             case "submit":
                 settings = options(request, "idempotency_key", "session", "traceparent")
@@ -147,11 +148,11 @@ class Driver:
                 settings = options(
                     request, "topics", "progress", "after", "after_index", "from_oldest", "consumer"
                 )
-                watch = self.streams[request["stream"]] = await self.call(group.watch, **settings)
+                watch = self.streams[request["stream"]] = await self.call(group.watch, key=key, **settings)
                 return {"cursor": watch.cursor}
             case "follow":
                 self.streams[request["stream"]] = await self.call(
-                    group.follow, data, **options(request, "topics")
+                    group.follow, data, key=key, **options(request, "topics")
                 )
                 return None
             case "create-consumer":

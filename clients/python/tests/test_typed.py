@@ -118,13 +118,24 @@ def test_follow_yields_the_state_and_then_events(probe: Probe) -> None:
     probe.fill(route="r", name="a", start=0, count=2, value="v")
     with probe.follow_list(route="r", topics="added") as follower:
         probe.echo()
-        probe.add(name="a", amount=3)
+        probe.add(name="a", amount=1)  # has the empty key, so the follower skips it
+        probe.group.submit('{"method":"add","args":{"name":"a","amount":2}}')
         snapshot, event = follower.next(WAIT_S), follower.next(WAIT_S)
     assert isinstance(snapshot, typed.Snapshot)
     assert [row.key for row in snapshot.value.rows] == [("a", 0), ("a", 1)]
     assert isinstance(event, AddedEvent)
     assert event.value.total == 3
+    assert event.id
+    assert event.key is None
     assert list(follower) == []
+
+
+def test_a_released_client_follows_all_keys(probe: Probe) -> None:
+    with probe_0_3.Probe(probe.group).follow_list(route="r") as follower:
+        probe.add(name="a", amount=1)
+        _, event = follower.next(WAIT_S), follower.next(WAIT_S)
+    assert isinstance(event, probe_0_3.AddedEvent)
+    assert event.key == b""
 
 
 def test_the_asyncio_client(probe: Probe, quorate_server: DevServer) -> None:

@@ -15,7 +15,8 @@ type Request = Record<
   Record<"id" | "target" | "callers" | "duration_ms", number> &
   Record<"addresses" | "payloads", string[]> &
   Partial<
-    Record<"token" | "ca_file" | "idempotency_key" | "traceparent" | "after" | "consumer" | "key", string> &
+    Record<"token" | "ca_file" | "idempotency_key" | "traceparent" | "after" | "consumer", string> &
+      Record<"key" | "filter_key", string> &
       Record<"timeout_ms" | "watch_idle_ms" | "max_staleness_ms" | "after_index" | "replicas" | "hashed", number> &
       Record<"session" | "progress" | "from_oldest" | "before", boolean> & {
         topics: string[];
@@ -69,6 +70,7 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
   };
   const options = { signal, timeoutMs: request.timeout_ms, traceparent: request.traceparent };
   const { name, topics, from_oldest: fromOldest } = request;
+  const key = request.filter_key === undefined ? undefined : decode(request.filter_key);
   switch (request.op) {
     case "hello":
       return { capabilities: ["cancel"] };
@@ -105,12 +107,12 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
     case "watch": {
       const { after, consumer, progress } = request;
       const afterIndex = request.after_index === undefined ? undefined : BigInt(request.after_index);
-      const watch = await group().watch({ ...options, topics, after, afterIndex, fromOldest, consumer, progress });
+      const watch = await group().watch({ ...options, topics, key, after, afterIndex, fromOldest, consumer, progress });
       streams.set(request.stream, watch);
       return { cursor: watch.cursor };
     }
     case "follow":
-      streams.set(request.stream, group().follow(decode(request.payload), { ...options, topics }));
+      streams.set(request.stream, group().follow(decode(request.payload), { ...options, topics, key }));
       return;
     case "next": {
       const { value: item } = await get(streams, request.stream).next();
@@ -119,7 +121,7 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
         result: item.type,
         ...("payload" in item && content(item)),
         ...("cursor" in item && { cursor: item.cursor }),
-        ...("topic" in item && { topic: item.topic }),
+        ...("topic" in item && { topic: item.topic, event_id: item.id, key: item.key && encode(item.key) }),
       };
     }
     case "stop":

@@ -170,7 +170,8 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
     for await (const step of probe.follow("list", { route: "r" })) {
       if (step.type === "snapshot") {
         seen.push(...step.value.rows);
-        await probe.add({ name: "followed", amount: 3 });
+        await probe.add({ name: "followed", amount: 1 }); // has the empty key, so the follower skips it
+        await probe.group.submit('{"method":"add","args":{"name":"followed","amount":2}}');
       } else if (step.topic === "added") {
         seen.push(step.value.total);
         break;

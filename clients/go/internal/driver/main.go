@@ -37,6 +37,7 @@ type request struct {
 	AfterIndex     *uint64  `json:"after_index"`
 	CAFile         string   `json:"ca_file"`
 	DurationMs     int64    `json:"duration_ms"`
+	FilterKey      *[]byte  `json:"filter_key"`
 	FromOldest     bool     `json:"from_oldest"`
 	IdempotencyKey *string  `json:"idempotency_key"`
 	MaxStalenessMs int64    `json:"max_staleness_ms"`
@@ -110,7 +111,10 @@ func encodeItem(item quorate.Item, err error, more bool) (object, error) {
 	}
 	switch i := item.(type) {
 	case quorate.Event:
-		return object{"result": "event", "topic": i.Topic, "payload": encode(i.Payload), "index": i.Index, "cursor": i.Cursor}, nil
+		return object{
+			"result": "event", "topic": i.Topic, "payload": encode(i.Payload), "index": i.Index, "cursor": i.Cursor,
+			"event_id": i.ID, "key": i.Key,
+		}, nil
 	case quorate.Gap:
 		return object{"result": "gap"}, nil
 	case quorate.Progress:

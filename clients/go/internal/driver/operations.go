@@ -100,7 +100,7 @@ func (d *driver) call(client *quorate.Client, r *request) (object, error) {
 		d.streams.Store(r.Stream, stream{next, func() { stop(); watch.Close() }})
 		return object{"cursor": watch.Cursor()}, nil
 	case "follow":
-		next, stop := iter.Pull2(group.Follow(context.Background(), r.Payload, r.Topics...))
+		next, stop := iter.Pull2(group.FollowWith(context.Background(), r.Payload, r.watchOptions()...))
 		d.streams.Store(r.Stream, stream{next, stop})
 		return nil, nil
 	case "create-consumer":
@@ -176,6 +176,9 @@ func (r *request) submitOptions() (options []quorate.SubmitOption) {
 
 func (r *request) watchOptions() []quorate.WatchOption {
 	options := []quorate.WatchOption{quorate.Topics(r.Topics...)}
+	if r.FilterKey != nil {
+		options = append(options, quorate.Key(*r.FilterKey))
+	}
 	if r.Progress {
 		options = append(options, quorate.WithProgress())
 	}

@@ -77,7 +77,10 @@ impl Driver {
         let deadline = request.timeout_ms.map_or(client.config().deadline, Duration::from_millis);
         let group = client.group(&request.group).with_deadline(deadline).in_trace(&request.traceparent, "");
         let group = request.route(group)?;
-        let options = options.topics(&request.topics).start(request.start()).progress(request.progress);
+        let mut options = options.topics(&request.topics).start(request.start()).progress(request.progress);
+        if let Some(key) = &request.filter_key {
+            options = options.key(decode(key)?);
+        }
         let mut ok = json!({ "result": "ok" });
         match request.op.as_str() {
             "set-token" => drop(token.send_replace(request.token.context("missing token")?)),

@@ -35,6 +35,7 @@ pub(crate) struct Request {
     pub(crate) target: u64,
     pub(crate) stream: String,
     pub(crate) topics: Vec<String>,
+    pub(crate) filter_key: Option<String>,
     pub(crate) progress: bool,
     pub(crate) from_oldest: bool,
     pub(crate) name: String,
@@ -153,9 +154,12 @@ pub(crate) fn follow_item(item: FollowItem) -> Result<Value> {
     })
 }
 
-fn event(Event { position, topic, payload, cursor, .. }: Event) -> Value {
+fn event(Event { position, topic, payload, cursor, id, key, .. }: Event) -> Value {
     let (payload, index) = (BASE64_STANDARD.encode(payload), position.unwrap_or_default().index);
-    json!({ "result": "event", "topic": topic, "payload": payload, "index": index, "cursor": cursor })
+    json!({
+        "result": "event", "topic": topic, "payload": payload, "index": index, "cursor": cursor,
+        "event_id": id, "key": key.map(|key| BASE64_STANDARD.encode(key)),
+    })
 }
 
 pub(crate) fn failure(error: &Error) -> Value {

@@ -133,6 +133,7 @@ fn watch(parts: &Parts, group: String) -> v1::WatchRequest {
     for (name, value) in parameters(parts) {
         match name {
             "topic" => request.topics.push(value),
+            "key_hex" => request.key = routing_key(parts).map(|route| route.key),
             "progress" => request.progress = value == "true",
             "after" => starts.push(Start::After(value)),
             "after_index" => starts.push(Start::AfterIndex(value.parse().expect("a number"))),

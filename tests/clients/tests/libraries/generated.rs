@@ -141,7 +141,9 @@ async fn follow(probe: &Probe) -> anyhow::Result<()> {
     probe.fill(&FillArgs { route: "r".into(), start: 7, count: 1, ..Default::default() }).await?;
     let list = ListArgs { route: "r".into(), ..ListArgs::default() };
     assert!(probe.list(&list).consistency(Consistency::Local).follow(WatchOptions::default()).await.is_err());
-    let mut follow = probe.list(&list).follow(WatchOptions::default()).await?;
+    let mut keyed = probe.list(&list).follow(WatchOptions::default()).await?;
+    // `add` has the empty key, and an explicit filter replaces the query's key.
+    let mut follow = probe.list(&list).follow(WatchOptions::default().key("")).await?;
     let item = follow.next().await;
     assert!(matches!(&item, Some(Ok(FollowItem::Snapshot(page))) if page.rows[0].key.1 == 7), "{item:?}");
 
@@ -156,6 +158,11 @@ async fn follow(probe: &Probe) -> anyhow::Result<()> {
         let Some(Ok(FollowItem::Event(event))) = item else { panic!("{item:?}") };
         assert!(matches!(&event.typed, Some(ProbeEvent::Added(added)) if added.total == total), "{event:?}");
     }
+
+    probe.group().submit(r#"{"method":"add","args":{"name":"keyless","amount":1}}"#).await?;
+    assert!(matches!(keyed.next().await, Some(Ok(FollowItem::Snapshot(_)))));
+    let item = timeout(PATIENCE, keyed.next()).await?;
+    assert!(matches!(&item, Some(Ok(FollowItem::Event(event))) if event.raw.key.is_none()), "{item:?}");
 
     let mut rejected = probe.list(&ListArgs::default()).follow(WatchOptions::default()).await?;
     assert!(matches!(rejected.next().await, Some(Err(Error::Rejected(it))) if it.data["field"] == "route"));

@@ -71,8 +71,9 @@ async fn follow_starts_over_if_its_cursor_is_unusable(context: &Context) {
     ];
     context.nodes.script(Method::Watch, script);
     context.nodes.script(Method::Query, [state(10), state(20), state(3)]);
-    let follower = context.client().await.follow("get", json!({})).await;
+    let follower = context.client().await.follow("get", json!({"filter_key": "YQ=="})).await;
     follower.yields(&["snapshot 10", "event a", "snapshot 20", "event b", "snapshot 3", "event d"]).await;
+    assert!(context.nodes.calls(Method::Watch).iter().all(|call| call.watch.key == Some("a".into())));
     assert_eq!(starts(context), [None, None, after("b"), None]);
     follower.stop().await;
 }

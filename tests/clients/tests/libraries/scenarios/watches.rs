@@ -2,14 +2,15 @@
 
 use super::{reasons::TRANSIENT, routing::SHORT_TIMEOUT_MS};
 use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate_client_conformance::scripted::{
     Action::*, INDEX, Method, Step::*, event, missed, progress, started,
 };
 use quorate_proto::{
     reason::*,
-    v1::{Event, Position, watch_request::Start, watch_response::Message},
+    v1::{Event, Position, WatchStarted, watch_request::Start, watch_response::Message},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -25,6 +26,8 @@ pub(super) fn all() -> Vec<Scenario> {
         every_starting_point_is_replaced_by_a_cursor_on_resume: Once,
         a_watch_resumes_after_its_last_event_or_progress: Once,
         events_gaps_and_progress_arrive_in_order: Once,
+        events_have_an_id_and_a_key_and_the_filter_survives_resumption: Once,
+        the_cursor_replaces_a_missing_id_only_if_it_is_stable: Once,
         a_permanent_reason_ends_a_watch: Once,
         stopping_a_watch_ends_its_stream: Once,
     ];
@@ -80,7 +83,11 @@ async fn every_starting_point_is_replaced_by_a_cursor_on_resume(context: &Contex
         assert_eq!(starts(context).last_chunk(), Some(&[start, after("s")]));
     }
     for call in nodes.calls(Method::Watch) {
-        assert!(call.watch.progress && call.watch.topics == topics, "{:?}", call.watch);
+        assert!(
+            call.watch.progress && call.watch.topics == topics && call.watch.key.is_none(),
+            "{:?}",
+            call.watch
+        );
     }
 }
 
@@ -157,6 +164,47 @@ async fn events_gaps_and_progress_arrive_in_order(context: &Context) {
     watch.next().await.is("gap");
     assert!(watch.next().await.is("event").has("cursor", "b").has("topic", "").payload().is_empty());
     watch.stop().await;
+}
+
+async fn events_have_an_id_and_a_key_and_the_filter_survives_resumption(context: &Context) {
+    let (nodes, client) = (&context.nodes, context.client().await);
+    // The empty key is a filter, too.
+    for (key, follows) in [(&b"\0\xff&"[..], false), (&b""[..], false), (&b"room"[..], true)] {
+        let streams =
+            [vec![started("s"), event(INDEX + 1, "a"), End], vec![started("a"), event(INDEX + 2, "b")]];
+        nodes.script(Method::Watch, streams.map(Stream));
+        let options = json!({"filter_key": BASE64_STANDARD.encode(key)});
+        let stream = if follows {
+            let follower = client.follow("get", options).await;
+            follower.yields(&["snapshot"]).await;
+            follower
+        } else {
+            client.watch(options).await
+        };
+        for cursor in ["a", "b"] {
+            let item = stream.next().await.is("event").has("event_id", format!("id-{cursor}"));
+            item.has("key", BASE64_STANDARD.encode(format!("key-{cursor}")));
+        }
+        stream.stop().await;
+        assert_eq!(starts(context).last_chunk(), Some(&[None, after("a")]));
+        for call in nodes.calls(Method::Watch).iter().rev().take(2) {
+            assert_eq!(call.watch.key.as_deref(), Some(key));
+        }
+    }
+}
+
+/// Nodes before 0.4.0 send neither an ID nor a key.
+async fn the_cursor_replaces_a_missing_id_only_if_it_is_stable(context: &Context) {
+    let client = context.client().await;
+    for (retained, range, id) in [(true, None, "a"), (true, Some(2), ""), (false, None, "")] {
+        let first = Message::Started(WatchStarted { cursor: "s".to_owned(), retained });
+        let position = Some(Position::default());
+        let old = Event { position, cursor: "a".to_owned(), range, ..Event::default() };
+        context.nodes.script(Method::Watch, [Stream(vec![Send(first), Send(Message::Event(old))])]);
+        let watch = client.watch(json!({})).await;
+        watch.next().await.is("event").has("event_id", id).has("key", Value::Null);
+        watch.stop().await;
+    }
 }
 
 async fn a_permanent_reason_ends_a_watch(context: &Context) {

@@ -70,7 +70,7 @@ final class Driver {
                         Optional.ofNullable(commands.get(request.target())).ifPresent(reply -> reply.cancel(true)));
             case "query" -> group.query(request.bytes(), request.queryOptions()).thenApply(Response::of);
             case "watch" -> register(request, group.watch(request.watchOptions()));
-            case "follow" -> register(request, group.follow(request.bytes(), request.topicArray()));
+            case "follow" -> register(request, group.follow(request.bytes(), request.watchOptions()));
             case "next" -> watches.get(request.stream()).next().thenApply(Response::of);
             case "stop" -> perform(watches.get(request.stream())::close);
             case "create-consumer" ->

@@ -39,6 +39,7 @@ record Request(
         long maxStalenessMs,
         long target,
         List<String> topics,
+        String filterKey,
         boolean progress,
         String after,
         Long afterIndex,
@@ -90,6 +91,7 @@ record Request(
         options = after == null ? options : WatchOptions.after(after);
         options = afterIndex == null ? options : WatchOptions.afterIndex(afterIndex);
         options = consumer == null ? options : WatchOptions.consumer(consumer);
+        options = filterKey == null ? options : options.withKey(decode(filterKey));
         return (progress ? options.withProgress() : options).withTopics(topicArray());
     }
 

@@ -49,9 +49,14 @@ record Response(Map<String, Object> fields) {
 
     static Response of(WatchItem item) {
         if (item instanceof WatchItem.Event event) {
+            String key = event.key()
+                    .map(bytes -> Base64.getEncoder().encodeToString(bytes.toByteArray()))
+                    .orElse(null);
             return result("event")
                     .payload(event.payload())
                     .with("topic", event.topic())
+                    .with("event_id", event.id())
+                    .with("key", key)
                     .with("index", event.position().index())
                     .with("cursor", event.cursor());
         } else if (item instanceof WatchItem.Progress progress) {

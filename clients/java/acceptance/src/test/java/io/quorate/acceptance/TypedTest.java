@@ -206,7 +206,9 @@ class TypedTest {
                             .item1());
             assertTrue(watch.next().cancel(false));
             probe.echo(Values.builder().build()).join();
-            probe.add(new Probe.AddArgs("c", 4)).join();
+            probe.add(new Probe.AddArgs("c", 1)).join(); // has the empty key, so the follower skips it
+            String withoutKey = "{\"method\":\"add\",\"args\":{\"name\":\"c\",\"amount\":3}}";
+            probe.group().submit(withoutKey).join();
             var added = next(Probe.AddedEvent.class, watch);
             assertEquals(4, added.value().total());
         }
