@@ -40,7 +40,7 @@ fn encode<P: Plugin>(group: &mut GroupHandle, method: &str, args: &impl Serializ
     if !P::ROUTING_KEYS.is_empty() {
         *group = group.for_key(declared_key::<P>(method, &args).unwrap_or_default());
     }
-    Ok(format!(r#"{{"method":{},"args":{args}}}"#, serde_json::Value::from(method)))
+    Ok(format!(r#"{{"method":{},"args":{args}}}"#, Value::from(method)))
 }
 
 /// The value of the argument that `method` declares as its routing key.

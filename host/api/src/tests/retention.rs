@@ -109,7 +109,7 @@ async fn deleting_a_group_ends_its_watches_and_invalidates_its_cursors() {
     served.retaining_group(GROUP, 1 << 20).await;
     let mut watcher = Watcher::at(&served, Start::FromOldest(true)).await.unwrap();
     delete(&served, GROUP).await;
-    assert_eq!(watcher.next().await.unwrap_err(), reason::GROUP_NOT_READY);
+    assert_eq!(watcher.next().await.unwrap_err(), reason::GROUP_NOT_FOUND);
     served.retaining_group(GROUP, 1 << 20).await;
     assert_eq!(
         Watcher::at(&served, Start::After(watcher.started.cursor)).await.unwrap_err(),

@@ -1,7 +1,10 @@
 //! The numbers of groups in trouble. They come from the same reports as the cluster's problems, so the two agree.
 
 use super::Family;
-use crate::{counters::label, monitor::report, replicas::LocalReplica};
+use crate::{
+    counters::label,
+    replicas::{LocalReplica, report::report},
+};
 use quorate_catalog::{CatalogState, Group};
 use quorate_node::monitoring::{Limit, ReplicaReport, is_nearly_full};
 use quorate_types::NodeId;

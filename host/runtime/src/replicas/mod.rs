@@ -9,6 +9,7 @@ mod local_replica;
 mod plugin_log;
 mod recent_log;
 mod registry;
+pub(crate) mod report;
 mod schedule;
 mod views;
 mod witness;

@@ -184,8 +184,8 @@ fn splits_without_a_quorum_give_their_slots_to_other_groups() {
             is_ascending: false,
             keys_crowded_until_ms: 0,
         }));
+        cluster.run(3);
     }
-    cluster.run(3);
     let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap()).unwrap();
     let problems = explained.explanation.problems;
     assert!(

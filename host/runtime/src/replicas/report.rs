@@ -1,0 +1,57 @@
+//! The summary of a replica's health.
+
+use super::ReplicaShared;
+use crate::{clock, cluster::is_majority_gone, view::ReplicaState};
+use quorate_catalog::{CatalogState, Group};
+use quorate_node::monitoring::{ReplicaReport, ReplicaRun, near_limits};
+use quorate_replica::ports::EventStream;
+use quorate_types::{MachineKind, NodeId};
+use std::collections::BTreeSet;
+
+pub(crate) fn run(state: &ReplicaState) -> ReplicaRun {
+    match state {
+        ReplicaState::Starting { .. } => ReplicaRun::Starting,
+        ReplicaState::Running => ReplicaRun::Running,
+        ReplicaState::Failed { .. } => ReplicaRun::Failed,
+    }
+}
+
+/// The source of both the cluster's problems and the metrics that alert on them.
+pub(crate) fn report(
+    shared: &ReplicaShared,
+    state: &CatalogState,
+    group: &Group,
+    reachable: &BTreeSet<NodeId>,
+) -> ReplicaReport {
+    let (lead, leads) = (shared.lead(), shared.leads());
+    // A copy, because counting unexpired keys can take too long to hold up the replica.
+    let progress = shared.progress().clone();
+    let (applied, size) = (&progress.applied, progress.range_size());
+    let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
+    // A hibernating leader does not notice that its quorum is gone.
+    let is_isolated = leads && is_majority_gone(&applied.configuration.members, reachable);
+    ReplicaReport {
+        run: run(&progress.state),
+        term: lead.term,
+        leader: lead.leader.map(|leader| leader.node).filter(|_| !is_isolated),
+        applied: applied.index,
+        is_frozen: applied.poison.is_frozen(),
+        has_trapped_timer: !progress.timer_traps.report(&applied.timers).is_empty(),
+        has_failed_snapshot: progress.snapshot_failure.is_some(),
+        // The same estimate as the placement driver's.
+        state_bytes: progress
+            .state_bytes
+            .unwrap_or(progress.bytes_since)
+            .max(applied.tables.retained_bytes()),
+        pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
+        traps_in_a_row: applied.poison.traps_in_a_row,
+        near_limits: near_limits(applied, &group.limits, saved_bytes, clock::now().wall_ms),
+        has_stuck_slice: applied
+            .range
+            .as_ref()
+            .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
+        is_oversized: leads
+            && progress.can_reshard
+            && state.sharded_of(group).is_some_and(|sharded| size.is_overdue(sharded, group.id)),
+    }
+}
