@@ -9,11 +9,14 @@ import functools
 import sys
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, ParamSpec, TypeVar
 
 import grpc
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 def is_active() -> bool:
@@ -31,15 +34,38 @@ class _NativeThread:
         sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")(self._target, ())
 
 
+class _GreenletExecutor(ThreadPoolExecutor):
+    """Runs each call in a new greenlet.
+
+    At exit, the main thread would join a pool's workers, which can hang if they are another thread's greenlets.
+    """
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        future: Future[T] = Future()
+
+        def run() -> None:
+            if future.set_running_or_notify_cancel():
+                try:
+                    future.set_result(fn(*args, **kwargs))
+                except BaseException as error:
+                    future.set_exception(error)
+
+        sys.modules["gevent"].spawn(run)
+        return future
+
+
 def start_event_loop() -> asyncio.AbstractEventLoop:
     created: Future[asyncio.AbstractEventLoop] = Future()
 
     def run() -> None:
         # The loop's patched selector works only in the thread that creates it.
         loop = asyncio.new_event_loop()
+        loop.set_default_executor(_GreenletExecutor())
         created.set_result(loop)
         loop.run_forever()
 
+    # The first hub imports modules. Two threads that create theirs at once deadlock on the import lock.
+    sys.modules["gevent"].get_hub()
     _NativeThread(run).start()
     wait(created)
     return created.result()
