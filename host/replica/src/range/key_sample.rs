@@ -9,7 +9,7 @@ const KEYS_MAX: usize = 128;
 const KEYS_MIN: usize = 16;
 /// A border must leave at least one in this many keys on each side.
 const SMALLER_SIDE_RATIO: usize = 8;
-/// The keys ascend if this many of the last 64 were above their predecessor. With random keys, half are.
+/// The keys ascend if this many of the last 64 were above an earlier one. With random or repeating keys, half are.
 const RISES_MIN: u32 = 54;
 
 /// Recent routing keys. Each new key replaces a random one and reuses its buffer.
@@ -17,14 +17,13 @@ const RISES_MIN: u32 = 54;
 pub struct KeySample {
     keys: Vec<Vec<u8>>,
     random: Random,
-    previous: Vec<u8>,
-    /// One bit for each recent key: whether it was above its predecessor.
+    /// One bit for each recent key: whether it was above an earlier key of the sample.
     rises: u64,
 }
 
 impl Default for KeySample {
     fn default() -> Self {
-        Self { keys: Vec::new(), random: Random::new(1), previous: Vec::new(), rises: 0 }
+        Self { keys: Vec::new(), random: Random::new(1), rises: 0 }
     }
 }
 
@@ -32,12 +31,14 @@ impl KeySample {
     /// Adds the key of one request of a batch, so that the cost does not grow with the batch.
     pub fn note<T>(&mut self, batch: &[T], route: impl FnOnce(&T) -> Option<&Route>) {
         let Some(route) = batch.get(self.random.length(batch.len())).and_then(route) else { return };
-        self.rises = self.rises << 1 | u64::from(route.key > self.previous);
-        route.key[..].clone_into(&mut self.previous);
-        if self.keys.len() < KEYS_MAX {
-            self.keys.push(route.key.to_vec());
+        let is_full = self.keys.len() == KEYS_MAX;
+        let earlier = if is_full { self.random.length(KEYS_MAX) } else { self.keys.len() / 2 };
+        let has_risen = self.keys.get(earlier).is_some_and(|earlier| route.key > *earlier);
+        self.rises = self.rises << 1 | u64::from(has_risen);
+        if is_full {
+            route.key[..].clone_into(&mut self.keys[earlier]);
         } else {
-            route.key[..].clone_into(&mut self.keys[self.random.length(KEYS_MAX)]);
+            self.keys.push(route.key.to_vec());
         }
     }
 
@@ -89,6 +90,7 @@ mod tests {
         };
         assert!(is_ascending(|step| if step % 10 == 9 { step - 3 } else { step }, Partitioning::Ordered));
         assert!(!is_ascending(|step| step.wrapping_mul(151), Partitioning::Ordered));
+        assert!(!is_ascending(|step| step % 16, Partitioning::Ordered));
         assert!(!is_ascending(|step| step, Partitioning::Hashed));
     }
 

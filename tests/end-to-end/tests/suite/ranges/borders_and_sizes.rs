@@ -10,8 +10,8 @@ fn ranges(cluster: &Cluster, group: &str) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotency_keys_and_events_do_not_hide_the_size_of_a_range() {
     let mut cluster = cluster(1).await;
-    create_kv(&cluster, "keyed", "--ordered --split-size 8KiB --limit event_retention_ms=3600000");
-    for key in (0..100).map(|number| format!("k{number:03}")) {
+    create_kv(&cluster, "keyed", "--ordered --split-size 16KiB --limit event_retention_ms=3600000");
+    for key in (0..110).map(|number| format!("k{number:03}")) {
         let (path, header) =
             (format!("test/keyed/commands?key={key}"), format!("idempotency-key: {key}\r\n"));
         assert_eq!(
@@ -22,7 +22,7 @@ async fn idempotency_keys_and_events_do_not_hide_the_size_of_a_range() {
     let has_its_size = async |cluster: &Cluster| {
         wait::until("the range has the size of its pairs", async || {
             let size = ranges(cluster, "keyed")[0]["size_bytes"].as_u64();
-            if (Some(15_000)..Some(20_000)).contains(&size) { Ok(()) } else { Err(format!("{size:?}")) }
+            if (Some(16_384)..Some(22_000)).contains(&size) { Ok(()) } else { Err(format!("{size:?}")) }
         })
         .await;
     };
