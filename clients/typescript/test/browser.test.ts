@@ -111,7 +111,8 @@ await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
       ({ address, values }) => new quorate.Probe(new quorate.Client(address).group("web/typed")).echo(values),
       { address: node.address, values },
     );
-    assert.deepEqual(echoed, values);
+    // The plugin returns `null` for the other fields.
+    assert.deepEqual(Object.fromEntries(Object.entries(echoed).filter(([, value]) => value !== null)), values);
   });
 
   await t.test("watches leave a connection for commands", async () => {

@@ -71,7 +71,8 @@ fn of_replicas(name: &GroupName, trouble: Trouble) -> Option<(&'static str, Stri
         Trouble::SnapshotFailed(_) => (
             "cannot take snapshots",
             format!(
-                "Find the cause with `quorate group describe {name}`. Until it is corrected, the log keeps growing."
+                "Find the cause with `quorate group describe {name}`. After a disk error, repair the disk and restart the \
+                 node. Until then, the log keeps growing."
             ),
         ),
         Trouble::Oversized => (

@@ -28,7 +28,7 @@ async fn a_deleted_group_survives_a_drain_and_is_undeleted_whole() {
     watch.message().await.expect("it starts");
 
     assert!(fixture.json("group delete test/count")["retained_until_ms"].is_u64());
-    assert_eq!(reason_of(&watch.message().await.expect_err("the watch ends")), "GROUP_NOT_READY");
+    assert_eq!(reason_of(&watch.message().await.expect_err("the watch ends")), "GROUP_NOT_FOUND");
     fixture.fails("submit test/count 'add 1'", "GROUP_NOT_FOUND");
     fixture.fails("submit test/count~1 'add 1'", "PAUSED");
     assert_eq!(fixture.json("group list")["groups"], json!([]));
