@@ -37,7 +37,7 @@ class _NativeThread:
 class _GreenletExecutor(ThreadPoolExecutor):
     """Runs each call in a new greenlet.
 
-    At exit, the main thread would join a pool's workers, which can hang if they are another thread's greenlets.
+    At exit, the main thread joins a pool's workers, which can hang for another thread's greenlets.
     """
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:

@@ -170,10 +170,10 @@ fn a_range_is_not_merged_into_one_with_fewer_replicas() {
 
 #[test]
 fn splits_without_a_quorum_give_their_slots_to_other_groups() {
-    let mut cluster = Cluster::new(6, &[[2, 3, 4], [2, 3, 4], [2, 3, 4], [2, 3, 4], [1, 5, 6]]);
+    let mut cluster = Cluster::new(6, &[[4, 5, 6], [4, 5, 6], [4, 5, 6], [4, 5, 6], [1, 2, 3]]);
     let last = GroupId(5);
     // While a node has just started, no replica is moved for balance.
-    cluster.node(6).vitals.uptime_ms = 0;
+    cluster.node(3).vitals.uptime_ms = 0;
     for group in (1..=5).map(GroupId) {
         let edit = RangePolicyEdit { is_fixed: Some(false), ..Default::default() };
         let name = format!("acme/g{}", group.0).parse().unwrap();
@@ -194,7 +194,7 @@ fn splits_without_a_quorum_give_their_slots_to_other_groups() {
         problems.iter().any(|problem| problem.to_string().contains("waits for one of the 4")),
         "{problems:?}"
     );
-    [2, 3].into_iter().for_each(|node| cluster.node(node).is_up = false);
+    [5, 6].into_iter().for_each(|node| cluster.node(node).is_up = false);
     cluster.run(20);
     let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap());
     assert_eq!(cluster.catalog.sharded(last).unwrap().reshardings.len(), 1, "{explained:?}");
