@@ -106,7 +106,8 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
 #[must_use]
 pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
-    events + limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX
+    let event_keys = limits.events_per_command_max * ROUTE_BYTES_MAX;
+    events + event_keys + limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX
 }
 
 /// In a running group, the events of the last command may exceed the size limit.

@@ -39,6 +39,8 @@ pub struct Watch {
     has_progress: bool,
     /// The routing key to filter by. The filter comes after the source, so that cursors do not depend on it.
     key: Option<Bytes>,
+    /// Whether that filter has skipped an event since the last progress message.
+    has_skipped: bool,
     /// The watched name, for reporting its deletion.
     name: Option<(GroupName, Arc<Cluster>)>,
 }
@@ -133,7 +135,14 @@ impl Watch {
     }
 
     fn new(source: Source, first: Vec<WatchMessage>, spec: &WatchSpec) -> Self {
-        Self { source, first, has_progress: spec.progress, key: spec.key.clone(), name: None }
+        Self {
+            source,
+            first,
+            has_progress: spec.progress,
+            key: spec.key.clone(),
+            has_skipped: false,
+            name: None,
+        }
     }
 
     /// Makes the watch end with `GROUP_NOT_FOUND` if `name` is deleted, so that the client does not try to resume.
@@ -168,15 +177,18 @@ impl Watch {
         let mut messages = mem::take(&mut self.first);
         loop {
             if let Some(key) = &self.key {
+                let count = messages.len();
                 messages.retain(|message| match message {
                     WatchMessage::Event { event, .. } => event.may_concern(key),
                     _ => true,
                 });
+                self.has_skipped |= messages.len() < count;
             }
             if !messages.is_empty() {
                 return Ok(messages);
             }
-            let due = silent_since + self.source.progress_interval();
+            let due = silent_since
+                + if self.has_skipped { SKIP_PROGRESS_INTERVAL } else { self.source.progress_interval() };
             messages = if !self.has_progress {
                 self.source.next().await?
             } else if Instant::now() < due
@@ -184,6 +196,7 @@ impl Watch {
             {
                 next?
             } else {
+                self.has_skipped = false;
                 vec![WatchMessage::Progress { cursor: self.source.report_cursor() }]
             };
         }

@@ -124,19 +124,22 @@ impl OpenDatabase {
         &self,
         mut writes: WriteBatch,
         group: GroupId,
-        (first, end): (Vec<u8>, Vec<u8>),
+        (first, end): &(Vec<u8>, Vec<u8>),
     ) -> Result<(), StorageError> {
         // A crash can bring back a key that an unlogged commit has deleted, and that a scan does not find.
         let is_logged = !self.unlogged().contains(&group);
-        match is_logged.then(|| self.few_keys(&first, &end)).flatten() {
+        match is_logged.then(|| self.few_keys(first, end)).flatten() {
             Some(keys) => keys.iter().for_each(|key| writes.delete(key)),
-            None => writes.delete_range(&first, &end),
+            None => writes.delete_range(first, end),
         }
-        self.write(writes)?;
-        if let Err(error) = self.tombstones.reclaim(&self.db, &first, &end) {
+        self.write(writes)
+    }
+
+    /// Starts to free the disk space of a deleted range. It can wait for a flush. A failure affects only disk usage.
+    pub(super) fn reclaim(&self, (first, end): &(Vec<u8>, Vec<u8>)) {
+        if let Err(error) = self.tombstones.reclaim(&self.db, first, end) {
             tracing::warn!(path = %self.path.display(), %error, "failed to free the disk space of a deleted state");
         }
-        Ok(())
     }
 
     /// All keys of a range, unless there are many or they cannot be read.
@@ -327,8 +330,12 @@ impl StateDatabase {
         }
         let mut writes = WriteBatch::default();
         writes.delete(keys::group(group));
-        self.database.write_and_delete(writes, group, keys::incarnations(group))?;
+        let all = keys::incarnations(group);
+        self.database.write_and_delete(writes, group, &all)?;
         self.database.unlogged().remove(&group);
+        // Other groups must be able to open their states meanwhile.
+        drop(handles);
+        self.database.reclaim(&all);
         Ok(())
     }
 }

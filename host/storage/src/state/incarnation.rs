@@ -68,7 +68,9 @@ impl Incarnation {
         if self == Self::NONE {
             database.write(writes)?;
         } else {
-            database.write_and_delete(writes, group, keys::incarnations_before(group, number))?;
+            let earlier = keys::incarnations_before(group, number);
+            database.write_and_delete(writes, group, &earlier)?;
+            database.reclaim(&earlier);
         }
         Ok(next)
     }
