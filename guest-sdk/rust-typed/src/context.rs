@@ -109,6 +109,8 @@ pub struct Context<'a, P> {
     raw: &'a raw::Context,
     attempt: u32,
     plugin: PhantomData<fn() -> P>,
+    /// The routing key, until the first event passes it to the host.
+    unsent_event_key: Option<&'a str>,
 }
 
 impl<'a, P: Plugin> Context<'a, P> {
@@ -118,14 +120,18 @@ impl<'a, P: Plugin> Context<'a, P> {
         route: &'a str,
         attempt: u32,
     ) -> Self {
-        Self { view: View::new::<P>(raw, Access::Write(store), route), raw, attempt, plugin: PhantomData }
+        let view = View::new::<P>(raw, Access::Write(store), route);
+        Self { unsent_event_key: view.routing_key(), view, raw, attempt, plugin: PhantomData }
     }
 
-    /// Emits an event to the group's watchers. Traps if it has no JSON form.
+    /// Emits an event to the group's watchers, under the call's routing key. Traps if it has no JSON form.
     #[track_caller]
     #[expect(clippy::needless_pass_by_value, reason = "callers build the event in place")]
     pub fn emit(&mut self, event: P::Event) {
         let (topic, payload) = wire::variant(wire::encode(&event, "event"));
+        if let Some(key) = self.unsent_event_key.take() {
+            self.raw.set_event_key(key);
+        }
         self.raw.emit(&topic, wire::to_bytes(&payload.unwrap_or_default()));
     }
 }

@@ -139,6 +139,14 @@ impl Context {
         backend::emit(topic, payload.as_ref());
     }
 
+    /// Sets the routing key of all events of this call, so that a watch of another key skips them. The last
+    /// key counts, and a command's own routing key takes precedence. Traps if `key` exceeds 4,096 bytes.
+    ///
+    /// Only a plugin that uses this method imports `event-key`, which requires a cluster finalized at 0.4.0.
+    pub fn set_event_key(&self, key: impl AsRef<[u8]>) {
+        backend::set_event_key(key.as_ref());
+    }
+
     /// Sets a timer for log time `at_ms`, replacing any timer with the same ID. Has no effect if the command
     /// is rejected or panics. Handle the timer with [`StoreTimers`](crate::StoreTimers) or
     /// [`MemoryTimers`](crate::MemoryTimers).

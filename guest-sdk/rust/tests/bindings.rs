@@ -14,13 +14,14 @@ use wit_bindgen_core::{Files, WorldGenerator};
 use wit_bindgen_rust::Opts;
 
 /// Each part of the contract on its own, so that a plugin exports what it implements and nothing more.
-const WORLDS: [(&str, &str); 9] = [
+const WORLDS: [(&str, &str); 10] = [
     (
         "imports",
         "import quorate:machine/host@0.1.0; import quorate:machine/snapshot-stream@0.1.0; import quorate:machine/store@0.1.0;",
     ),
     ("caller", "import quorate:machine/caller@0.1.0;"),
     ("range", "import quorate:machine/range@0.1.0;"),
+    ("event-key", "import quorate:machine/event-key@0.1.0;"),
     ("resharding", "export quorate:machine/resharding@0.1.0;"),
     ("machine", "export quorate:machine/machine@0.1.0;"),
     ("snapshot", "export quorate:machine/snapshot@0.1.0;"),
@@ -35,6 +36,7 @@ fn generate(name: &str, items: &str) -> String {
     let world = format!("package quorate:guest; world {name}-part {{ {items} }}");
     let package = resolve.push_str("guest.wit", &world).unwrap();
     let world = resolve.select_world(&[package], None).unwrap();
+    let name = name.replace('-', "_");
     let options = Opts {
         format: true,
         runtime_path: Some("::wit_bindgen::rt".into()),
@@ -57,7 +59,7 @@ fn root() -> &'static Path {
 }
 
 fn path(name: &str) -> PathBuf {
-    root().join("src/bindings").join(name).with_extension("rs")
+    root().join("src/bindings").join(name.replace('-', "_")).with_extension("rs")
 }
 
 #[test]

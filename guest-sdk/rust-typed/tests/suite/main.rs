@@ -2,6 +2,7 @@
 
 mod arguments;
 mod definitions;
+mod event_keys;
 mod ranges;
 mod tables;
 #[path = "../../template/src/lib.rs"]

@@ -1,4 +1,5 @@
 use crate::bindings::caller::quorate::machine::caller;
+use crate::bindings::event_key::quorate::machine::event_key;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
 use crate::bindings::range::quorate::machine::range;
 use crate::{Bounds, Caller, Group, Level, Pair};
@@ -62,6 +63,10 @@ pub(crate) fn log(level: Level, message: &str) {
 
 pub(crate) fn emit(topic: &str, payload: &[u8]) {
     host::emit(topic, payload);
+}
+
+pub(crate) fn set_event_key(key: &[u8]) {
+    event_key::set(key);
 }
 
 pub(crate) fn propose(command: &[u8]) {

@@ -1,6 +1,7 @@
 //! Generated from the contract by `tests/bindings.rs`.
 
 pub mod caller;
+pub mod event_key;
 pub mod imports;
 pub mod lifecycle;
 pub mod machine;

@@ -156,6 +156,14 @@ macro_rules! common_methods {
             &self.harness.host.events
         }
 
+        /// Returns the routing key of one of this harness's events: that of its command, or else the one
+        /// that its call passed to `Context::set_event_key`.
+        #[must_use]
+        pub fn event_key(&self, event: &Event) -> Option<&[u8]> {
+            let call = (event.position.index, event.position.ordinal);
+            self.harness.host.event_keys.get(&call).map(Vec::as_slice)
+        }
+
         /// Returns all logged messages.
         #[must_use]
         pub fn logs(&self) -> &[LogLine] {

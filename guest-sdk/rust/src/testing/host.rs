@@ -16,6 +16,9 @@ const TIMER_DELAY_MS_MIN: u64 = 10;
 /// The most bytes of pairs that one scan gives, as in the contract.
 const SCAN_BYTES_MAX: usize = 1024 * 1024;
 
+/// The size limit of `event-key.set`.
+const EVENT_KEY_BYTES_MAX: usize = 4096;
+
 /// An event that a machine emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
@@ -73,6 +76,8 @@ pub(crate) struct MemoryHost {
     pub(crate) position: Position,
     pub(crate) pairs: Pairs,
     pub(crate) events: Vec<Event>,
+    /// The routing key of each call's events, by the call's index and ordinal.
+    pub(crate) event_keys: BTreeMap<(u64, u32), Vec<u8>>,
     /// When each timer that is set is due, by its number.
     pub(crate) timers: BTreeMap<u64, u64>,
     pub(crate) logs: Vec<LogLine>,
@@ -94,6 +99,7 @@ impl Default for MemoryHost {
             position: Position::default(),
             pairs: Pairs::new(),
             events: Vec::new(),
+            event_keys: BTreeMap::new(),
             timers: BTreeMap::new(),
             logs: Vec::new(),
             proposals: Vec::new(),
@@ -186,6 +192,19 @@ pub(crate) fn emit(topic: &str, payload: &[u8]) {
         assert!(host.phase == Phase::Apply, "events are emitted only while a command is applied");
         let event = Event { position: host.position, topic: topic.to_owned(), payload: payload.to_vec() };
         host.events.push(event);
+        if let Some(key) = &host.routing_key {
+            host.event_keys.insert((host.position.index, host.position.ordinal), key.clone());
+        }
+    });
+}
+
+pub(crate) fn set_event_key(key: &[u8]) {
+    with(|host| {
+        assert!(host.phase == Phase::Apply, "only a command or timer can set an event key");
+        assert!(key.len() <= EVENT_KEY_BYTES_MAX, "an event key is limited to {EVENT_KEY_BYTES_MAX} bytes");
+        if host.routing_key.is_none() {
+            host.event_keys.insert((host.position.index, host.position.ordinal), key.to_vec());
+        }
     });
 }
 

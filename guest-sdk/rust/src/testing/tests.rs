@@ -1,6 +1,7 @@
 //! The harnesses, by machines made to misbehave.
 
 mod caller;
+mod event_keys;
 mod resharding;
 mod timers;
 

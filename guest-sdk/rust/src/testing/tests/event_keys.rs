@@ -1,0 +1,33 @@
+//! The routing keys of events in a harness.
+
+use crate::testing::StoreHarness;
+use crate::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
+
+/// Emits an event, and then sets each word of the command as its key.
+#[derive(Default)]
+struct Keyed;
+
+impl StoreMachine for Keyed {
+    fn apply(&self, context: &Context, _: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
+        context.emit("keyed", "");
+        for key in command.split(|byte| *byte == b' ').filter(|key| !key.is_empty()) {
+            context.set_event_key(key);
+        }
+        Ok(Reply::empty())
+    }
+
+    fn query(&self, _: &Host, _: &StoreView, _: &[u8]) -> Result<Reply, Rejection> {
+        Ok(Reply::empty())
+    }
+}
+
+#[test]
+fn the_last_key_counts_unless_the_command_has_its_own() {
+    let mut harness = StoreHarness::<Keyed>::new();
+    drop(harness.apply_entry(["ada bob", ""]));
+    assert!(harness.apply("k".repeat(4097)).panic_message().contains("4096 bytes"));
+    harness.set_routing_key(Some(b"zoe"));
+    harness.apply("ada").reply();
+    let keys: Vec<_> = harness.events().iter().map(|event| harness.event_key(event)).collect();
+    assert_eq!(keys, [Some(&b"bob"[..]), None, Some(b"zoe")]);
+}
