@@ -36,6 +36,7 @@ IMPORT("host", "propose") void host_propose(const uint8_t *data, size_t length);
 IMPORT("host", "set-timer") void host_set_timer(uint64_t id, uint64_t at_ms);
 IMPORT("host", "cancel-timer") void host_cancel_timer(uint64_t id);
 IMPORT("caller", "get") void caller_get(optional_identity *result);
+IMPORT("event-key", "set") void event_key_set(const uint8_t *key, size_t length);
 IMPORT("store", "get") void store_get(const uint8_t *key, size_t length, optional_bytes *result);
 IMPORT("store", "put")
 void store_put(const uint8_t *key, size_t key_length, const uint8_t *data, size_t length);
@@ -298,6 +299,10 @@ void quorate_log(quorate_level level, const char *format, ...) {
 
 void quorate_emit(const char *topic, quorate_bytes payload) {
     host_emit((const uint8_t *)topic, strlen(topic), payload.data, payload.length);
+}
+
+void quorate_set_event_key(quorate_bytes key) {
+    event_key_set(key.data, key.length);
 }
 
 bool quorate_caller(quorate_identity *caller) {

@@ -103,6 +103,9 @@ __attribute__((format(printf, 2, 3))) void quorate_log(quorate_level level, cons
 /* Emits an event to the group's watchers. Allowed only in apply and fired. The topic must be UTF-8. The event is
  * discarded if the command is rejected or traps. */
 void quorate_emit(const char *topic, quorate_bytes payload);
+/* Sets the routing key, of at most 4,096 bytes, of all events of this call. The last key counts, and a command's own
+ * routing key takes precedence. Allowed only in apply and fired. Requires a cluster finalized at 0.4.0. */
+void quorate_set_event_key(quorate_bytes key);
 /* Returns the next pseudorandom number. It is the same on every replica, so do not use it for secrets. */
 uint64_t quorate_random(void);
 /* Proposes a command. Traps unless called from a lifecycle callback on the leader. */

@@ -12,6 +12,7 @@ func group() Group {
 func random() uint64             { return native.Current().Random() }
 func log(_ Level, line []byte)   { native.Current().Log(string(line)) }
 func emit(topic, payload []byte) { native.Current().Emit(string(topic), payload) }
+func setEventKey(key []byte)     { native.Current().SetEventKey(key) }
 func setTimer(id, atMs uint64)   { native.Current().SetTimer(id, atMs) }
 func cancelTimer(id uint64)      { native.Current().CancelTimer(id) }
 

@@ -17,6 +17,9 @@ func hostLog(level uint32, data unsafe.Pointer, length uint32)
 //go:wasmimport quorate:machine/host@0.1.0 emit
 func hostEmit(topic unsafe.Pointer, topicLength uint32, data unsafe.Pointer, length uint32)
 
+//go:wasmimport quorate:machine/event-key@0.1.0 set
+func hostSetEventKey(key unsafe.Pointer, length uint32)
+
 //go:wasmimport quorate:machine/host@0.1.0 random
 func random() uint64
 
@@ -75,6 +78,11 @@ func log(level Level, line []byte) {
 func emit(topic, payload []byte) {
 	first, second := abi.Keep(topic), abi.Keep(payload)
 	hostEmit(first.Pointer(), first.Length(), second.Pointer(), second.Length())
+}
+
+func setEventKey(key []byte) {
+	bytes := abi.Keep(key)
+	hostSetEventKey(bytes.Pointer(), bytes.Length())
 }
 
 func propose(command []byte) {

@@ -106,6 +106,16 @@ func (*Context) Emit(topic string, payload []byte) {
 	emit([]byte(topic), payload)
 }
 
+// SetEventKey sets the routing key of all events of the current command or timer, so that a watch of another key skips
+// them. The last key counts, and a command's own routing key takes precedence. It traps in other calls, and if the key
+// exceeds 4,096 bytes.
+//
+// Only a plugin that calls it imports the host's event-key interface, which requires a cluster finalized at 0.4.0.
+func SetEventKey(key []byte) {
+	// Not a method of Context, because the linker keeps unused methods in a program that calls methods by reflection.
+	setEventKey(key)
+}
+
 // SetTimer sets a timer (see package timers) for log time atMs, in milliseconds since the Unix epoch. It replaces any
 // timer with the same ID.
 func (*Context) SetTimer(id, atMs uint64) {

@@ -110,3 +110,27 @@ func TestUpgrade(t *testing.T) {
 		equal(t, must(typedtest.Query(h, read, rowArgs{routed{route}, rowKey{"n", 199}})), sized{len(route)})
 	}
 }
+
+func TestEventsHaveTheRoutingKeyOfTheirCall(t *testing.T) {
+	t.Parallel()
+	p := typed.NewPlugin()
+	rang := typed.NewEvent[typed.None](p, "rang", "")
+	echo := typed.NewScheduled(p, "echo", "", func(ctx *typed.Context, _ typed.None) error {
+		rang.Emit(ctx, typed.None{})
+		return nil
+	})
+	ring := typed.NewCommand(p, "ring", "", func(ctx *typed.Context, _ routed) (typed.None, error) {
+		rang.Emit(ctx, typed.None{})
+		echo.Schedule(ctx, "echo", ctx.Time, typed.None{})
+		return typed.None{}, nil
+	})
+	ringAll := typed.NewCommand(p, "ringAll", "", func(ctx *typed.Context, _ typed.None) (typed.None, error) {
+		rang.Emit(ctx, typed.None{})
+		return typed.None{}, nil
+	})
+	h := typedtest.New(t, p)
+	must(typedtest.Submit(h, ring, routed{"zoë"}))
+	equal(t, h.Advance(time.Second), nil)
+	must(typedtest.Submit(h, ringAll, typed.None{}))
+	equal(t, typedtest.EventKeys(h, rang), []string{"zoë", "zoë", ""})
+}

@@ -46,7 +46,8 @@ type Context struct {
 	// Attempt counts the attempts of a scheduled call from 1. It is 0 in a command.
 	Attempt int
 
-	raw *quorate.Context
+	raw         *quorate.Context
+	hasEventKey bool
 }
 
 func newContext(raw *quorate.Context) *Context {

@@ -3,6 +3,7 @@ package typed
 import (
 	"fmt"
 
+	"quorate"
 	"quorate/internal/codec"
 )
 
@@ -78,7 +79,11 @@ func NewEvent[P any](p *Plugin, name, description string) Event[P] {
 	return Event[P]{named{name}}
 }
 
-// Emit sends the event to the group's watchers, unless the call is rejected or traps.
+// Emit sends the event to the group's watchers under the call's routing key, unless the call is rejected or traps.
 func (e Event[P]) Emit(ctx *Context, payload P) {
+	if ctx.route != "" && !ctx.hasEventKey {
+		quorate.SetEventKey([]byte(ctx.route))
+		ctx.hasEventKey = true
+	}
 	ctx.raw.Emit(e.name, codec.Marshal(payload, "the event", e.name))
 }

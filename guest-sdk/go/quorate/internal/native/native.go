@@ -10,6 +10,7 @@ type Host interface {
 	Random() uint64
 	Log(line string)
 	Emit(topic string, payload []byte)
+	SetEventKey(key []byte)
 	SetTimer(id, atMs uint64)
 	CancelTimer(id uint64)
 	Get(key []byte) ([]byte, bool)

@@ -22,6 +22,7 @@ type state struct {
 type event struct {
 	topic   string
 	payload []byte
+	key     *string // shared by the events of one call
 }
 
 func (s state) clone() state { return state{slices.Clone(s.pairs), maps.Clone(s.timers), s.events} }
@@ -31,6 +32,7 @@ type host struct {
 	harness *Harness
 	kind    callKind
 	state
+	eventKey *string
 }
 
 type callKind int
@@ -48,7 +50,11 @@ func (h *host) CancelTimer(id uint64)   { delete(h.timers, id) }
 
 func (h *host) SetTimer(id, atMs uint64) { h.timers[id] = max(atMs, h.harness.timeMs+minTimerDelayMs) }
 
-func (h *host) Emit(topic string, payload []byte) { h.events = append(h.events, event{topic, payload}) }
+func (h *host) Emit(topic string, payload []byte) {
+	h.events = append(h.events, event{topic, payload, h.eventKey})
+}
+
+func (h *host) SetEventKey(key []byte) { *h.eventKey = string(key) }
 
 func (h *host) Caller() (tenant, name, role string, known bool) {
 	if c := h.harness.Caller; c != nil && h.kind != internalCall {

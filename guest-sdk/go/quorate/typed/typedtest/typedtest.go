@@ -90,6 +90,16 @@ func Events[P any](h *Harness, kind typed.Event[P]) (payloads []P) {
 	return payloads
 }
 
+// EventKeys returns the routing key of each event that [Events] returns, or "" for an event without one.
+func EventKeys[P any](h *Harness, kind typed.Event[P]) (keys []string) {
+	for _, event := range h.state.events {
+		if event.topic == kind.Name() {
+			keys = append(keys, *event.key)
+		}
+	}
+	return keys
+}
+
 // SubmitJSON is like [Submit] for an encoded request, which may be invalid.
 func (h *Harness) SubmitJSON(request string) (string, error) {
 	return h.run(commandCall, func() ([]byte, error) { return h.plugin.Apply(h.entry(), store.Store{}, []byte(request)) })
@@ -142,7 +152,7 @@ func (h *Harness) Upgrade(plugin *typed.Plugin) error {
 // Access lets a test prepare or inspect tables and the raw store directly, as a migration can. The function must not
 // call the harness.
 func (h *Harness) Access(access func(*typed.Migration)) {
-	host := &host{h, internalCall, h.state.clone()}
+	host := &host{h, internalCall, h.state.clone(), new(string)}
 	native.Run(host, func() { access(&typed.Migration{From: h.plugin.StateVersion()}) })
 	h.state = host.state
 }
@@ -161,7 +171,7 @@ func (h *Harness) run(kind callKind, call func() ([]byte, error)) (_ string, err
 		}
 	}()
 	var reply []byte
-	host := &host{h, kind, h.state.clone()}
+	host := &host{h, kind, h.state.clone(), new(string)}
 	native.Run(host, func() { reply, err = call() })
 	if err != nil {
 		return "", decodeError(err)
