@@ -53,6 +53,11 @@ export interface Context extends Host {
   readonly timeMs: number;
   /** Emits an event, which is discarded if the command is rejected or traps. */
   emit(topic: string, payload?: Data): void;
+  /**
+   * Sets the routing key, of at most 4,096 bytes, of all events of this call. The last key counts, and a command's own
+   * routing key takes precedence. Requires `imports = ["event-key"]` in quorate.toml.
+   */
+  setEventKey(key: Data): void;
   /** Schedules `fired` at log time `atMs`, and replaces any timer with the same ID (0 to 2^53 - 1). */
   setTimer(id: U64, atMs: U64): void;
   /** Does nothing if the timer is not set. */

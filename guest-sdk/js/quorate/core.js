@@ -1,6 +1,7 @@
 // The API shared by both kinds of machine. Import it through store.js or memory.js.
 
 import * as identity from "quorate:machine/caller@0.1.0";
+import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
 import { getRandomBytes } from "wasi:random/random@0.2.0";
 
@@ -168,6 +169,12 @@ export class Context extends Host {
   /** Emits an event to the group's watchers. It is discarded if the command is rejected or traps. */
   emit(topic, payload) {
     host.emit(topic, bytes(payload));
+  }
+
+  /** Sets the routing key, of at most 4,096 bytes, of all events of this call. The last key counts, and a command's own
+   * routing key takes precedence. Requires `imports = ["event-key"]` in quorate.toml. */
+  setEventKey(key) {
+    eventKey.set(bytes(key));
   }
 
   /** Schedules a call to `fired` at log time `atMs`. Replaces any timer with the same ID. */

@@ -17,6 +17,7 @@ import operator
 from dataclasses import dataclass
 
 from ._host import caller as _caller
+from ._host import event_key as _event_key
 from ._host import host as _host
 
 __all__ = ["Callback", "Caller", "Context", "Group", "Host", "Rejection", "as_bytes", "from_ordered", "ordered"]
@@ -154,6 +155,11 @@ class Context(Host):
             raise TypeError(f"a topic must be a str, not {type(topic).__name__}")
         topic.encode()  # Raises for an unpaired surrogate, on which the bindings would abort.
         _host().emit(topic, as_bytes(payload))
+
+    def set_event_key(self, key):
+        """Sets the routing key, of at most 4,096 bytes, of all events of this call. The last key counts, and a
+        command's own routing key takes precedence. Requires "event-key" under `imports` in quorate.toml."""
+        _event_key().set(as_bytes(key))
 
     def set_timer(self, id, at_ms):
         """Schedules a call to `fired` at log time `at_ms`. Replaces any timer with the same ID."""

@@ -14,7 +14,7 @@ def _interface(name: str) -> Any:
 
 # Imported while the component is made, not at the first call.
 _host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
-_range = _interface("range")
+_range, _event_key = _interface("range"), _interface("event_key")
 
 #: The maximum number of bytes transferred per host call.
 CHUNK_BYTES_MAX = 1 << 20
@@ -44,6 +44,12 @@ def key_range() -> Any:
     if _host is not None and _range is None:
         raise RuntimeError('quorate.ranges requires imports = ["range"] under [plugin] in quorate.toml')
     return _there(_range)
+
+
+def event_key() -> Any:
+    if _host is not None and _event_key is None:
+        raise RuntimeError('set_event_key() requires imports = ["event-key"] under [plugin] in quorate.toml')
+    return _there(_event_key)
 
 
 def write_stream(data: bytes) -> None:

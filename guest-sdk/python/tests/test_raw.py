@@ -42,3 +42,12 @@ def test_caller_names_the_missing_import() -> None:
 def test_invalid_arguments_do_not_reach_the_bindings(method: str, args: tuple[object, ...]) -> None:
     with pytest.raises((TypeError, ValueError)):
         getattr(Context(1, 0, 0), method)(*args)
+
+
+def test_set_event_key_needs_its_import(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(RuntimeError, match=r'imports = \["event-key"\]'):
+        Context(1, 0, 0).set_event_key("zoë")
+    interface = MagicMock()
+    monkeypatch.setattr(sys.modules["quorate._host"], "_event_key", interface)
+    Context(1, 0, 0).set_event_key("zoë")
+    interface.set.assert_called_once_with("zoë".encode())

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from machine import Added, Color, Entry, Negative, Probe, Ran, Refused
-from quorate.typed import Caller, Context, Int64, Machine, Migration, QueryContext, Table, command, query
+from quorate.typed import Caller, Context, Event, Int64, Machine, Migration, QueryContext, Table, command, query
 from quorate.typed.testing import Harness
 
 SECOND = timedelta(seconds=1)
@@ -19,6 +19,30 @@ def test_a_rejection_is_rolled_back() -> None:
     assert caught.value.total == -1
     assert group.call(Probe.add, "a", 2) == 2
     assert group.events(Probe.added) == [Added("a", 2)]
+
+
+def test_a_scheduled_call_sets_the_key_of_its_events() -> None:
+    group = Harness(Probe)
+    group.call(Probe.add, "a", 1)
+    group.call(Probe.plan, "zoë", "a", group.time)
+    assert group._event_keys == []
+    group.advance(SECOND)
+    assert group._event_keys == ["zoë".encode()]
+
+
+def test_each_command_sets_the_key_of_its_events_once() -> None:
+    class Bells(Machine):
+        rang = Event[int]("rang")
+
+        @command(routing_key="room")
+        def ring(self, ctx: Context, room: str) -> None:
+            ctx.emit(self.rang, 1)
+            ctx.emit(self.rang, 2)
+
+    group = Harness(Bells)
+    group.call(Bells.ring, "ada")
+    group.call(Bells.ring, "ada")
+    assert group._event_keys == [b"ada", b"ada"]
 
 
 def test_the_caller_can_be_set() -> None:

@@ -31,9 +31,10 @@ pub(crate) enum Kind {
 
 /// An optional interface that a plugin imports. Older nodes refuse a plugin that has one.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Import {
     Caller,
+    EventKey,
     Range,
 }
 
@@ -42,6 +43,7 @@ impl Import {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Caller => "caller",
+            Self::EventKey => "event-key",
             Self::Range => "range",
         }
     }
@@ -146,7 +148,7 @@ fn parse(text: &str, folder: PathBuf) -> Result<Description, String> {
                     .into(),
             );
         }
-        imports.insert(Import::Caller);
+        imports.extend([Import::Caller, Import::EventKey]);
         exports.extend([Export::Resharding, Export::Timers, Export::Upgrade]);
     }
     if exports.contains(&Export::Resharding) {
@@ -174,18 +176,19 @@ mod tests {
     }
 
     #[test]
-    fn only_typed_plugins_import_the_caller_by_default() {
+    fn only_typed_plugins_have_optional_imports_by_default() {
         let world = |text: &str| {
             let world = World::of(&parsed(&format!("name = 'b'\n{text}")).unwrap());
             [world.imports, world.exports].map(|names| Vec::from_iter(names).join(" "))
         };
-        let typed = ["caller host range snapshot-stream store", "machine resharding timers upgrade"];
+        let typed =
+            ["caller event-key host range snapshot-stream store", "machine resharding timers upgrade"];
         assert_eq!(world("language = 'typescript'"), typed);
         assert_eq!(world("language = 'python'\nkind = 'typed'"), typed);
         assert_eq!(world("language = 'typescript'\nkind = 'store'"), ["host store", "machine"]);
         assert_eq!(
-            world("language = 'javascript'\nkind = 'store'\nimports = ['caller']"),
-            ["caller host store", "machine"]
+            world("language = 'javascript'\nkind = 'store'\nimports = ['caller', 'event-key']"),
+            ["caller event-key host store", "machine"]
         );
     }
 
@@ -197,7 +200,7 @@ mod tests {
             ("name = 'b'\nlanguage = 'c'\nkind = 'store'", "remove these keys"),
             ("name = 'b'\nlanguage = 'javascript'", "add kind"),
             ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
-            ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected `caller`"),
+            ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected one of `caller`"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),

@@ -1,5 +1,6 @@
 // Connects a definition to the host. Only the toolchain imports this module.
 
+import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
 import { answer, Host, log, Rejection as RawRejection } from "../core.js";
@@ -16,6 +17,7 @@ export function component(definition: unknown) {
     store,
     range: { owns, positionOf, routingKey },
     emit: host.emit,
+    setEventKey: eventKey.set,
     setTimer: host.setTimer,
     log: (level, values) => log(level, ...values),
     caller: () => raw.caller(),

@@ -17,6 +17,8 @@ const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 /** The call in progress. The runtime overwrites all of it before each method. */
 export interface Current extends Scope {
   timeMs: number;
+  /** The routing key until the first event passes it to the host, and otherwise "". */
+  unsentEventKey: string;
 }
 
 export function undeclared(kind: string, name: string): never {
@@ -51,6 +53,10 @@ export function commandContext(plugin: Plugin, host: Host, current: Current, sch
     ...queryContext(plugin, host, current),
     emit(event: string, payload: unknown) {
       const codec = plugin.events.get(event) ?? undeclared("event", event);
+      if (current.unsentEventKey) {
+        host.setEventKey(toBytes(toUtf8(current.unsentEventKey)));
+        current.unsentEventKey = "";
+      }
       try {
         host.emit(event, serialize(codec.encode(payload)));
       } catch (error) {

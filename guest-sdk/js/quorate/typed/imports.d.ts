@@ -1,5 +1,9 @@
 // The host's interfaces, as far as component.ts uses them.
 
+declare module "quorate:machine/event-key@0.1.0" {
+  export function set(key: Uint8Array): void;
+}
+
 declare module "quorate:machine/host@0.1.0" {
   export function emit(topic: string, payload: Uint8Array): void;
   export function setTimer(id: number, atMs: number): void;

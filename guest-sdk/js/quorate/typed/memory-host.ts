@@ -41,6 +41,8 @@ export class MemoryHost implements Host {
   readonly range: Range = { routingKey: () => undefined, positionOf: (key) => key, owns: () => true };
 
   emit = (topic: string, payload: Uint8Array) => void this.events.push({ topic, payload });
+  /** The harness has no watches, so nothing reads an event's key. */
+  setEventKey: Host["setEventKey"] = () => undefined;
   log = (level: LogLevel, values: unknown[]) => void this.logs.push({ level, values });
   caller = () => this.#identity && { ...this.#identity };
   group = () => ({ id: 1, name: "test/group" });

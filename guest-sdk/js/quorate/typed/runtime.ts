@@ -32,7 +32,7 @@ function checkedRoute(range: Range, { routingKey: field }: Method, routingKey: s
 
 /** Its methods throw a Rejection to reject a call, and any other error to trap. The host undoes the call either way. */
 export class Runtime {
-  readonly #current: Current = { route: "", writable: false, timeMs: 0 };
+  readonly #current: Current = { route: "", writable: false, timeMs: 0, unsentEventKey: "" };
   readonly scheduler;
   /** Whether any method has a routing key. */
   readonly isRouted;
@@ -125,6 +125,7 @@ export class Runtime {
     this.#current.route = route;
     this.#current.writable = position !== undefined;
     this.#current.timeMs = position?.timeMs ?? 0;
+    this.#current.unsentEventKey = routingKey;
     if (!position) return { ...this.#queryContext, routingKey };
     return { ...this.#commandContext, ...position, time: new Date(position.timeMs), routingKey };
   }

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Concatenate, ParamSpec, TypeVar
 
 from .. import Host
-from .._host import host
+from .._host import event_key, host
 from ..store import Store
 from . import _json, _keys, _scheduler
 from ._declarations import Event, Method
@@ -35,14 +35,20 @@ class Context(QueryContext):
     #: The log time in milliseconds since the Unix epoch. It is the same on every replica and never decreases.
     time_ms: int
 
+    # Not annotated, so that it is not a field of the dataclass.
+    _has_event_key = False
+
     @property
     def time(self) -> datetime:
         """The log time, in UTC."""
         return _json.EPOCH + self.time_ms * _json.MILLISECOND
 
     def emit(self, event: Event[T], payload: T) -> None:
-        """Sends an event to the group's watchers and consumers."""
+        """Sends an event to the group's watchers and consumers, under this call's routing key."""
         event._check_defined()
+        if self.routing_key and not self._has_event_key:
+            event_key().set(self.routing_key.encode())
+            self._has_event_key = True
         host().emit(event.name, event._payload.dump(payload, f"payload of the event `{event.name}`"))
 
     def schedule(

@@ -52,6 +52,8 @@ class Harness:
         self._random = random.Random(seed)
         self._timers: dict[int, int] = {}
         self._events: list[tuple[str, bytes]] = []
+        # Every key that was passed to `event-key.set`, also by calls that failed.
+        self._event_keys: list[bytes] = []
 
     @property
     def time(self) -> datetime:
@@ -130,6 +132,7 @@ class Harness:
                 _store=store,
                 _caller=SimpleNamespace(get=lambda: caller),
                 _range=_UNSHARDED,
+                _event_key=SimpleNamespace(set=self._event_keys.append),
             ):
                 yield
         except raw.Rejection as rejection:

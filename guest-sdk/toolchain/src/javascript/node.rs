@@ -41,6 +41,7 @@ pub(super) const TOOLCHAIN: &[(&str, &str)] = embedded![
     "runtime/exports.js",
     "runtime/host.js",
     "runtime/no-caller.js",
+    "runtime/no-event-key.js",
     "runtime/no-stream.js",
     "runtime/random.js",
     "runtime/stack.js",

@@ -67,6 +67,7 @@ const commands = {
   legacy: () => `${legacy.host("https://example.com:443/")} ${Host.name}`,
   caller,
   topic: (context) => context.emit(1, ""),
+  keyed: (context) => context.setEventKey("a"),
   unawaited: (context, store) => void write(store),
   waiting: (context, store) => void helpers.wait(store),
   parameters: () => void helpers.finish(),
@@ -112,6 +113,7 @@ steps = [
     { apply = "legacy", reply = "example.com Host" },
     { apply = "unawaited", trapped = "at write (machine.js:6)" },
     { apply = "caller", trapped = 'add imports = ["caller"] to quorate.toml' },
+    { apply = "keyed", trapped = 'add imports = ["event-key"] to quorate.toml' },
     { apply = "topic", trapped = "topic must be a well-formed string" },
 ]
 
