@@ -1,7 +1,8 @@
 //! The IDs and routing keys of events.
 
 use super::*;
-use quorate_client::{WatchItem, WatchOptions};
+use quorate_client::{Event, EventStream, Outcome, WatchItem, WatchOptions};
+use quorate_end_to_end::skipped;
 use std::collections::BTreeSet;
 
 /// The ID and the routing key of the first `count` retained events.
@@ -41,6 +42,42 @@ async fn ids_survive_splits_and_restarts_and_a_watch_selects_one_key() {
     assert_eq!(retained(&cluster, "--consumer billing", 12), first);
     let of_bob: BTreeSet<_> = first.into_iter().filter(|(_, key)| key.contains("bob")).collect();
     assert_eq!(retained(&cluster, "--from-oldest --key bob", 4), of_bob);
+}
+
+async fn next_event(watch: &mut EventStream) -> Event {
+    match tokio::time::timeout(wait::PATIENCE, watch.next()).await {
+        Ok(Some(Ok(WatchItem::Event(event)))) => event,
+        other => panic!("expected an event: {other:?}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_events_of_scheduled_calls_have_their_key_in_every_language() {
+    let cluster = cluster(1).await;
+    for (toolchain, probe) in
+        [("rust", "probe-rust"), ("go", "probe-go"), ("js", "probe-typescript"), ("python", "probe-python")]
+    {
+        if skipped(toolchain) {
+            continue;
+        }
+        // Compiling an interpreter can take longer than `Cluster::upload` waits.
+        let (reference, file) = (format!("test/{probe}@1"), component(probe).display().to_string());
+        let uploaded = cluster.quorate(&["plugin", "upload", &reference, &file, "--timeout", "10min"]);
+        assert_eq!(uploaded.code, 0, "{uploaded:?}");
+        // In a hashed group, a key differs from the position under which its calls are stored.
+        json(&cluster, &format!("group create test/{probe} --plugin {reference} --hashed 1"));
+        let group = handle(&cluster, probe);
+        let mut all = group.watch(WatchOptions::default()).await.expect("it starts");
+        let mut of_zoe = group.watch(WatchOptions::default().key("zoë")).await.expect("it starts");
+        for key in ["ada", "zoë"] {
+            let args = serde_json::json!({ "route": key, "id": "a", "at": "2020-01-01T00:00:00.000Z" });
+            let plan = serde_json::json!({ "method": "plan", "args": args }).to_string();
+            let answer = group.for_key(key).submit(plan).await.expect("applied");
+            assert!(matches!(answer.outcome, Outcome::Reply(_)), "{probe}: {answer:?}");
+            assert_eq!(next_event(&mut all).await.key, Some(key.into()), "{probe}");
+        }
+        assert_eq!(next_event(&mut of_zoe).await.key, Some("zoë".into()), "{probe}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
