@@ -102,6 +102,7 @@ pub(super) async fn permissions(
     _: v1::GetPermissionsRequest,
 ) -> Result<v1::GetPermissionsResponse, ApiError> {
     let (node, caller) = (&call.api.node, call.asker.caller());
+    let state = node.tenants.known();
     let methods = Act::ALL.iter().map(|act| v1::MethodPermission {
         method: act.method().to_owned(),
         allowed: node.rights.might(&caller, *act),
@@ -113,5 +114,7 @@ pub(super) async fn permissions(
         security: tenancy::security(node).step,
         coverage: Some(call.coverage()),
         cluster: node.config.current().cluster.clone(),
+        level: state.level().0,
+        delete_retention_ms: state.delete_retention_ms(),
     })
 }

@@ -57,6 +57,7 @@ async fn one_node_shows_the_whole_cluster_also_without_a_quorum() {
         (admin.with_role("test", "PUBLISH").await, admin.with_role("other", "ADMIN").await);
     assert_eq!(admin.call("Access/SetSecurity", json!({"step": "SECURITY_STEP_REQUIRED"})).await, json!({}));
 
+    a_tenant_sees_the_level_and_the_delete_retention(&owner, &admin).await;
     a_tenant_sees_its_groups_on_other_nodes(&owner).await;
     backups_become_overdue(&owner, &admin).await;
     for (method, list) in
@@ -93,6 +94,14 @@ async fn one_node_shows_the_whole_cluster_also_without_a_quorum() {
     owner
         .sees("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
         .await;
+}
+
+async fn a_tenant_sees_the_level_and_the_delete_retention(owner: &Caller, admin: &Caller) {
+    admin.call("Groups/DeleteRetention", json!({"retentionMs": "7200000"})).await;
+    let version = admin.call("Nodes/ClusterVersion", json!({})).await;
+    let permissions = owner.call("Monitor/Permissions", json!({})).await;
+    assert!(permissions["level"].is_u64() && permissions["level"] == version["level"], "{permissions}");
+    assert_eq!(permissions["deleteRetentionMs"], "7200000");
 }
 
 async fn populate(cluster: &Cluster) {
