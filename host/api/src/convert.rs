@@ -17,6 +17,7 @@ use quorate_types::{
     CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, MachineKind, Member, MemberRole, NodeId,
     Position, SessionId, SettingsEdit,
 };
+use std::time::UNIX_EPOCH;
 
 /// What is shown of a command, and of what came of it, where versions differ.
 const SHOWN_BYTES_MAX: usize = 256;
@@ -325,12 +326,14 @@ pub(super) fn failure(error: Option<RequestError>) -> Option<v1::Failure> {
 }
 
 pub(super) fn node(node: NodeView) -> v1::Node {
+    let last_contact = node.last_contact.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     v1::Node {
         id: node.id.0,
         address: node.address,
         engine: node.engine_fingerprint,
         replicas: u64::try_from(node.replicas).unwrap_or(u64::MAX),
         reachable: node.reachable,
+        last_contact_ms: last_contact.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
         failure: failure(node.failure),
         alarms: node.alarms,
         clock_wrong: node.is_clock_wrong,

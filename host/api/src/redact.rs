@@ -74,8 +74,8 @@ impl Asker {
             return node;
         }
         // Tenants need the labels for their placement preferences.
-        let v1::Node { id, address, reachable, r#use, labels, .. } = node;
-        v1::Node { id, address, reachable, r#use, labels, ..v1::Node::default() }
+        let v1::Node { id, address, reachable, r#use, labels, last_contact_ms, .. } = node;
+        v1::Node { id, address, reachable, r#use, labels, last_contact_ms, ..v1::Node::default() }
     }
 
     /// Hides the name of another tenant's group that uses a shared plugin.

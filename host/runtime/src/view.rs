@@ -18,7 +18,7 @@ use quorate_types::{
     CheckpointMode, CodeId, ExecutionVersion, GroupId, GroupName, GroupPlacement, Labels, MachineKind,
     Member, NodeId, Partitioning, PluginDigest, PluginReference, ReplicaId,
 };
-use std::{path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc, time::SystemTime};
 
 /// A query that was answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -295,6 +295,8 @@ pub struct NodeView {
     pub replicas: usize,
     /// Whether this node has heard of it lately.
     pub reachable: bool,
+    /// When this node lost its connection to it. `None` if it is reachable, or has not been since this node started.
+    pub last_contact: Option<SystemTime>,
     /// Whether it may be given replicas.
     pub status: quorate_catalog::NodeStatus,
     /// Whether the placement driver is to move its replicas away.

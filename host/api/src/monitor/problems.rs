@@ -57,7 +57,9 @@ fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_detail
         let (message, remedy) = (&failure.to_string(), &failure.remedy());
         problems.extend(Condition::NodeFailed { node: node.id, message, remedy }.problem());
     } else if !node.reachable {
-        problems.extend(Condition::NodeUnreachable(node.id).problem());
+        let time = node.last_contact.map(humantime::format_rfc3339_seconds);
+        let problem = Condition::NodeUnreachable(node.id).problem();
+        problems.extend(problem.map(|problem| problem.with_last_contact(time)));
     }
     let alarms =
         report.and_then(|report| report.status.as_ref()).map_or(&node.alarms, |status| &status.alarms);

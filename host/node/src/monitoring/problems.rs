@@ -5,6 +5,7 @@
 use super::{Trouble, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, Quotas};
 use quorate_types::{GroupName, NodeId, TenantShare};
+use std::fmt::Display;
 
 /// An observed condition that needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +48,14 @@ pub struct Problem {
 impl Problem {
     pub(super) fn new(kind: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { kind, text: text.into(), remedy: remedy.into(), ..Self::default() }
+    }
+
+    /// Adds the time of the last contact with the node, if it is known. It must be an absolute time, because page tokens
+    /// contain the text.
+    #[must_use]
+    pub fn with_last_contact(self, time: Option<impl Display>) -> Self {
+        let Some(time) = time else { return self };
+        Self { text: format!("{} The last contact was at {time}.", self.text), ..self }
     }
 
     /// Sorts critical problems first, and within each severity the likely causes before the affected groups.

@@ -25,6 +25,7 @@ use quorate_types::{Admission, ClusterIdentity, FolderId, Greeting, Level, Membe
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::SystemTime,
 };
 use tokio::sync::watch;
 
@@ -102,6 +103,11 @@ impl Cluster {
     /// Whether this node has heard of another one lately.
     pub(crate) fn is_connected(&self, node: NodeId) -> bool {
         node == self.node() || self.peers.status().iter().any(|peer| peer.node == node && peer.connected())
+    }
+
+    /// When this node lost its connection to another. `None` if they are connected, or never were in this run.
+    pub(crate) fn last_contact(&self, node: NodeId) -> Option<SystemTime> {
+        self.peers.status().iter().find(|peer| peer.node == node && !peer.connected())?.disconnected_at
     }
 
     /// Whether this node has heard of another one lately, and not that it takes no part.

@@ -93,6 +93,7 @@ impl Peer {
             lanes: std::iter::once(control).chain(appends).collect(),
             kept_apart: self.queues().find_map(|queue| queue.status().kept_apart),
             reads,
+            disconnected_at: self.queues().filter_map(|queue| queue.status().disconnected_at).max(),
         }
     }
 }

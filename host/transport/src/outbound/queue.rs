@@ -9,6 +9,7 @@ use std::{
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
+    time::SystemTime,
 };
 use tokio::sync::watch;
 
@@ -38,6 +39,8 @@ struct State {
     turns: Turns,
     bytes: usize,
     phase: Phase,
+    /// When an established connection last ended.
+    disconnected_at: Option<SystemTime>,
     /// Counts connections, so that the stream of a lost one cannot take messages from the next one's.
     connection: u64,
     waker: Option<Waker>,
@@ -76,6 +79,7 @@ pub(crate) enum Pushed {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueueStatus {
     pub(crate) phase: Phase,
+    pub(crate) disconnected_at: Option<SystemTime>,
     pub(crate) messages: usize,
     pub(crate) bytes: usize,
     pub(crate) sent: u64,
@@ -99,6 +103,7 @@ impl LaneQueue {
                 turns: Turns::default(),
                 bytes: 0,
                 phase: Phase::Connecting,
+                disconnected_at: None,
                 connection: 0,
                 waker: None,
                 loss_told: false,
@@ -199,6 +204,9 @@ impl LaneQueue {
 
     fn end_connection(&self, phase: Phase) -> bool {
         let mut state = self.state();
+        if state.phase == Phase::Connected {
+            state.disconnected_at = Some(SystemTime::now());
+        }
         // Messages that were under way when a connection broke are lost too, without having been counted.
         let mut lost = state.phase == Phase::Connected;
         if phase == Phase::Broken {
@@ -225,6 +233,7 @@ impl LaneQueue {
         let state = self.state();
         QueueStatus {
             phase: state.phase,
+            disconnected_at: state.disconnected_at,
             messages: state.waiting(),
             bytes: state.bytes,
             sent: state.sent,

@@ -1,6 +1,7 @@
 use super::queue::{Phase, QueueStatus};
 use crate::Lane;
 use quorate_types::{Admission, Level, NodeId};
+use std::time::SystemTime;
 
 /// The state of a lane to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +44,8 @@ pub struct PeerStatus {
     pub kept_apart: Option<Admission>,
     /// What it said last that it reads.
     pub reads: Level,
+    /// When an established connection of any lane last ended. Failed attempts to reconnect do not count.
+    pub disconnected_at: Option<SystemTime>,
 }
 
 impl PeerStatus {

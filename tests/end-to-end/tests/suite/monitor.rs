@@ -90,6 +90,7 @@ async fn one_node_shows_the_whole_cluster_also_without_a_quorum() {
     let coverage = &admin.sees("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
     assert_eq!([&coverage["stale"], &coverage["missing"][1]["node"]], [&json!(true), &json!("3")]);
     admin.sees("Nodes", json!({}), "nodes/status/id", json!(["1", null, null])).await;
+    a_tenant_sees_the_last_contact_with_lost_nodes(&owner).await;
     admin.sees("Tenants", json!({}), "tenants/name", json!(["other", "test"])).await;
     owner
         .sees("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
@@ -102,6 +103,14 @@ async fn a_tenant_sees_the_level_and_the_delete_retention(owner: &Caller, admin:
     let permissions = owner.call("Monitor/Permissions", json!({})).await;
     assert!(permissions["level"].is_u64() && permissions["level"] == version["level"], "{permissions}");
     assert_eq!(permissions["deleteRetentionMs"], "7200000");
+}
+
+async fn a_tenant_sees_the_last_contact_with_lost_nodes(owner: &Caller) {
+    let list = owner.call("Nodes/List", json!({})).await;
+    let has_time = [0, 1, 2].map(|index| list["nodes"][index]["lastContactMs"].is_string());
+    assert_eq!(has_time, [false, true, true], "{list}");
+    let problems = owner.call("Monitor/Problems", json!({})).await.to_string();
+    assert!(problems.contains("Node 2 is unreachable. The last contact was at 2"), "{problems}");
 }
 
 async fn populate(cluster: &Cluster) {

@@ -16,6 +16,9 @@ pub(crate) struct NodeRow {
     id: u64,
     address: String,
     reachable: bool,
+    /// When the called node lost its connection to it, in milliseconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_contact_ms: Option<u64>,
     draining: bool,
     /// Whether the driver moves its replicas away, in addition to placing no new ones.
     drain_requested: bool,
@@ -74,6 +77,7 @@ impl From<v1::ListNodesResponse> for NodeList {
             labels: node.labels.into(),
             address: node.address,
             reachable: node.reachable,
+            last_contact_ms: Some(node.last_contact_ms).filter(|time_ms| *time_ms > 0),
             replicas: node.replicas,
             engine: node.engine,
             version: None,
@@ -146,6 +150,9 @@ impl Report for NodeList {
             ]);
         }
         let mut text = table_text(&table);
+        for (id, time_ms) in self.nodes.iter().filter_map(|node| Some((node.id, node.last_contact_ms?))) {
+            let _ = write!(text, "\nnode {id} is unreachable; the last contact was at {}", time(time_ms));
+        }
         for (id, failure) in self.nodes.iter().filter_map(|node| Some((node.id, node.failure.as_ref()?))) {
             let _ = write!(text, "\n{}", no_part(id, failure));
         }

@@ -277,6 +277,17 @@ fn a_node_that_takes_no_part_is_shown_with_the_reason_and_the_cure() {
 }
 
 #[test]
+fn the_node_list_has_the_last_contact_with_an_unreachable_node() {
+    let node = |id, last_contact_ms| v1::Node { id, last_contact_ms, ..v1::Node::default() };
+    let nodes = vec![node(1, 86_400_000), node(2, 0)];
+    let list = NodeList::from(v1::ListNodesResponse { nodes, ..Default::default() });
+    let line = "\nnode 1 is unreachable; the last contact was at 1970-01-02T00:00:00.000Z";
+    assert!(list.human().ends_with(line), "{}", list.human());
+    assert_eq!(json_of(&list)["nodes"][0]["last_contact_ms"], 86_400_000);
+    assert_eq!(json_of(&list)["nodes"][1].get("last_contact_ms"), None);
+}
+
+#[test]
 fn an_answer_says_which_kind_it_is_and_how_the_process_ends() {
     let reply = answer(Outcome::Reply(Bytes::from_static(b"42")));
     assert_eq!((reply.human().as_str(), reply.exit()), ("42", Exit::Done));
