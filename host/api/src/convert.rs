@@ -62,6 +62,7 @@ pub(super) fn shadow_report(report: ShadowReport) -> v1::VerifyUpgradeResponse {
         differences: report.differences.into_iter().map(shadow_difference).collect(),
         activation_failure: report.activation_failure,
         stopped: report.stopped.map(str::to_owned),
+        ..v1::VerifyUpgradeResponse::default()
     }
 }
 

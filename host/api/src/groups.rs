@@ -5,11 +5,13 @@ use super::{
     asks::{asks, lists},
     convert,
     placement::messages,
-    validate,
+    validate, verification,
 };
+use bytes::Bytes;
 use quorate_catalog::{Phase, limits::DELETE_RETENTION_MS_MAX};
 use quorate_consensus::Order;
 use quorate_proto::v1;
+use quorate_schema::DESCRIBE_QUERY;
 use quorate_types::{GroupName, NodeId, PluginReference};
 use tonic::{Request, Response, Status};
 
@@ -272,8 +274,9 @@ impl v1::groups_server::Groups for Api {
         self.answer(request, |request, deadline| async move {
             let name: GroupName = validate::name("name", &request.name)?;
             let plugin: PluginReference = validate::name("plugin", &request.plugin)?;
-            let report = self.node.versions.verify(&name, &plugin, deadline).await?;
-            Ok(convert::shadow_report(report))
+            let probe = Bytes::from_static(DESCRIBE_QUERY);
+            let verified = self.node.versions.verify(&name, &plugin, probe, deadline).await?;
+            Ok(verification::response(verified).await)
         })
         .await
     }

@@ -37,6 +37,7 @@ mod tenancy;
 mod trace;
 mod upload;
 mod validate;
+mod verification;
 mod watch;
 
 #[cfg(test)]

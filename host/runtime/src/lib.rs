@@ -95,7 +95,7 @@ pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
 pub use thread_priority::drive_in_short_turns;
 pub use traces::{Span, Traces, current_trace, in_trace};
-pub use versions::Versions;
+pub use versions::{Verification, Versions};
 pub use view::{
     Consistency, CreateGroup, GroupRecovered, GroupView, LeadershipMoved, MemberView, MembersChangeView,
     NodeStatus, NodeView, Queried, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,

@@ -4,6 +4,7 @@ mod trials;
 mod verify;
 
 pub(crate) use trials::Trials;
+pub use verify::Verification;
 
 use crate::{
     Deadline, RequestError,

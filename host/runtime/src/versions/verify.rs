@@ -2,16 +2,17 @@
 
 use super::Versions;
 use crate::{Deadline, RequestError, plugins::PluginFailure, replicas::LocalReplica};
+use bytes::Bytes;
 use quorate_catalog::{Group, holders};
 use quorate_consensus::Configuration;
 use quorate_replica::{
-    ReplicaStart,
-    in_memory::MemoryStore,
-    ports::{AppliedPoint, NoLogSink, Plugin, Poison, Snapshots},
-    shadow::{ShadowLimits, ShadowReport, ShadowRun},
+    ReplicaFault, ReplicaStart,
+    in_memory::{InMemoryReplica, MemoryStore},
+    ports::{AppliedPoint, GroupLimits, NoLogSink, Outcome, Plugin, Poison, Snapshots},
+    shadow::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun},
 };
 use quorate_transport::spawn_blocking_on;
-use quorate_types::{CodeId, GroupName, PluginDigest, PluginReference};
+use quorate_types::{CodeId, GroupName, MachineKind, PluginDigest, PluginReference};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -38,8 +39,39 @@ const SHADOW_PART_OF_DEADLINE: u32 = 2;
 /// The pause between looks for a plugin that is being fetched.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
+/// The result of [`Versions::verify`].
+#[derive(Debug)]
+pub struct Verification {
+    /// The comparison of the replayed outcomes.
+    pub report: ShadowReport,
+    /// The replies of the current and the candidate version to the probe, on an empty state. A reply is absent if the
+    /// plugin rejected the query or trapped, and for memory machines, which are not asked.
+    pub probe_replies: [Option<Bytes>; 2],
+}
+
+/// Runs a query on an empty state, and returns the reply if there is one.
+fn probe_reply(
+    plugin: &Arc<dyn Plugin>,
+    digest: PluginDigest,
+    limits: &GroupLimits,
+    probe: &Bytes,
+) -> Result<Option<Bytes>, ReplicaFault> {
+    // The group's limits may be too low for a query that its clients never send.
+    for limits in [limits.clone(), GroupLimits::default()] {
+        let call = InMemoryReplica::open(plugin.clone(), digest, limits)?.query(probe)?;
+        match call.outcome {
+            Outcome::Reply(reply) => return Ok(Some(reply)),
+            Outcome::Trapped(_) => {}
+            _ => break,
+        }
+    }
+    Ok(None)
+}
+
 impl Versions {
     /// Tries a version in a copy of the group, which is not changed. Only at the leader of the group.
+    ///
+    /// Both versions of a store machine also answer the query `probe`, which only the caller interprets.
     ///
     /// # Errors
     /// When it could not be tried.
@@ -47,8 +79,9 @@ impl Versions {
         &self,
         name: &GroupName,
         reference: &PluginReference,
+        probe: Bytes,
         deadline: Deadline,
-    ) -> Result<ShadowReport, RequestError> {
+    ) -> Result<Verification, RequestError> {
         let refused = |why: String| RequestError::UpgradeUnverified {
             name: name.clone(),
             reference: reference.to_string(),
@@ -91,18 +124,26 @@ impl Versions {
             .map_err(refused)?;
         let time = deadline.at_most((deadline.remaining() / SHADOW_PART_OF_DEADLINE).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
-        let ran = spawn_blocking_on(&self.background.handle(), move || {
+        let ran = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
             // Held for as long as it runs, whoever still waits for it.
             let _turn = turn;
+            let probe_replies = match kind {
+                MachineKind::Memory => [None, None],
+                MachineKind::Store => [
+                    probe_reply(&run.start.plugin, run.start.plugin_digest, &run.start.limits, &probe)?,
+                    probe_reply(&run.next, run.next_digest, &run.start.limits, &probe)?,
+                ],
+            };
             let mut began: Option<Instant> = None;
-            run.run(SHADOW_LIMITS, &mut || {
+            let report = run.run(SHADOW_LIMITS, &mut || {
                 let has_lasted = began.get_or_insert_with(Instant::now).elapsed() >= SHARED_REPLAY_MAX;
                 let is_over = time.remaining().is_zero() || (has_lasted && trial.others_wait());
                 !is_over && !stopping.is_cancelled()
-            })
+            })?;
+            Ok(Verification { report, probe_replies })
         });
         match ran.await {
-            Ok(Ok(report)) => Ok(report),
+            Ok(Ok(verification)) => Ok(verification),
             Ok(Err(failure)) => Err(refused(failure.to_string())),
             Err(error) => Err(refused(format!("the verification task failed: {error}"))),
         }

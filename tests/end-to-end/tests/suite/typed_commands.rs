@@ -200,4 +200,26 @@ async fn verification_reports_breaking_changes_to_a_publisher() {
     group("create demo/small --plugin demo/tally@1 --limit reply_bytes_max=1024", 0, "");
     expect(&cluster, "call demo/small --token-file publisher", 1, "failed to describe itself");
     group("upgrade demo/small demo/tally@2 --verify-only", 1, "query whoami: was removed");
+    the_api_reports_the_same_changes(&cluster).await;
+}
+
+async fn the_api_reports_the_same_changes(cluster: &Cluster) {
+    let token = fs::read_to_string(cluster.folder().join("publisher")).expect("the token");
+    let headers = format!("content-type: application/json\r\nauthorization: Bearer {}\r\n", token.trim());
+    let change = |subject: &str, message: &str| json!([{"subject": subject, "message": message}]);
+    for (name, plugin, compared, changes) in [
+        ("demo/small", "demo/tally@1", json!(true), Value::Null),
+        ("demo/small", "demo/tally@2", json!(true), change("query whoami", "was removed")),
+        ("demo/small", "demo/kv@1", json!(true), change("plugin", "is no longer typed")),
+        ("demo/kv", "demo/kv@1", Value::Null, Value::Null),
+    ] {
+        let request = json!({"name": name, "plugin": plugin}).to_string();
+        let method = "POST /quorate.v1.Groups/VerifyUpgrade";
+        let body =
+            plain_http::ask(cluster.node(1).address(), method, &headers, request.as_bytes()).await.body;
+        let response: Value = serde_json::from_str(&body).expect("JSON");
+        assert!(response["reason"].is_null(), "{request}: {body}");
+        assert_eq!(response["descriptionsCompared"], compared, "{request}: {body}");
+        assert_eq!(response["breakingChanges"], changes, "{request}: {body}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Compares a group's description with that of a candidate version, for `group upgrade --verify`.
 //!
-//! Nodes know nothing about descriptions, so the candidate is downloaded and runs locally. Downloading needs the same
-//! role as upgrading.
+//! Nodes of release 0.3 do not compare descriptions, so the candidate is downloaded and runs locally. Downloading needs
+//! the same role as upgrading.
 
 use super::describe;
 use crate::cli::failure::Failure;
