@@ -423,3 +423,24 @@ tests:
             exp_annotations:
               summary: "2 ranges led by one are over twice their split size"
               runbook: docs/operate/alerts.md#quoraterangesoversized
+  # One Nacos gateway stops, then the other, and then service discovery drops both.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="quorate-nacos",instance="one"}', values: "1 0x9 stale" }
+      - { series: 'up{job="quorate-nacos",instance="two"}', values: "1x5 0x4 stale" }
+    alert_rule_test:
+      - { alertname: QuorateNacosGatewaysDown, eval_time: 5m, exp_alerts: [] }
+      - alertname: QuorateNacosGatewaysDown
+        eval_time: 8m
+        exp_alerts: &no_gateway
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No Nacos gateway is reachable"
+              runbook: docs/operate/alerts.md#quoratenacosgatewaysdown
+      - { alertname: QuorateNacosGatewaysDown, eval_time: 30m, exp_alerts: *no_gateway }
+  # A cluster without Nacos.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="quorate",instance="one"}', values: "1x10" }
+    alert_rule_test:
+      - { alertname: QuorateNacosGatewaysDown, eval_time: 10m, exp_alerts: [] }

@@ -260,3 +260,12 @@ groups:
         annotations:
           summary: "Replica moves have been failing for an hour"
           runbook: docs/operate/alerts.md#quoratemovesfail
+      - alert: QuorateNacosGatewaysDown
+        # The window covers gateways that service discovery has dropped. Without the job, this never fires.
+        expr: count(count_over_time(up{job="quorate-nacos"}[1d])) unless count(up{job="quorate-nacos"} == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No Nacos gateway is reachable"
+          runbook: docs/operate/alerts.md#quoratenacosgatewaysdown

@@ -60,6 +60,12 @@ impl Monitor {
         Some(ReplicaReport { run, term, leader, ..ReplicaReport::default() })
     }
 
+    /// The log time of the local replica's last applied entry, in milliseconds since the Unix epoch; 0 without a replica.
+    #[must_use]
+    pub fn applied_time_ms(&self, group: GroupId) -> u64 {
+        self.views.registry.get(group).map_or(0, |replica| replica.shared.progress().applied.time_ms)
+    }
+
     /// The consumers of a group, as of the local replica's last applied entry.
     #[must_use]
     pub fn consumers(&self, group: GroupId) -> Vec<ConsumerStatus> {

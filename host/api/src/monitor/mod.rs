@@ -6,6 +6,7 @@ mod call;
 mod groups;
 mod logs;
 mod metrics;
+mod nacos;
 mod paging;
 mod problems;
 mod survey;

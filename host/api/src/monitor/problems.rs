@@ -1,7 +1,7 @@
 //! Collects the conditions that need attention.
 
 use super::{
-    Call, backups,
+    Call, backups, nacos,
     paging::{count, page},
     survey::Survey,
 };
@@ -38,6 +38,13 @@ pub(super) async fn list(
         let troubles = observations.status(group).troubles;
         conditions.extend(troubles.into_iter().map(|trouble| Condition::Group(&group.name, trouble)));
     }
+    conditions.extend(nacos::missing_gateways(
+        &state,
+        &request.tenant,
+        &survey,
+        &observations,
+        coverage.time_ms,
+    ));
     let mut problems: Vec<_> = conditions.into_iter().filter_map(Condition::problem).collect();
     for node in &survey.nodes {
         problems.extend(of_node(node, survey.reports.get(&node.id), sees_cluster));

@@ -57,7 +57,8 @@ pub(super) async fn report(
     let (node, state) = (&call.api.node, call.local_catalog()?);
     let replicas = node.monitor.replicas(&state, validate::tenant(&request.tenant)?);
     let replicas = replicas.iter().map(|(group, report)| {
-        to_wire(*group, report, if request.consumers { node.monitor.consumers(*group) } else { Vec::new() })
+        let consumers = if request.consumers { node.monitor.consumers(*group) } else { Vec::new() };
+        to_wire(*group, report, node.monitor.applied_time_ms(*group), consumers)
     });
     let mut response = v1::NodeReportResponse { replicas: replicas.collect(), ..Default::default() };
     if node.rights.might(&call.asker.caller(), Act::NodeStatus) {
@@ -70,7 +71,12 @@ pub(super) async fn report(
     Ok(response)
 }
 
-fn to_wire(group: GroupId, report: &ReplicaReport, consumers: Vec<ConsumerStatus>) -> v1::ReplicaReport {
+fn to_wire(
+    group: GroupId,
+    report: &ReplicaReport,
+    applied_time_ms: u64,
+    consumers: Vec<ConsumerStatus>,
+) -> v1::ReplicaReport {
     let state = match report.run {
         ReplicaRun::Starting => v1::ReplicaState::Starting,
         ReplicaRun::Running => v1::ReplicaState::Running,
@@ -106,6 +112,7 @@ fn to_wire(group: GroupId, report: &ReplicaReport, consumers: Vec<ConsumerStatus
             .collect(),
         slice_stuck: report.has_stuck_slice,
         oversized: report.is_oversized,
+        applied_time_ms,
     }
 }
 

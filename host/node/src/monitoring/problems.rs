@@ -29,6 +29,8 @@ pub enum Condition<'a> {
         max: u64,
     },
     Group(&'a GroupName, Trouble),
+    /// No Nacos gateway renews its lease in this naming group.
+    NacosGatewayMissing(&'a GroupName),
 }
 
 /// A condition as it is shown to users.
@@ -133,7 +135,25 @@ impl Condition<'_> {
                 }
             }
             Self::Group(name, trouble) => group_problem(name, trouble)?,
+            Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
+    }
+}
+
+fn missing_gateway(name: &GroupName) -> Problem {
+    let tenant = name.tenant();
+    let text = format!(
+        "No Nacos gateway of tenant {tenant} is reporting, so its clients get no changes, and no instance is checked or \
+         expires."
+    );
+    let remedy = format!(
+        "Start `quorate-nacos`, or check its log. If the tenant no longer uses Nacos, pause or delete group {name}."
+    );
+    Problem {
+        is_critical: true,
+        group: Some(name.clone()),
+        tenant: Some(tenant.to_owned()),
+        ..Problem::new("nacos_gateway_missing", text, remedy)
     }
 }
 

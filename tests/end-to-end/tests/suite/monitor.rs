@@ -1,7 +1,7 @@
 //! The cluster-wide views and the server-side fork, through one node of a cluster that requires tokens.
 
 use crate::retained_events::{json, run};
-use quorate_end_to_end::{Cluster, plain_http::ask, wait};
+use quorate_end_to_end::{Cluster, component, plain_http::ask, wait};
 use serde_json::{Value, json};
 
 /// Calls node 1 over HTTP with one token.
@@ -192,4 +192,24 @@ async fn a_fork_can_be_awaited_on_another_node(owner: &Caller, address: &str) {
     assert_eq!(elsewhere.call("Forks/Fork", request.clone()).await["reason"], "FORK_NOT_FOUND");
     request["operation"].take();
     assert_eq!(owner.call("Forks/Fork", request).await["reason"], "NAME_TAKEN");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_nacos_registry_means_that_no_gateway_is_running() {
+    let cluster = Cluster::start().await;
+    // The check reads no plugin data, so any plugin can stand in.
+    json(&cluster, &format!("plugin upload test/naming@1 {}", component("counter").display()));
+    // The unrelated group has no matching config group. It is the first to become idle.
+    for name in ["naming-rules", "config", "naming"] {
+        json(&cluster, &format!("group create test/{name} --plugin test/naming@1"));
+    }
+    let renew = |group: &str| assert_eq!(cluster.quorate(&["submit", group, "add 1"]).code, 0);
+    renew("test/naming-rules");
+    renew("test/naming");
+    let anyone = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
+    let missing = json!(["nacos_gateway_missing"]);
+    let response = anyone.sees("Problems", json!({}), "problems/kind", missing).await;
+    assert_eq!(response["problems"][0]["group"], "test/naming");
+    renew("test/naming");
+    anyone.sees("Problems", json!({}), "problems/kind", json!([])).await;
 }
