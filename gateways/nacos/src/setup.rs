@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use tonic::Code;
 
 /// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);

@@ -104,3 +104,21 @@ pub struct Overrides {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
 }
+
+/// The gateways that hold a lease. Leases do not expire while all gateways are silent, so check `reported_ms` too.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gateways {
+    /// The log time of the last keep-alive of any gateway, in milliseconds since the Unix epoch; 0 if there was none.
+    pub reported_ms: u64,
+    /// The gateways, ordered by ID.
+    pub gateways: Vec<GatewayLease>,
+}
+
+/// A gateway that holds a lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GatewayLease {
+    /// The ID, which the gateway chooses at each start.
+    pub id: String,
+    /// For how many milliseconds other gateways have reported since this one did. The lease ends after a minute.
+    pub silent_ms: u64,
+}

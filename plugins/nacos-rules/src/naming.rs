@@ -392,6 +392,8 @@ pub enum Query {
     },
     /// The namespaces that contain a service, as a sorted list of IDs.
     Namespaces,
+    /// The gateways that hold a lease: [`Gateways`](crate::inspection::Gateways).
+    Gateways,
     /// Services whose instances are persistent, some at a time: [`Services`].
     Persistent {
         /// Those behind this one.

@@ -1,11 +1,13 @@
-//! Queries for operators: services with counts, and the origin of each instance's values.
+//! Queries for operators: services with counts, the origin of each instance's values, and the gateways.
 
 use crate::keys;
+use crate::leases::leases;
 use crate::query::{clock, name, newest_registrations, size, view};
 use crate::record::{Override, Service, read};
 use nacos_rules::config::is_like;
 use nacos_rules::inspection::{
-    FoundServices, Inspection, Overrides, Publisher, Registration, ServiceSearch, ServiceSummary,
+    FoundServices, GatewayLease, Gateways, Inspection, Overrides, Publisher, Registration, ServiceSearch,
+    ServiceSummary,
 };
 use nacos_rules::naming::{ServiceName, View};
 use quorate_guest::StoreView;
@@ -66,4 +68,12 @@ pub(crate) fn inspect(store: &StoreView, name: &ServiceName) -> Option<Inspectio
         }
     });
     Some(Inspection { persistent, settings, instances: instances.collect() })
+}
+
+pub(crate) fn gateways(store: &StoreView) -> Gateways {
+    let clock = clock(store);
+    let gateways = leases(store)
+        .into_iter()
+        .map(|(id, lease)| GatewayLease { id, silent_ms: clock.served_ms.saturating_sub(lease.served_ms) });
+    Gateways { reported_ms: clock.reported_ms, gateways: gateways.collect() }
 }

@@ -7,7 +7,7 @@ use crate::keys;
 use crate::record::{Lease, Owned, line, parse, read};
 use crate::registry::Registry;
 use nacos_rules::naming::{Answer, Refusal, Refused, check_gateway_name};
-use quorate_guest::Pair;
+use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeSet;
 
 /// A gateway that was silent for so long is gone, and so is what its clients published. Some clients need 30
@@ -37,6 +37,15 @@ fn numbers(text: &str) -> Result<BTreeSet<u64>, String> {
     Ok(numbers)
 }
 
+/// The leases, ordered by the names of their gateways.
+pub(crate) fn leases(store: &StoreView) -> Vec<(String, Lease)> {
+    let gateway = |pair: Pair| {
+        let name = String::from_utf8(pair.key.get(keys::GATEWAYS.len()..)?.to_vec()).ok()?;
+        Some((name, parse(&pair.value)?))
+    };
+    store.prefix(keys::GATEWAYS).filter_map(gateway).collect()
+}
+
 impl Registry<'_> {
     pub(crate) fn lease(&self, gateway: &str) -> Option<Lease> {
         read(self.store, &keys::gateway(gateway))
@@ -50,11 +59,7 @@ impl Registry<'_> {
 
     /// All gateways that are there, with their leases.
     pub(crate) fn leases(&self) -> Vec<(String, Lease)> {
-        let gateway = |pair: Pair| {
-            let name = String::from_utf8(pair.key.get(keys::GATEWAYS.len()..)?.to_vec()).ok()?;
-            Some((name, parse(&pair.value)?))
-        };
-        self.store.prefix(keys::GATEWAYS).filter_map(gateway).collect()
+        leases(self.store)
     }
 
     /// A gateway is there, and has heard these instances.

@@ -24,6 +24,7 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> String {
         Query::Search(search) => line(&inspection::search(store, &search)),
         Query::Inspect { service } => line(&inspection::inspect(store, &service)),
         Query::Namespaces => line(&namespaces(store)),
+        Query::Gateways => line(&inspection::gateways(store)),
         Query::Persistent { after } => line(&persistent(store, after.as_ref())),
         Query::Changes { since } => line(&clock(store).revisions.since::<ServiceName>(store, since)),
     }

@@ -1,4 +1,4 @@
-use super::{apply, naming, publish, query};
+use super::{apply, naming, pass, publish, query};
 use serde_json::json;
 
 #[test]
@@ -25,4 +25,19 @@ fn operators_see_counts_publishers_and_overrides() {
     assert_eq!(inspect("web")["instances"][1]["publisher"], "heartbeat");
     assert_eq!(inspect("db")["instances"][0]["publisher"], "persistent");
     assert!(inspect("none").is_null());
+}
+
+#[test]
+fn gateways_are_listed_with_their_silence_until_their_leases_end() {
+    let (mut naming, gateways) = (naming(), json!("gateways"));
+    apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
+    let started_ms = query(&mut naming, &gateways)["reported_ms"].as_u64().unwrap();
+    pass(&mut naming, 20_000, &["h"], "");
+    let listed = json!([{ "id": "g", "silent_ms": 20_000 }, { "id": "h", "silent_ms": 0 }]);
+    let expected = json!({ "reported_ms": started_ms + 20_000, "gateways": listed });
+    assert_eq!(query(&mut naming, &gateways), expected);
+    pass(&mut naming, 90_000, &[], "");
+    assert_eq!(query(&mut naming, &gateways), expected, "only reported_ms reveals an outage of all");
+    pass(&mut naming, 60_000, &["h"], "");
+    assert_eq!(query(&mut naming, &gateways)["gateways"], json!([{ "id": "h", "silent_ms": 0 }]));
 }

@@ -112,7 +112,7 @@ async fn groups_of_released_plugins_are_recreated_and_upgraded() {
     for (call, status, _) in new_calls {
         checks.send(call, "", b"", status, "quorate-nacos upgrade");
     }
-    for expected in ["upgraded nacos/naming to nacos/naming@2", "nacos/config runs nacos/config@2"] {
+    for expected in ["upgraded nacos/naming to nacos/naming@3", "nacos/config runs nacos/config@3"] {
         let output = running.run(&["upgrade"]);
         assert!(output.status.success(), "{output:?}");
         checks.contains("upgrade", String::from_utf8_lossy(&output.stdout), expected);
