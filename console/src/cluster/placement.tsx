@@ -108,13 +108,15 @@ export function Notes({ notes = [] }: { notes?: PlacementNote[] }): VNode {
   );
 }
 
+/** An added replica has no source, and a removed one no target. */
 function Direction({ move: { fromNode, toNode } }: { move: PlacementMove }): VNode {
-  return toNode ? (
+  if (!fromNode && !toNode) return <>{NONE}</>;
+  return (
     <span class="number">
-      <NodeLink id={fromNode} /> → <NodeLink id={toNode} />
+      {fromNode && <NodeLink id={fromNode} />}
+      {fromNode && toNode && " → "}
+      {toNode && <NodeLink id={toNode} />}
     </span>
-  ) : (
-    <>{NONE}</>
   );
 }
 
