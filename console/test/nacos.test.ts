@@ -303,21 +303,30 @@ describe("Nacos screens", { skip }, () => {
       await open(page, "nacos/services/DEFAULT_GROUP/orphan");
       await sees(row(page, "192.0.2.1"), /^Healthy$/);
       const named = await row(page, "db.example").innerText();
-      // The warning relies on a live gateway advancing the index of an otherwise idle registry.
-      const indexes = new Set<string>();
-      await page.waitForResponse(
-        (response) =>
-          !!response.request().postData()?.includes('"services"') &&
-          indexes.add(response.headers()["quorate-index"]).size > 1,
-      );
+      await open(page, "nacos/services");
+      const gateways = page.getByRole("region", { name: "Gateways", exact: true });
+      await sees(gateways, /^Reporting$/);
       await gateway.stop();
+      await sees(gateways, /^Not reporting$/);
+      await open(page, "nacos/services/DEFAULT_GROUP/orphan");
+      await sees(page, "No gateway has reported since");
+      await sees(row(page, "192.0.2.1"), "Not checked");
+      assert.match(named, /Not checked/);
+    }));
+
+  test("a plugin without the query for gateways still reveals that there is none", () =>
+    asWriter(async (page) => {
+      // The plugin refuses an unknown query as version 2 refuses this one.
+      await page.route("**/queries", (route) =>
+        route.continue(route.request().postData() === '"gateways"' ? { postData: '"unknown"' } : {}),
+      );
+      await open(page, "nacos/services");
+      await sees(page, "To list the gateways");
       let nowMs = Date.now();
       await eventually(async () => {
         await page.clock.setSystemTime((nowMs += 20_000));
         assert.equal(await page.getByText("No gateway has reported").count(), 1);
       });
-      await sees(row(page, "192.0.2.1"), "Not checked");
-      assert.match(named, /Not checked/);
     }));
 
   test("a configuration is readable without a quorum, and marked as stale", () =>

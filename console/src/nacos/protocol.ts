@@ -9,10 +9,15 @@ export const WRITE = "Commands/Submit";
 
 export type Answer<T> = [reply: T, content: string, stale: boolean];
 
-function decode({ kind, payload }: Outcome): [unknown, string] {
-  const text = new TextDecoder().decode(payload);
-  if (kind !== "reply") {
-    if (!/unknown (field|variant)/.test(text)) throw new Error(text);
+/** Whether a plugin refused a request because its version predates it. */
+export function isOutdated({ kind, payload }: Outcome): boolean {
+  return kind !== "reply" && /unknown (field|variant)/.test(new TextDecoder().decode(payload));
+}
+
+export function decode(outcome: Outcome): [unknown, string] {
+  const text = new TextDecoder().decode(outcome.payload);
+  if (outcome.kind !== "reply") {
+    if (!isOutdated(outcome)) throw new Error(text);
     throw new ApiError("", t("The group runs an earlier plugin version."), t("Run `quorate-nacos upgrade`."));
   }
   const [line = ""] = text.split("\n", 1);

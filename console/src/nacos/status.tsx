@@ -1,34 +1,12 @@
 // Conditions that affect all screens of a namespace.
-import { type ComponentChildren, createContext, type VNode } from "preact";
-import { query } from "../api/commands";
+import type { ComponentChildren, VNode } from "preact";
 import { refresh, useLoad } from "../api/load";
-import { clock } from "../format";
+import { timestamp } from "../format";
 import { t } from "../i18n";
 import { Blocked, Notice } from "../ui";
+import { GatewayStatus, readGateways } from "./gateways";
 import { groupOf, type Plugin, type Scope } from "./layout";
 import { recheckQuorums, staleGroups } from "./protocol";
-
-/** Three times the interval at which a gateway renews its lease. */
-const GATEWAY_SILENCE_MS = 15_000;
-
-/** Whether no gateway renews its lease. The registry then expires nothing, and keeps each instance's last health. */
-export const NoGateway = createContext(false);
-
-/** The applied index of each naming group, and the time at which it was first seen. */
-const progress = new Map<string, { index: string; seenMs: number }>();
-
-/**
- * Returns the time since which no gateway has renewed its lease, if that is too long ago. The plugin has no query for
- * leases, but each renewal is a command, so an index that stands still proves that there was none.
- */
-async function silentSince(group: string, signal: AbortSignal): Promise<number | undefined> {
-  const askedMs = Date.now();
-  const { index } = await query(group, '{"services":{"names":[]}}', {}, signal);
-  const last = progress.get(group);
-  if (last?.index === index) return askedMs - last.seenMs >= GATEWAY_SILENCE_MS ? last.seenMs : undefined;
-  progress.set(group, { index, seenMs: Date.now() });
-  return undefined;
-}
 
 /** Warns of stale data and of missing gateways. `plugin` selects the group that the screen changes. */
 export function Status({
@@ -45,8 +23,9 @@ export function Status({
     if (await recheckQuorums(signal)) refresh();
   }, []);
   const registry = groupOf(scope, "naming");
-  const silence = useLoad((signal) => silentSince(registry, signal), [registry]);
-  const silentMs = silence.error ? undefined : silence.data;
+  const load = useLoad((signal) => readGateways(registry, signal), [registry]);
+  const gateways = load.error ? undefined : load.data;
+  const silentMs = gateways?.silentSinceMs;
   return (
     <>
       {stale.length > 0 && (
@@ -59,9 +38,13 @@ export function Status({
           )}
         </Notice>
       )}
-      {silentMs && (
+      {silentMs !== undefined && (
         <Notice tone="warning">
-          <strong>{t("No gateway has reported since {time} or earlier.", { time: clock(silentMs) })}</strong>
+          <strong>
+            {silentMs
+              ? t("No gateway has reported since {time} or earlier.", { time: timestamp(silentMs) })
+              : t("No gateway has reported yet.")}
+          </strong>
           <p>
             {t(
               "Nothing checks or expires instances, and clients receive no changes. Start a gateway, or check its log.",
@@ -72,7 +55,7 @@ export function Status({
       <Blocked.Provider
         value={stale.includes(groupOf(scope, plugin)) ? t("Changes need a quorum of the group.") : undefined}
       >
-        <NoGateway.Provider value={!!silentMs}>{children}</NoGateway.Provider>
+        <GatewayStatus.Provider value={gateways}>{children}</GatewayStatus.Provider>
       </Blocked.Provider>
     </>
   );

@@ -78,6 +78,7 @@ export const nacosZh: Record<string, string> = {
   "From 0 to 1. If the healthy fraction does not exceed it, clients see all instances as healthy.":
     "取值 0 到 1。健康实例占比不超过该值时，客户端会将所有实例视为健康。",
   Gateway: "网关",
+  Gateways: "网关",
   "Gray release": "灰度版本",
   "Gray releases": "灰度发布",
   Healthy: "健康",
@@ -114,6 +115,8 @@ export const nacosZh: Record<string, string> = {
   "No configurations in this namespace": "该命名空间暂无配置",
   "No configurations match the filters.": "没有符合筛选条件的配置。",
   "No gateway has reported since {time} or earlier.": "至少自 {time} 起没有网关上报。",
+  "No gateway has reported yet.": "尚无网关上报。",
+  "No gateways": "没有网关",
   "No gray releases": "暂无灰度发布",
   "No instances": "暂无实例",
   "No matches": "没有匹配项",
@@ -122,6 +125,7 @@ export const nacosZh: Record<string, string> = {
   "Not attempted after an earlier failure.": "因之前的失败而未执行。",
   "Not checked": "未检查",
   "Not checked (last status: {status})": "未检查（最后状态：{status}）",
+  "Not reporting": "未上报",
   "Nothing checks or expires instances, and clients receive no changes. Start a gateway, or check its log.":
     "实例不会被检查或过期，客户端也收不到变更。请启动网关，或查看其日志。",
   "Nothing was deleted, because another user has changed a gray release.":
@@ -151,6 +155,7 @@ export const nacosZh: Record<string, string> = {
   "Regular expression": "正则表达式",
   Replace: "替换",
   "Replace all": "全部替换",
+  Reporting: "上报中",
   "Resolve the edit conflict first.": "请先解决编辑冲突。",
   Restore: "恢复",
   "Restore the version of {time}": "恢复到 {time} 的版本",
@@ -223,6 +228,7 @@ export const nacosZh: Record<string, string> = {
   "This service does not exist": "该服务不存在",
   "This version no longer exists.": "该版本已不存在。",
   Time: "时间",
+  "To list the gateways, run `quorate-nacos upgrade`.": "如需列出网关，请运行 `quorate-nacos upgrade`。",
   Unhealthy: "不健康",
   "Versions are kept for up to 30 days. Select any two to compare them.":
     "历史版本最多保留 30 天。可任选两个版本进行对比。",

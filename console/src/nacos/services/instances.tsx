@@ -1,11 +1,10 @@
 import type { VNode } from "preact";
-import { useContext } from "preact/hooks";
 import { t } from "../../i18n";
 import { useParameter } from "../../router";
 import { Action, Badge, Card, Checkbox, type Column, Empty, Input, Search, Table, type Values } from "../../ui";
+import { useSilence } from "../gateways";
 import { WRITE } from "../protocol";
 import { ReviewedAction } from "../review";
-import { NoGateway } from "../status";
 import { effective, endpoint, type Instance, parseMetadata, type Registration, WEIGHT_MAX } from "./model";
 import { MetadataField, MetadataList } from "./parts";
 
@@ -99,8 +98,9 @@ function Publisher({ publisher }: Registration): VNode {
 
 function InstanceHealth({ healthy, publisher, ip }: Row): VNode {
   const label = healthy ? t("Healthy") : t("Unhealthy");
+  const silent = useSilence(typeof publisher === "object" ? publisher.connection.gateway : undefined);
   // Gateways never resolve the host name of a persistent instance.
-  const unchecked = useContext(NoGateway) || (publisher === "persistent" && !/^[\d.]+$|:/.test(ip));
+  const unchecked = silent || (publisher === "persistent" && !/^[\d.]+$|:/.test(ip));
   return unchecked ? (
     <Badge tone="warning">{t("Not checked (last status: {status})", { status: label })}</Badge>
   ) : (

@@ -4,6 +4,7 @@ import { count, NONE } from "../../format";
 import { t } from "../../i18n";
 import { useParameter } from "../../router";
 import { Action, Card, Empty, Input, Loaded, Page, Search, Select, Table, usePages, type Values } from "../../ui";
+import { GatewayList } from "../gateways";
 import { DEFAULT_GROUP, groupOf, type Scope } from "../layout";
 import { ask, change, fillPage, pattern, WRITE } from "../protocol";
 import { link, type ListProps, ScopePicker } from "../scope";
@@ -98,6 +99,7 @@ export function Services(props: ListProps): VNode {
         </Loaded>
         {pager}
       </Card>
+      <GatewayList />
     </Page>
   );
 }

@@ -1,10 +1,9 @@
 // Small pieces that the service screens share.
 import type { VNode } from "preact";
-import { useContext } from "preact/hooks";
 import { NONE } from "../../format";
 import { t } from "../../i18n";
 import { Badge, Input, TextArea, type Values } from "../../ui";
-import { NoGateway } from "../status";
+import { useSilence } from "../gateways";
 import { type Metadata, parseMetadata, type Settings } from "./model";
 
 /** Longer metadata starts collapsed. Dubbo, for example, registers kilobytes of it. */
@@ -15,7 +14,7 @@ export function kindLabel(persistent: boolean): string {
 }
 
 export function Health({ healthy, instances }: { healthy: number; instances: number }): VNode {
-  const unchecked = useContext(NoGateway);
+  const unchecked = useSilence();
   if (!instances) return <Badge>{t("No instances")}</Badge>;
   if (unchecked)
     return (
