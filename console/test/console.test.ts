@@ -329,10 +329,9 @@ describe("the console", { skip }, () => {
       });
     };
     await cluster.call("Groups/DeleteRetention", { retentionMs: "0" });
-    await remove(cluster.root, "The deletion is permanent", "Deleted acme/doomed permanently.");
+    await remove(publisher, "The deletion is permanent", "Deleted acme/doomed permanently.");
     await cluster.call("Groups/DeleteRetention", { retentionMs: "86400000" });
-    await remove(cluster.root, /undeleted until about \d{4}-/, "It can be undeleted until");
-    await remove(publisher, "Treat the deletion as permanent", "It can be undeleted until");
+    await remove(publisher, /undeleted until about \d{4}-/, "It can be undeleted until");
   });
 
   test("calls a verification incomplete if it stops early, and does not upgrade", () =>
@@ -351,11 +350,23 @@ describe("the console", { skip }, () => {
       }
     }));
 
-  test("says that a typed plugin's API was not compared", () =>
+  test("lists the breaking changes of a typed plugin, and does not upgrade", () =>
     asRoot(async (page) => {
       await open(page, "groups/acme/orders/versions");
       await act(page, "Verify", { plugin: "acme/orders@1" });
-      await sees(page.getByRole("dialog"), "quorate group upgrade acme/orders acme/orders@1 --verify-only");
+      await sees(page.getByRole("dialog"), "Breaking changes: 0.");
+      await button(page, "Close").click();
+      await act(page, "Upgrade", { plugin: "acme/kv@1" });
+      await sees(page.getByRole("dialog"), "Verification failed");
+      await sees(row(page.getByRole("dialog"), "plugin"), "is no longer typed");
+    }));
+
+  test("does not upgrade a typed plugin whose leader compares no descriptions", () =>
+    asRoot(async (page) => {
+      await page.route("**/*Groups/VerifyUpgrade", (route) => route.fulfill({ json: { commands: "7" } }));
+      await open(page, "groups/acme/orders/versions");
+      await act(page, "Upgrade", { plugin: "acme/other@1" });
+      await sees(page.getByRole("dialog"), "Not checked for breaking changes");
     }));
 
   test("offers a rollback only with a target, and names it", () =>
@@ -428,7 +439,10 @@ describe("the console", { skip }, () => {
 
   test("disables what needs finalization, and explains it once", () =>
     asRoot(async (page) => {
-      // A cluster that was upgraded from 0.2 has no driver until it is finalized.
+      // A cluster that was upgraded from 0.2 stays at level 8, without a driver, until it is finalized.
+      await page.route("**/*Monitor/Permissions", async (route) =>
+        route.fulfill({ json: { ...(await cluster.call("Monitor/Permissions", {})), level: 8 } }),
+      );
       await page.route("**/*Nodes/List", async (route) =>
         route.fulfill({ json: { ...(await cluster.call("Nodes/List", {})), placement: undefined } }),
       );
@@ -452,7 +466,7 @@ describe("the console", { skip }, () => {
     await cluster.kill(3);
     await asRoot(async (page) => {
       await open(page, "nodes/3");
-      await sees(page.locator(".facts"), /^At least \d+ \w+ ago$/);
+      await sees(page.locator(".facts"), /^\d+ \w+ ago$/);
       await disabledFor(page, "Remove", "still has replicas");
       await button(page, "Drain").click();
       await sees(page.getByRole("dialog"), "Replicas that cannot move");

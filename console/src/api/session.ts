@@ -6,6 +6,8 @@ import type { GetPermissionsResponse } from "./types";
 /** The signed-in user's token and permissions. */
 export const caller = new Store<GetPermissionsResponse | undefined>(undefined);
 
+/** The level of a finalized release 0.3, which has every feature that the console offers. */
+const LEVEL_NEEDED = 16;
 /** Methods that fail until an upgrade from release 0.2 or earlier is finalized. */
 const NEED_FINALIZATION =
   /^(Forks|Placement)\/|^(Nodes\/(Drain|SetLabels)|Groups\/(Reconfigure|Shard)|Consumers\/Create|Monitor\/RecordBackup)$/;
@@ -13,18 +15,13 @@ const NEED_FINALIZATION =
 const NEED_NO_CATALOG =
   /^(Commands|Consumers)\/|^Monitor\/(?!RecordBackup)|^Groups\/(Ranges|Snapshot|Transfer|Unfreeze|VerifyUpgrade)$/;
 
-let finalized = false;
-
 export async function loadCaller(signal?: AbortSignal): Promise<void> {
-  const permissions = await call("Monitor/Permissions", {}, signal);
-  // Only operators may read the cluster's level, but every role sees the driver, which came with the same release.
-  finalized ||= !!(await call("Nodes/List", {}, signal)).placement;
-  caller.set(permissions);
+  caller.set(await call("Monitor/Permissions", {}, signal));
 }
 
-/** Whether the cluster is finalized at release 0.3 or later, which has every feature that the console offers. */
+/** Whether the cluster is finalized at release 0.3 or later. */
 export function isFinalized(): boolean {
-  return finalized;
+  return (caller.get()?.level ?? 0) >= LEVEL_NEEDED;
 }
 
 /** Keeps the token for this tab, if the node accepts it. */
@@ -63,7 +60,7 @@ export function denial(method: Method): string | undefined {
 export function obstacle(method: Method): string | undefined {
   if (caller.get()?.coverage?.stale && !NEED_NO_CATALOG.test(method))
     return t("This needs a quorum of the cluster. Start the stopped nodes, or use another node.");
-  if (!finalized && NEED_FINALIZATION.test(method))
+  if (!isFinalized() && NEED_FINALIZATION.test(method))
     return t("This needs a finalized cluster upgrade. An operator finalizes it on the Nodes page.");
   return undefined;
 }

@@ -1,11 +1,11 @@
 import type { ComponentChildren, VNode } from "preact";
 import { call } from "../api/http";
 import { type Load, useLoad } from "../api/load";
-import { caller, denial, obstacle } from "../api/session";
+import { caller, denial } from "../api/session";
 import type { MonitorNodesResponse, NodeSummary } from "../api/types";
 import { count, duration } from "../format";
 import { t } from "../i18n";
-import { Action, Badge, Card, Facts, Loaded, NodeLink, Notice, Page, Prose, Requires } from "../ui";
+import { Action, Badge, Card, Facts, Loaded, NodeLink, Notice, Page, Prose, Requires, Time } from "../ui";
 
 export function useNodes(): Load<MonitorNodesResponse> {
   return useLoad((signal) => call("Monitor/Nodes", {}, signal), []);
@@ -21,21 +21,12 @@ export function NodeState({ summary: { node = {}, status } }: { summary: NodeSum
   return <Badge tone="good">{t("Healthy")}</Badge>;
 }
 
-/** The driver counts a node's silence only since it became the catalog's leader, so this is a lower bound. */
-function LastContact({ id }: { id?: string }): VNode {
-  const { data } = useLoad(
-    async (signal) =>
-      (denial("Placement/Plan") ?? obstacle("Placement/Plan")) ? undefined : call("Placement/Plan", {}, signal),
-    [],
-  );
-  const silentMs = data?.cluster?.nodes?.find((node) => node.id === id)?.silentMs;
-  return <>{silentMs ? t("At least {duration} ago", { duration: duration(silentMs, Math.floor) }) : t("Unknown")}</>;
-}
-
 export function nodeFacts({ node, status, leaders }: NodeSummary): [string, ComponentChildren][] {
   return [
     [t("Version"), status?.version ?? t("Unknown")],
-    status ? [t("Uptime"), duration(status.uptimeMs)] : [t("Last contact"), <LastContact id={node?.id} />],
+    status
+      ? [t("Uptime"), duration(status.uptimeMs)]
+      : [t("Last contact"), node?.lastContactMs ? <Time ms={node.lastContactMs} /> : t("Unknown")],
     [t("Replicas"), count(node?.replicas)],
     [t("Leaders"), status ? count(leaders) : t("Unknown")],
   ];

@@ -1,12 +1,11 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
-import { useLoad } from "../api/load";
-import { denial, isFinalized } from "../api/session";
+import { caller } from "../api/session";
 import type { ForkGroupResponse, Group } from "../api/types";
 import { number, timestamp } from "../format";
 import { t } from "../i18n";
 import { listHref, navigate } from "../router";
-import { Action, Checkbox, groupHref, Input, Loaded, Notice, Prose, type Values } from "../ui";
+import { Action, Checkbox, groupHref, Input, Notice, Prose, type Values } from "../ui";
 import { Created } from "./create";
 
 async function fork(source: string, values: Values): Promise<VNode> {
@@ -48,29 +47,17 @@ function Fork({ name }: { name: string }): VNode {
 
 /** Says whether a deletion can be undone, and until when. */
 function Retention(): VNode {
-  const read = async (signal: AbortSignal): Promise<number | undefined> => {
-    if (!isFinalized()) return 0;
-    if (denial("Groups/DeleteRetention")) return undefined;
-    return number((await call("Groups/DeleteRetention", {}, signal)).retentionMs);
-  };
-  return (
-    <Loaded load={useLoad(read, [])}>
-      {(ms) =>
-        ms ? (
-          <p>
-            {t("The group can be undeleted until about {time}. After that, its data is lost.", {
-              time: timestamp(Date.now() + ms).replace(/:\d+$/, ""),
-            })}
-          </p>
-        ) : (
-          <Notice tone="warning">
-            {ms === 0
-              ? t("The deletion is permanent, because this cluster does not retain deleted groups.")
-              : t("Treat the deletion as permanent. Your role cannot see whether this cluster retains deleted groups.")}
-          </Notice>
-        )
-      }
-    </Loaded>
+  const ms = number(caller.use()?.deleteRetentionMs);
+  return ms ? (
+    <p>
+      {t("The group can be undeleted until about {time}. After that, its data is lost.", {
+        time: timestamp(Date.now() + ms).replace(/:\d+$/, ""),
+      })}
+    </p>
+  ) : (
+    <Notice tone="warning">
+      {t("The deletion is permanent, because this cluster does not retain deleted groups.")}
+    </Notice>
   );
 }
 

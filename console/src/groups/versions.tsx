@@ -3,7 +3,7 @@ import { call } from "../api/http";
 import { useLoad } from "../api/load";
 import type { Group, Outcome, Range, Upgrade, VerifyUpgradeResponse } from "../api/types";
 import { display, fromBase64 } from "../bytes";
-import { commandLine, count, NONE, number, sum } from "../format";
+import { count, NONE, number, sum } from "../format";
 import { t } from "../i18n";
 import { Action, Badge, Card, Checkbox, Empty, Notice, Table, Time, type Tone, type Values } from "../ui";
 import { typedMethods } from "./playground";
@@ -16,8 +16,12 @@ const RANGES_PER_PAGE = 1000;
 /** A verification. For a sharded group, `range` names the range that failed. */
 type Report = VerifyUpgradeResponse & { range?: string };
 
-function failed({ activationFailure, differing }: Report): boolean {
-  return (activationFailure ?? differing) !== undefined;
+function failed({ activationFailure, differing, breakingChanges }: Report): boolean {
+  return (activationFailure ?? differing ?? breakingChanges) !== undefined;
+}
+
+function incomplete({ stopped, comparisonFailure }: Report): boolean {
+  return (stopped ?? comparisonFailure) !== undefined;
 }
 
 async function listRanges({ name, sharding }: Group, signal?: AbortSignal): Promise<Range[]> {
@@ -32,14 +36,24 @@ async function listRanges({ name, sharding }: Group, signal?: AbortSignal): Prom
   return ranges;
 }
 
+/** Verifies one group or range. An older leader does not compare descriptions, which must not look like a pass. */
+async function verifyOne(group: Group, name: string | undefined, plugin: string): Promise<Report> {
+  const report = await call("Groups/VerifyUpgrade", { name, plugin });
+  if (report.descriptionsCompared ?? report.comparisonFailure) return report;
+  const typed = (await typedMethods(group).catch(() => [])).length > 0;
+  return typed ? { ...report, comparisonFailure: t("the group's leader did not compare the descriptions") } : report;
+}
+
 /** Verifies a group, or its ranges in turn, up to the first that fails. */
 async function verify(group: Group, plugin: string): Promise<Report> {
-  if (!group.sharding) return call("Groups/VerifyUpgrade", { name: group.name, plugin });
+  if (!group.sharding) return verifyOne(group, group.name, plugin);
   const total: Report = {};
   for (const { name } of (await listRanges(group)).filter(({ bounds }) => bounds)) {
-    const report = await call("Groups/VerifyUpgrade", { name, plugin });
+    const report = await verifyOne(group, name, plugin);
     total.commands = String(sum([total.commands, report.commands]));
     total.stopped ??= report.stopped;
+    total.comparisonFailure ??= report.comparisonFailure;
+    total.descriptionsCompared ??= report.descriptionsCompared;
     if (failed(report)) return { ...report, ...total, range: name };
   }
   return total;
@@ -51,28 +65,15 @@ function outcomeText(outcome?: Outcome): string {
   return `${outcome.reply === undefined ? t("Rejection") : t("Reply")}: ${display(fromBase64(outcome.reply ?? outcome.rejection))}`;
 }
 
-/** Nodes do not compare the APIs of two versions. Only the CLI does, by running the new one. */
-function UncheckedApi({ group, plugin }: { group: Group; plugin: string }): VNode | null {
-  const read = async (signal: AbortSignal): Promise<boolean> => (await typedMethods(group, signal)).length > 0;
-  const { data: typed, error } = useLoad(read, [], 0);
-  if (!typed && !error) return null;
-  return (
-    <Notice tone="warning">
-      <p>{t("The console cannot check a typed plugin for breaking API changes. Before you upgrade, run:")}</p>
-      <pre class="command">{commandLine(["group", "upgrade", group.name ?? "", plugin, "--verify-only"])}</pre>
-    </Notice>
-  );
-}
-
 function verdict(report: Report): [Tone, string] {
   if (failed(report)) return ["bad", t("Verification failed. The group is unchanged.")];
-  if (report.stopped) return ["warning", t("Verification incomplete. The group is unchanged.")];
+  if (incomplete(report)) return ["warning", t("Verification incomplete. The group is unchanged.")];
   if (!number(report.commands))
     return ["warning", t("Only the migration was verified, because there are no commands since the last snapshot.")];
   return ["good", t("All replayed outcomes match. The group is unchanged.")];
 }
 
-function Verification({ report, group, plugin }: { report: Report; group: Group; plugin: string }): VNode {
+function Verification({ report }: { report: Report }): VNode {
   const [tone, headline] = verdict(report);
   return (
     <>
@@ -87,9 +88,31 @@ function Verification({ report, group, plugin }: { report: Report; group: Group;
             })}
         </p>
         {report.stopped && <p>{t("The replay stopped early: {reason}.", { reason: report.stopped })}</p>}
-        {report.stopped && !failed(report) && <p>{t("To accept this result, upgrade without the replay.")}</p>}
+        {report.descriptionsCompared && (
+          <p>{t("Breaking changes: {count}.", { count: count(report.breakingChanges?.length) })}</p>
+        )}
+        {report.comparisonFailure && (
+          <p>{t("Not checked for breaking changes: {reason}.", { reason: report.comparisonFailure })}</p>
+        )}
+        {(failed(report) || incomplete(report)) && report.activationFailure === undefined && (
+          <p>{t("To accept this result, upgrade without verification.")}</p>
+        )}
       </Notice>
-      <UncheckedApi group={group} plugin={plugin} />
+      <Table
+        rows={report.breakingChanges}
+        id={(_, index) => index}
+        columns={[
+          [t("Subject"), ({ subject, path }) => [subject, path].filter(Boolean).join(", "), "mono"],
+          [
+            t("Breaking change"),
+            ({ message, affectsState }) => (
+              <>
+                {message} {affectsState && <Badge tone="bad">{t("Affects stored data")}</Badge>}
+              </>
+            ),
+          ],
+        ]}
+      />
       <Table
         rows={report.differences}
         id={(_, index) => index}
@@ -114,7 +137,7 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
     const plugin = values.text("plugin");
     if (plugin === current && !pending && !sharding) throw new Error(t("The group already runs this version."));
     const report = values.checked("verify") ? await verify(group, plugin) : {};
-    if (failed(report) || report.stopped) return <Verification report={report} group={group} plugin={plugin} />;
+    if (failed(report) || incomplete(report)) return <Verification report={report} />;
     return call("Groups/Upgrade", { name, plugin });
   };
   return (
@@ -134,10 +157,7 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
       <Action
         label={t("Verify")}
         method="Groups/VerifyUpgrade"
-        run={async (values) => {
-          const plugin = values.text("plugin");
-          return <Verification report={await verify(group, plugin)} group={group} plugin={plugin} />;
-        }}
+        run={async (values) => <Verification report={await verify(group, values.text("plugin"))} />}
       >
         <p>{t("Replays recent commands on a copy of the group, and compares the outcomes of both versions.")}</p>
         {input}
@@ -161,10 +181,9 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
         {input}
         <Checkbox
           name="verify"
-          label={t("Replay recent commands first, and upgrade only if their outcomes match")}
+          label={t("Verify first, and upgrade only if outcomes match and there are no breaking changes")}
           defaultChecked
         />
-        <UncheckedApi group={group} plugin="PLUGIN" />
       </Action>
     </>
   );

@@ -31,6 +31,7 @@ export const zh: Record<string, string> = {
   "Add or drain a node, and the resulting moves appear here.": "添加或排空节点后，产生的迁移会显示在这里。",
   "Advise: only plan": "建议：仅生成计划",
   Advising: "仅建议",
+  "Affects stored data": "影响已存储的数据",
   Alarm: "告警",
   All: "全部",
   "All keys of this range move to the next range.": "该分片的所有键将迁移到下一个分片。",
@@ -41,11 +42,12 @@ export const zh: Record<string, string> = {
   Applications: "应用",
   "Applied index": "已应用索引",
   "Archived up to": "已归档至",
-  "At least {duration} ago": "至少 {duration}前",
   "Audit log": "审计日志",
   Automatic: "自动",
   Backups: "备份",
   Balance: "负载均衡",
+  "Breaking change": "不兼容变更",
+  "Breaking changes: {count}.": "不兼容变更：{count} 项。",
   Build: "构建版本",
   "CPU load": "CPU 负载",
   Cancel: "取消",
@@ -222,6 +224,7 @@ export const zh: Record<string, string> = {
   None: "无",
   "Not available now": "当前不可用",
   "Not available to your role": "当前角色无权访问",
+  "Not checked for breaking changes: {reason}.": "未检查不兼容变更：{reason}。",
   "Not finalized": "未完成",
   "Not found": "未找到",
   "Not healthy": "异常",
@@ -268,7 +271,6 @@ export const zh: Record<string, string> = {
   Reference: "名称与版本",
   Rejection: "拒绝",
   Remove: "移除",
-  "Replay recent commands first, and upgrade only if their outcomes match": "先重放最近的命令，仅在结果一致时升级",
   "Replays recent commands on a copy of the group, and compares the outcomes of both versions.":
     "在组的副本上重放最近的命令，并比较两个版本的结果。",
   Replicas: "副本",
@@ -326,6 +328,7 @@ export const zh: Record<string, string> = {
   "Stop tracking": "停止跟踪",
   "Store machine": "存储状态机",
   "Stored data": "已存数据",
+  Subject: "对象",
   "Submit a command that emits an event, and it appears here.": "提交一条会产生事件的命令，事件就会显示在这里。",
   "Submit command": "提交命令",
   Succeeded: "成功",
@@ -338,8 +341,6 @@ export const zh: Record<string, string> = {
   Term: "任期",
   Text: "文本",
   "The cluster's servers, by zone.": "按可用区列出集群的服务器。",
-  "The console cannot check a typed plugin for breaking API changes. Before you upgrade, run:":
-    "控制台无法检查类型化插件的 API 是否有破坏性变更。升级前请运行：",
   "The consumer's position is lost, and its pending events may be removed.":
     "消费者的位置将丢失，其待处理事件可能被删除。",
   "The deletion is permanent, because this cluster does not retain deleted groups.":
@@ -399,7 +400,7 @@ export const zh: Record<string, string> = {
   Time: "时间",
   Timer: "定时器",
   "Timer {id} trapped.": "定时器 {id} 运行异常。",
-  "To accept this result, upgrade without the replay.": "若接受此结果，请在升级时跳过重放。",
+  "To accept this result, upgrade without verification.": "如接受此结果，请跳过验证直接升级。",
   Token: "令牌",
   Tokens: "令牌",
   Topic: "主题",
@@ -407,8 +408,6 @@ export const zh: Record<string, string> = {
   Trap: "运行异常",
   Traps: "运行异常",
   "Traps only": "仅运行异常",
-  "Treat the deletion as permanent. Your role cannot see whether this cluster retains deleted groups.":
-    "请视为永久删除。你的角色无法查看此集群是否保留已删除的组。",
   "Try again in a moment, take a snapshot first, or upgrade without verification.":
     "请稍后重试、先创建快照，或跳过验证直接升级。",
   "Try again. If it keeps failing, check the problems on the Overview page.":
@@ -434,6 +433,8 @@ export const zh: Record<string, string> = {
   "Verification failed. The group is unchanged.": "验证失败。该组未被修改。",
   "Verification incomplete. The group is unchanged.": "验证未完成。该组未被更改。",
   Verify: "验证",
+  "Verify first, and upgrade only if outcomes match and there are no breaking changes":
+    "先验证，仅在结果一致且没有不兼容变更时升级",
   Version: "版本",
   Versions: "版本",
   "View backups": "查看备份",
@@ -450,6 +451,7 @@ export const zh: Record<string, string> = {
   Witnesses: "见证者",
   "Working…": "处理中…",
   "Zone {zone}": "可用区 {zone}",
+  "the group's leader did not compare the descriptions": "该组的 Leader 未比较接口描述",
   "{count} in total": "共 {count} 项",
   "{count} not healthy": "{count} 个异常",
   "{name} does not have the form tenant/name.": "{name} 不符合 tenant/name 格式。",
