@@ -9,7 +9,7 @@ const executablePath =
   process.env.PATH?.split(":")
     .map((path) => `${path}/chromium`)
     .find(existsSync);
-const TYPES: Record<string, string> = {
+export const TYPES: Record<string, string> = {
   html: "text/html",
   js: "text/javascript",
   css: "text/css",
@@ -19,7 +19,9 @@ const TYPES: Record<string, string> = {
 export const sources = process.env.QUORATE_CONSOLE_SOURCES ? await bundle() : undefined;
 
 /** The reason to skip tests that need a browser, if any. */
-export const skip = (!executablePath && "Chromium is not installed") || (!BINARY && "QUORATE_BINARY is not set");
+export const noBrowser = !executablePath && "Chromium is not installed";
+/** The reason to skip tests that need a browser and a cluster, if any. */
+export const skip = noBrowser || (!BINARY && "QUORATE_BINARY is not set");
 
 /** Text that `visit` detects if the page ever treats it as markup. */
 export const MARKUP = `"><img id=injected src=x onerror=alert(1)>`;

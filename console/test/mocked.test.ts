@@ -1,0 +1,138 @@
+// Runs the console's sources against canned responses, for states that are slow to reach in a real cluster.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { after, before, describe, test } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { bundle } from "../scripts/bundle";
+import type { Problem } from "../src/api/types";
+import { button, launch, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
+import { HOST } from "./support/cluster";
+
+const MONITORING = "../host/node/src/monitoring";
+const NOW_MS = 1_800_000_000_000;
+
+/** Responses by method, and plugin replies by the name of the query. Any other method returns an empty message. */
+type Responses = Record<string, (request: Record<string, string>) => unknown>;
+
+/** The kinds of problems in the server's sources. */
+function problemKinds(): string[] {
+  const read = (file: string) => readFileSync(`${MONITORING}/${file}`, "utf8");
+  const sources = readdirSync(MONITORING).filter((file) => file.endsWith(".rs"));
+  const troubles = /fn kind\(self\).*?\n {4}\}/s.exec(read("health.rs"))![0].matchAll(/"(\w+)"/g);
+  const others = sources.flatMap((file) => [...read(file).matchAll(/Problem::new\(\s*"(\w+)"/g)]);
+  return [...new Set([...troubles, ...others].map((match) => match[1]))];
+}
+
+describe("the console, with a mocked server", { skip: noBrowser }, () => {
+  let browser: Browser;
+  let files: Map<string, Uint8Array>;
+  before(async () => ([browser, files] = await Promise.all([launch(), bundle()])));
+  after(() => browser?.close());
+
+  async function withResponses(given: Responses, steps: (page: Page) => Promise<unknown>) {
+    const methods = ["Commands/Query", "Monitor/Groups"].map((name) => ({
+      method: `quorate.v1.${name}`,
+      allowed: true,
+    }));
+    const permissions = { methods, security: "SECURITY_STEP_REQUIRED", coverage: { timeMs: String(NOW_MS) } };
+    const responses: Responses = { "Monitor/Permissions": () => permissions, ...given };
+    const server = createServer(async (request, response) => {
+      const path = request.url!;
+      if (request.method === "GET") {
+        const name = path.split("/").at(-1) || "index.html";
+        return response.setHeader("content-type", TYPES[name.split(".").at(-1)!] ?? "text/plain").end(files.get(name));
+      }
+      const body = JSON.parse(Buffer.concat(await request.toArray()).toString());
+      const query = typeof body === "string" ? body : Object.keys(body)[0];
+      const respond = responses[path.endsWith("/queries") ? query : path.replace("/quorate.v1.", "")];
+      response.setHeader("quorate-outcome", respond ? "reply" : "rejection");
+      const unknown = path.endsWith("/queries") ? "unknown variant" : "{}";
+      return response.end(respond ? JSON.stringify(respond(body)) : unknown);
+    }).listen(0, HOST);
+    await once(server, "listening");
+    try {
+      await visit(browser, `http://${HOST}:${(server.address() as AddressInfo).port}`, "", steps);
+    } finally {
+      server.close().closeAllConnections();
+    }
+  }
+
+  test("shows every kind of problem on the overview, with its text and remedy", () => {
+    const kinds = problemKinds();
+    assert.ok(kinds.includes("no_leader") && kinds.includes("upgrade_unfinalized"), kinds.join());
+    const subjects = [{ node: "2" }, { group: "acme/orders", tenant: "acme" }, { tenant: "acme" }, {}];
+    const problems = [...kinds, "of_a_later_release"].map((kind, index): Problem => ({
+      kind,
+      critical: index % 3 === 0,
+      text: `The text of ${kind}.`,
+      remedy: `Run \`repair ${kind}\`.`,
+      ...subjects[index % subjects.length],
+    }));
+    const list = ({ pageSize, pageToken = "0" }: Record<string, string>) => {
+      const end = Number(pageToken) + Number(pageSize);
+      const nextPageToken = end < problems.length ? String(end) : undefined;
+      return { problems: problems.slice(Number(pageToken), end), total: problems.length, nextPageToken };
+    };
+    return withResponses({ "Monitor/Problems": list }, async (page) => {
+      const region = page.getByRole("region", { name: "Problems", exact: true });
+      for (let seen = 0; seen < problems.length;) {
+        if (seen) await button(region, "Next").click();
+        await sees(region, problems[seen].text!);
+        for (const notice of await region.locator(".notice").all()) {
+          const { text, remedy, critical } = problems[seen++];
+          assert.equal(await notice.locator("strong").innerText(), text);
+          assert.equal(await notice.locator("p").innerText(), remedy!.replaceAll("`", ""));
+          assert.equal(await notice.getAttribute("role"), critical ? "alert" : null, text);
+        }
+      }
+    });
+  });
+
+  /** A service with one instance at each of the gateways `live` and `lost`. */
+  const registry: Responses = {
+    "Monitor/Groups": () => ({ groups: ["config", "naming"].map((name) => ({ group: { name: `acme/${name}` } })) }),
+    namespaces: () => [],
+    search: () => ({ services: [] }),
+    listeners: () => ({ counts: { total: 0 }, clients: [] }),
+    inspect: () => ({
+      instances: ["live", "lost"].map((gateway, index) => ({
+        instance: { ip: `192.0.2.${index + 1}`, port: 80 },
+        publisher: { connection: { gateway, connection: 1 } },
+        overrides: {},
+      })),
+    }),
+  };
+
+  test("lists the gateways, and labels the instances of silent ones", () => {
+    const leases = {
+      reported_ms: NOW_MS,
+      gateways: [
+        { id: "live", silent_ms: 0 },
+        { id: "lost", silent_ms: 20_000 },
+      ],
+    };
+    return withResponses({ ...registry, gateways: () => leases }, async (page) => {
+      await open(page, "nacos/services");
+      await sees(row(page, "live"), /^Reporting$/);
+      await sees(row(page, "lost"), /^Not reporting$/);
+      await open(page, "nacos/services/DEFAULT_GROUP/web");
+      await sees(row(page, "192.0.2.2"), "Not checked");
+      await sees(row(page, "192.0.2.1"), /^Healthy$/);
+      assert.equal(await page.getByText("No gateway has reported").count(), 0);
+      leases.reported_ms -= 90_000;
+      await sees(page, "No gateway has reported since");
+      await sees(row(page, "192.0.2.1"), "Not checked");
+    });
+  });
+
+  test("advises an upgrade if the naming plugin cannot list gateways", () =>
+    withResponses(registry, async (page) => {
+      await open(page, "nacos/services");
+      await sees(page, "To list the gateways");
+      assert.equal(await page.getByRole("alert").count(), 0);
+    }));
+});
