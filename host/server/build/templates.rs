@@ -4,7 +4,9 @@ use std::{env, error::Error, fs, io, path::Path};
 
 /// Relative to this package.
 const SDKS: &str = "../../guest-sdk";
-const DIRECTORIES: [&str; 11] = [
+const MANIFESTS: [&str; 4] =
+    ["rust/Cargo.toml", "rust-typed/Cargo.toml", "rust-typed/macros/Cargo.toml", "values/Cargo.toml"];
+const DIRECTORIES: [&str; 15] = [
     "c/quorate",
     "c/template",
     "go/quorate",
@@ -13,14 +15,18 @@ const DIRECTORIES: [&str; 11] = [
     "js/template",
     "python/quorate",
     "python/template",
+    "rust/src",
     "rust/template",
+    "rust-typed/macros/src",
+    "rust-typed/src",
     "rust-typed/template",
     "template",
+    "values/src",
 ];
 
 /// Writes `templates.rs` to `OUT_DIR`: a slice with the path and text of each file, sorted by path.
 pub(crate) fn generate() -> Result<(), Box<dyn Error>> {
-    let mut paths = Vec::new();
+    let mut paths = MANIFESTS.map(String::from).to_vec();
     for directory in DIRECTORIES {
         println!("cargo::rerun-if-changed={SDKS}/{directory}");
         list(directory, &mut paths)
@@ -61,7 +67,7 @@ fn is_output(name: &str) -> bool {
 }
 
 fn is_test(name: &str) -> bool {
-    ["test", "testdata", "tests"].contains(&name)
+    ["test", "testdata", "tests", "tests.rs"].contains(&name)
         || name.starts_with("test_")
         || name.contains("_test.")
         || name.contains(".test.")

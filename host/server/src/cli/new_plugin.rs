@@ -1,5 +1,6 @@
 //! `plugin new`: the source of a small plugin, to begin with.
 
+mod rust_sdk;
 mod template;
 
 use super::{failure::Failure, output::Output, report::NewPluginReport};
@@ -28,8 +29,8 @@ pub(crate) struct PluginNewArguments {
     /// Where the plugin keeps its state.
     #[arg(long, value_enum, default_value_t, value_name = "KIND")]
     pub(crate) kind: PluginKindArgument,
-    /// Rust only: path to the SDK, which is `guest-sdk/rust` in a clone of Quorate. [default: search the
-    /// current directory and its parents]
+    /// Rust only: path to the SDK, which is `guest-sdk/rust` in a clone of Quorate. [default: that of the clone
+    /// around the current directory, or else a copy in the plugin's directory]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) sdk: Option<PathBuf>,
 }
@@ -74,7 +75,7 @@ pub(crate) enum PluginKindArgument {
 const SDK_IN_CLONE: &str = "guest-sdk/rust";
 /// The typed SDK, which is next to it.
 const TYPED_SDK: &str = "rust-typed";
-/// Where it is in the folder of a plugin in another language.
+/// The directory of a plugin's own copy of the SDK.
 const SDK_COPY: &str = "quorate";
 /// The line that tells the SDK's Cargo.toml from others.
 const SDK_PACKAGE: &str = "name = \"quorate-guest\"";
@@ -144,8 +145,6 @@ enum NewPluginError {
     Name(String),
     #[error("{} already exists, and was not modified", .0.display())]
     Exists(PathBuf),
-    #[error("{SDK_IN_CLONE} was not found in {} or any parent directory", .0.display())]
-    NoSdk(PathBuf),
     #[error("{} is not the SDK: it has no Cargo.toml for the package quorate-guest", .0.display())]
     NotSdk(PathBuf),
     #[error("--sdk applies only to Rust plugins; other languages get a copy of their SDK")]
@@ -175,10 +174,6 @@ impl From<NewPluginError> for Failure {
                 ),
             ),
             NewPluginError::Exists(_) => (reason::FILE_FAILED, "choose another name or directory".into()),
-            NewPluginError::NoSdk(_) => (
-                reason::FILE_FAILED,
-                format!("specify --sdk CLONE/{SDK_IN_CLONE}, or run this command in a clone of Quorate"),
-            ),
             NewPluginError::NotSdk(_) => {
                 (reason::FILE_FAILED, format!("specify the directory {SDK_IN_CLONE} in a clone of Quorate"))
             }
@@ -217,8 +212,13 @@ fn begin(arguments: &PluginNewArguments, here: &Path) -> Result<NewPluginReport,
     let is_rust = arguments.lang == PluginLanguageArgument::Rust;
     check_name(name, is_rust)?;
     check_options(arguments)?;
-    let sdk = if is_rust { rust_sdk(arguments, here)? } else { Path::new(name).join(SDK_COPY) };
-    let files = template::files(arguments, sdk.to_str().ok_or_else(|| NewPluginError::SdkPath(sdk.clone()))?);
+    let (sdk, files) = match if is_rust { sdk_in_clone(arguments, here)? } else { None } {
+        Some(sdk) => {
+            let path = sdk.to_str().ok_or_else(|| NewPluginError::SdkPath(sdk.clone()))?;
+            (sdk.clone(), template::files(arguments, path))
+        }
+        None => (Path::new(name).join(SDK_COPY), files_with_copy(arguments)),
+    };
     let folder = here.join(name);
     match fs::create_dir(&folder) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -255,18 +255,28 @@ fn check_options(arguments: &PluginNewArguments) -> Result<(), NewPluginError> {
     }
 }
 
-/// The directory of the crate that a Rust plugin depends on.
-fn rust_sdk(arguments: &PluginNewArguments, here: &Path) -> Result<PathBuf, NewPluginError> {
+/// The files of a plugin that has its own copy of the SDK.
+fn files_with_copy(arguments: &PluginNewArguments) -> template::Files {
+    let sdk = format!("{SDK_COPY}/{}", if arguments.typed { TYPED_SDK } else { "rust" });
+    let mut files = template::files(arguments, &sdk);
+    if let Some((_, manifest)) = files.iter_mut().find(|(path, _)| path == "Cargo.toml") {
+        // The manifest ends with its `[workspace]`. As a member, the SDK would be formatted and tested with the plugin.
+        manifest.extend(["exclude = [\"", SDK_COPY, "\"]\n"]);
+        files.extend(rust_sdk::files(arguments.typed));
+    }
+    files
+}
+
+/// The directory of the crate in a clone that a Rust plugin depends on; none if there is no clone.
+fn sdk_in_clone(arguments: &PluginNewArguments, here: &Path) -> Result<Option<PathBuf>, NewPluginError> {
     let raw = match &arguments.sdk {
         // Joining leaves an absolute path as it is.
-        Some(sdk) => given_sdk(&here.join(sdk))?,
-        None => sdk_above(here)?,
+        Some(sdk) => Some(given_sdk(&here.join(sdk))?),
+        None => here.ancestors().map(|folder| folder.join(SDK_IN_CLONE)).find(|folder| is_sdk(folder)),
     };
-    if !arguments.typed {
-        return Ok(raw);
-    }
+    let Some(raw) = raw.as_ref().filter(|_| arguments.typed) else { return Ok(raw) };
     let typed = raw.with_file_name(TYPED_SDK);
-    if typed.join("Cargo.toml").is_file() { Ok(typed) } else { Err(NewPluginError::NoTypedSdk(typed)) }
+    if typed.join("Cargo.toml").is_file() { Ok(Some(typed)) } else { Err(NewPluginError::NoTypedSdk(typed)) }
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> NewPluginError {
@@ -313,11 +323,6 @@ fn is_sdk(folder: &Path) -> bool {
 fn given_sdk(folder: &Path) -> Result<PathBuf, NewPluginError> {
     let resolved = folder.canonicalize().map_err(|_| NewPluginError::NotSdk(folder.to_owned()))?;
     if is_sdk(&resolved) { Ok(resolved) } else { Err(NewPluginError::NotSdk(folder.to_owned())) }
-}
-
-fn sdk_above(here: &Path) -> Result<PathBuf, NewPluginError> {
-    let found = here.ancestors().map(|folder| folder.join(SDK_IN_CLONE)).find(|folder| is_sdk(folder));
-    found.ok_or_else(|| NewPluginError::NoSdk(here.to_owned()))
 }
 
 #[cfg(test)]

@@ -22,7 +22,9 @@ async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
     for (name, kind, replies) in
         [("words", "store", [("tea", "1"), ("tea", "2")]), ("sum", "memory", [("5", "5"), ("7", "12")])]
     {
-        done(&run(&format!("plugin new {name} --kind {kind} --sdk {SDK}")));
+        // The other kind gets a copy of the SDK, because the directory is outside the clone.
+        let sdk = if kind == "store" { format!(" --sdk {SDK}") } else { String::new() };
+        done(&run(&format!("plugin new {name} --kind {kind}{sdk}")));
         done(&run(&format!("plugin build {name}")));
         let checked = run(&format!("plugin check {name}.wasm --output json")).json();
         assert_eq!(checked["kind"], kind, "{checked}");
@@ -34,9 +36,6 @@ async fn a_new_plugin_of_either_kind_is_built_checked_uploaded_and_replies() {
         let (last, expected) = replies[1];
         assert_eq!(done(&run(&format!("query me/{name} {last}"))), expected);
     }
-    let again = run("plugin new words");
-    assert_eq!(again.code, 1, "{again:?}");
-    assert!(again.stderr.contains("--sdk"), "{again:?}");
     let again = run(&format!("plugin new words --sdk {SDK}"));
     assert!(again.code == 1 && again.stderr.contains("already exists"), "{again:?}");
     let manifest = folder.join(Path::new("words/Cargo.toml"));

@@ -36,9 +36,8 @@ fn each_kind_does_what_its_script_says(language: &str) {
 
 #[test]
 fn typed_templates_pass_their_script_and_yield_a_client() {
-    let rust = concat!("--sdk=", env!("CARGO_MANIFEST_DIR"), "/../../guest-sdk/rust");
     for (toolchain, option) in
-        [("rust", rust), ("js", "--lang=ts"), ("python", "--lang=python"), ("go", "--lang=go")]
+        [("rust", "--lang=rust"), ("js", "--lang=ts"), ("python", "--lang=python"), ("go", "--lang=go")]
     {
         if skipped(toolchain) {
             continue;

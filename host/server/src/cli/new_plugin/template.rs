@@ -105,7 +105,7 @@ fn description(language: Language, kind: &str) -> String {
 }
 
 /// The embedded files in a directory and its subdirectories, with paths relative to it.
-fn below(directory: &str) -> Files {
+pub(super) fn below(directory: &str) -> Files {
     let prefix = format!("{directory}/");
     EMBEDDED
         .iter()

@@ -100,12 +100,8 @@ fn names_that_cargo_or_a_cluster_would_refuse_are_refused() {
 }
 
 #[test]
-fn without_the_sdk_nothing_is_made() {
+fn with_a_wrong_sdk_nothing_is_made() {
     let here = tempfile::tempdir().expect("a temporary folder");
-    let error = begin(&arguments("mine"), here.path()).expect_err("no clone is there");
-    assert!(matches!(error, NewPluginError::NoSdk(_)), "{error}");
-    let failure = Failure::from(error).to_string();
-    assert!(failure.contains("--sdk"), "{failure}");
     let wrong = PluginNewArguments { sdk: Some("here".into()), ..arguments("mine") };
     let error = begin(&wrong, here.path()).expect_err("that is no SDK");
     assert!(matches!(error, NewPluginError::NotSdk(_)), "{error}");
