@@ -49,7 +49,7 @@ impl WatchOptions {
         Self { topics: topics.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// Selects the events of commands with this routing key. Events without a known key are delivered too.
+    /// Selects the events with this routing key. Events without a known key are delivered too.
     pub fn key(self, key: impl Into<Bytes>) -> Self {
         Self { key: Some(key.into()), ..self }
     }

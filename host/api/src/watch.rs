@@ -7,7 +7,6 @@ use futures::{
 };
 use quorate_proto::v1::{self, watch_request::Start};
 use quorate_runtime::{ConnectionTasks, EventId, Topics, Watch, WatchCursor, WatchSpec, WatchStart};
-use quorate_types::ROUTING_KEY_BYTES_MAX;
 use std::{fmt::Display, str::FromStr};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -74,12 +73,7 @@ pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Resul
     if last.is_some_and(|last| start != last) {
         return Err(validate::invalid(LAST_EVENT_ID, "the request has a different starting point"));
     }
-    if request.key.as_ref().is_some_and(|key| key.len() > ROUTING_KEY_BYTES_MAX) {
-        return Err(validate::invalid(
-            "key",
-            format!("a routing key has at most {ROUTING_KEY_BYTES_MAX} bytes"),
-        ));
-    }
+    request.key.iter().try_for_each(|key| validate::routing_key("key", key))?;
     Ok(WatchSpec {
         start,
         topics: topics(request.topics)?,

@@ -19,7 +19,7 @@ const MIB: usize = 1 << 20;
 pub(crate) struct Rules {
     /// The native stack that WebAssembly frames may use.
     pub(crate) stack_bytes: usize,
-    /// Whether rule 1 applies. The native stack is then only a safety net, and overflowing it is a host fault.
+    /// Whether rule 1 applies. The native stack is then only a safety net.
     pub(crate) counts_depth: bool,
     /// Whether rules 2 and 3 apply.
     pub(crate) pins_fuel: bool,

@@ -2,12 +2,10 @@
 
 use crate::{
     depth,
-    execution::Rules,
     state::{State, Stop},
     text::shown,
 };
 use quorate_replica::ports::{HostFault, LogLevel, LogLine, Trap, TrapKind};
-use quorate_types::ExecutionVersion;
 use wasmtime::{Error, OutOfMemory};
 
 /// wasmtime's words for a call of the host that copies more than `set_hostcall_fuel` allows; the error's type
@@ -53,12 +51,7 @@ pub(crate) enum Watchdog {
 /// Tells a trap, which is the plugin's doing, from a fault of the host.
 // By value: the error ends here.
 #[allow(clippy::needless_pass_by_value)]
-pub(crate) fn classify(
-    error: Error,
-    state: &mut State,
-    watchdog: Watchdog,
-    execution: ExecutionVersion,
-) -> Result<Trap, HostFault> {
+pub(crate) fn classify(error: Error, state: &mut State, watchdog: Watchdog) -> Result<Trap, HostFault> {
     match state.take_stop() {
         Some(Stop::Fault(fault)) => return Err(fault),
         Some(Stop::Trap(trap)) => return Ok(trap),
@@ -75,14 +68,7 @@ pub(crate) fn classify(
         Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(&error) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum call depth".into())
         }
-        // The size of native frames depends on the node, so it must not decide a replicated outcome.
-        Some(wasmtime::Trap::StackOverflow)
-            if Rules::of(execution).counts_depth && watchdog == Watchdog::IsFault =>
-        {
-            Err(HostFault::because(
-                "a plugin overflowed the native stack before it reached the maximum call depth",
-            ))
-        }
+        // With counted depth, only contrived frames get here. As a host fault, this would stop the group for good.
         Some(wasmtime::Trap::StackOverflow) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }

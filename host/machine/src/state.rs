@@ -84,6 +84,7 @@ pub(crate) struct State {
     pub(crate) logs: Vec<LogLine>,
     printed: Printed,
     pub(crate) events: Vec<Event>,
+    pub(crate) event_key: Option<Bytes>,
     /// The topic of the last event, which the next one has most often as well.
     pub(crate) topic: Option<Arc<str>>,
     pub(crate) copies: Copies,
@@ -125,6 +126,7 @@ impl State {
             logs: Vec::new(),
             printed: Printed::default(),
             events: Vec::new(),
+            event_key: None,
             topic: None,
             copies: Copies::default(),
             timers: TimerChanges::new(),
@@ -147,6 +149,7 @@ impl State {
         self.logs.clear();
         self.printed.clear();
         self.events.clear();
+        self.event_key = None;
         if !self.timers.is_empty() {
             self.timers.clear();
         }

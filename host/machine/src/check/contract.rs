@@ -98,6 +98,9 @@ pub(crate) const CALLER: Interface = Interface {
     functions: &[("get", "func() -> option<record { tenant: option<string>, name: string, role: string }>")],
 };
 
+pub(crate) const EVENT_KEY: Interface =
+    Interface { name: "event-key", functions: &[("set", "func(key: list<u8>)")] };
+
 pub(crate) const STORE: Interface = Interface {
     name: "store",
     functions: &[
@@ -118,7 +121,7 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 };
 
 /// What the host offers.
-pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, RANGE, STORE, SNAPSHOT_STREAM];
+pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, EVENT_KEY, RANGE, STORE, SNAPSHOT_STREAM];
 
 /// What a plugin may export; other exports mean nothing to the host.
 pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE, RESHARDING];

@@ -14,7 +14,8 @@ mod tests;
 
 pub use composition::newest_execution_version;
 pub(crate) use contract::{
-    CALLER, HOST, LIFECYCLE, MACHINE, RANGE, RESHARDING, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE,
+    CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, RANGE, RESHARDING, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS,
+    UPGRADE,
 };
 pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
@@ -45,6 +46,8 @@ pub struct CheckedPlugin {
     pub has_upgrade: bool,
     /// Whether it imports `caller`.
     pub imports_caller: bool,
+    /// Whether it imports `event-key`.
+    pub imports_event_key: bool,
     /// Whether it imports `range`.
     pub imports_range: bool,
     /// Whether it exports `resharding`, so that its ranges can split and merge.
@@ -75,6 +78,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
         imports_caller: plugin.imports.contains(&CALLER.full_name()),
+        imports_event_key: plugin.imports.contains(&EVENT_KEY.full_name()),
         imports_range: plugin.imports.contains(&RANGE.full_name()),
         has_resharding: plugin.exports.contains(&RESHARDING.full_name()),
         newest_execution: newest_execution_version(bytes),

@@ -1,6 +1,7 @@
 //! The functions of the host that plugins import.
 
 mod caller;
+mod event_key;
 mod host;
 mod range;
 mod snapshot_stream;
@@ -20,6 +21,7 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<State>> {
     let mut linker = Linker::new(engine);
     host::add(&mut linker)?;
     caller::add(&mut linker)?;
+    event_key::add(&mut linker)?;
     range::add(&mut linker)?;
     store::add(&mut linker)?;
     snapshot_stream::add(&mut linker)?;

@@ -111,8 +111,7 @@ impl WasmInstance {
             Ok(instance) => instance,
             // Memories and tables that begin too large for the group are refused without a trap.
             Err(error) if error.is::<wasmtime::Trap>() || store.data().ended_by_plugin() => {
-                return classify(error, store.data_mut(), Watchdog::IsFault, plugin.execution)
-                    .map(|trap| Some(Err(trap)));
+                return classify(error, store.data_mut(), Watchdog::IsFault).map(|trap| Some(Err(trap)));
             }
             Err(error) if error.is::<PoolConcurrencyLimitError>() => return Ok(None),
             Err(error) => return Err(starting(error)),
@@ -170,7 +169,7 @@ impl WasmInstance {
                 self.spent = false;
                 Ok(Ok((result, terms.fuel.saturating_sub(left))))
             }
-            Err(error) => classify(error, self.store.data_mut(), terms.watchdog, execution).map(Err),
+            Err(error) => classify(error, self.store.data_mut(), terms.watchdog).map(Err),
         }
     }
 
@@ -204,13 +203,17 @@ impl WasmInstance {
     fn ended(&mut self, outcome: Outcome, fuel: u64) -> Call {
         let state = self.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
-        let logs = state.take_logs();
+        let (event_key, logs) = (state.event_key.take(), state.take_logs());
         let outcome = match outcome {
             Outcome::Trapped(trap) => Outcome::Trapped(with_words(trap, &logs)),
             other => other,
         };
         let call = Call { fuel, logs, ..Call::of(outcome) };
-        if matches!(call.outcome, Outcome::Reply(_)) { Call { events, timers, ..call } } else { call }
+        if matches!(call.outcome, Outcome::Reply(_)) {
+            Call { events, event_key, timers, ..call }
+        } else {
+            call
+        }
     }
 
     /// How a call is run that may change what is replicated.

@@ -1,12 +1,9 @@
 //! The rules of execution version 2. The crate `quorate-execution` records their exact values.
 
-use super::kit::{Guest, Run as _, apply, at, engine, group, query, reply, small, trapped, wat};
+use super::kit::{Guest, Run as _, apply, engine, group, query, reply, small, trapped, wat};
 use crate::{Engine, EngineConfig, PluginLimits, newest_execution_version};
 use bytes::Bytes;
-use quorate_replica::{
-    Overlay,
-    ports::{GroupLimits, Outcome, Plugin, TrapKind},
-};
+use quorate_replica::ports::{GroupLimits, Outcome, Plugin, TrapKind};
 use quorate_types::ExecutionVersion::{self, V1, V2};
 use std::thread;
 
@@ -82,7 +79,7 @@ fn a_call_that_overdraws_its_fuel_after_the_last_check_traps_from_version_2() {
 
 /// Each core instance has its own counter, so a long chain of instances can exceed the native stack first.
 #[test]
-fn a_native_stack_overflow_is_never_the_outcome_of_a_command() {
+fn a_native_stack_overflow_traps_and_does_not_stop_the_replica() {
     let chain: String = (1..=40)
         .map(|link| {
             format!(
@@ -103,8 +100,7 @@ fn a_native_stack_overflow_is_never_the_outcome_of_a_command() {
     let text = text.replace("(instantiate $Main", r#"(instantiate $Main (with "chain" (instance $link40))"#);
     let plugin = engine().load(&wat(&text), V2).expect("it compiles");
     let start = || plugin.start(&group(), &GroupLimits::default()).expect("it starts");
-    let fault = start().apply(at(10), &Bytes::new(), Overlay::empty()).expect_err("a host fault");
-    assert!(fault.to_string().contains("native stack"), "{fault}");
+    assert_eq!(trapped(&apply(start().as_mut(), b"")).0, TrapKind::StackOverflow);
     assert_eq!(trapped(&query(start().as_mut(), b"")).0, TrapKind::StackOverflow);
 }
 

@@ -89,11 +89,11 @@ impl AppliedEntry {
         let mut answers = Vec::with_capacity(requests.len());
         for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
-            let Call { outcome, fuel, events, logs, repeats, timers: _ } = call;
+            let Call { outcome, fuel, events, event_key, logs, repeats, timers: _ } = call;
             let repeats = repeats.filter(|_| !planted!(RepeatIsNew));
             if !events.is_empty() || !logs.is_empty() {
                 let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());
-                output(PluginOutput { position, key: key.cloned(), events, logs });
+                output(PluginOutput { position, key: key.cloned().or(event_key), events, logs });
             }
             let Some(request) = requests.next() else { continue };
             let answer = match outcome {

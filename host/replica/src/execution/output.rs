@@ -33,7 +33,9 @@ impl EntryOutput {
             | Outcome::Retention(_)
             | Outcome::Range(_) => 0,
         };
-        let events = call.events.iter().map(|event| length(event.topic.len() + event.payload.len()));
+        let key_bytes = call.event_key.as_ref().map_or(0, bytes::Bytes::len);
+        let events =
+            call.events.iter().map(|event| length(key_bytes + event.topic.len() + event.payload.len()));
         let logs = call.logs.iter().map(|line| length(line.message.len()));
         let all = events.chain(logs).fold(answer.saturating_add(changed_bytes), u64::saturating_add);
         self.bytes = self.bytes.saturating_add(all);

@@ -171,7 +171,7 @@ impl EntryTables {
             Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }
         let Some(events) = &mut tables.events else { return };
-        let key = task.routing().and_then(Routing::retained_key);
+        let key = task.routing().and_then(Routing::retained_key).or(call.event_key.as_ref());
         for event in &call.events {
             self.page.push(position.ordinal, key, event);
             if self.page.is_complete(limits) {

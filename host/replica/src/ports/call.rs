@@ -11,6 +11,8 @@ pub struct Call {
     pub fuel: u64,
     /// What it emitted; empty unless the outcome is a reply.
     pub events: Vec<Event>,
+    /// The routing key that the plugin named for these events. A command's own routing key takes precedence.
+    pub event_key: Option<Bytes>,
     /// What it did to the timers of the group; nothing unless the outcome is a reply.
     pub timers: TimerChanges,
     /// What it logged, whatever the outcome.
@@ -24,7 +26,7 @@ impl Call {
     #[must_use]
     pub fn of(outcome: Outcome) -> Self {
         let (events, timers, logs) = (Vec::new(), TimerChanges::new(), Vec::new());
-        Self { outcome, fuel: 0, events, timers, logs, repeats: None }
+        Self { outcome, fuel: 0, events, event_key: None, timers, logs, repeats: None }
     }
 }
 

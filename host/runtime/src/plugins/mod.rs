@@ -59,6 +59,8 @@ impl PublishedPlugins {
             .map_err(|error| RequestError::Internal { why: format!("failed to hash the plugin: {error}") })?;
         // What was once published is not held to what is asked of plugins now.
         if let Some(published) = published(digest) {
+            // The cluster may have lost the bytes. The other nodes fetch them from here.
+            self.bytes.put(digest, bytes).await?;
             return Ok(published);
         }
         // Compiled and tried as well: what fails in that must not be published.
@@ -84,6 +86,11 @@ impl PublishedPlugins {
                     deadline,
                 )
                 .await?;
+        }
+        if checked.imports_event_key {
+            let feature =
+                "uploading a plugin that imports `event-key`, such as a typed plugin that emits events";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
         let mut plugin = PluginToPublish {
             reference,

@@ -40,7 +40,7 @@ pub(crate) struct WatchArguments {
     /// Show only events with this topic; may be repeated.
     #[arg(long = "topic", value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
-    /// Show only the events of commands with this routing key, and events without a known key.
+    /// Show only the events with this routing key, and events without a known key.
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
     /// The same key in hexadecimal.

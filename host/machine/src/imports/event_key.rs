@@ -1,0 +1,29 @@
+//! `quorate:machine/event-key`.
+
+use super::{copied_for_entry, length};
+use crate::{
+    check::EVENT_KEY,
+    fuel,
+    state::{Phase, State},
+};
+use quorate_types::ROUTING_KEY_BYTES_MAX;
+use wasmtime::{
+    Result, StoreContextMut,
+    component::{Linker, WasmList},
+};
+
+pub(super) fn add(linker: &mut Linker<State>) -> Result<()> {
+    linker
+        .instance(&EVENT_KEY.full_name())?
+        .func_wrap("set", |context, (key,): (WasmList<u8>,)| set(context, &key))
+}
+
+fn set(mut context: StoreContextMut<'_, State>, key: &WasmList<u8>) -> Result<()> {
+    if context.data().phase != Phase::Apply {
+        return Err(context.data_mut().not_allowed("event-key.set", "only in apply"));
+    }
+    fuel::charge(&mut context, fuel::CALL + fuel::bytes(key.len()))?;
+    context.data_mut().at_most("a routing key", length(key.len()), length(ROUTING_KEY_BYTES_MAX))?;
+    context.data_mut().event_key = Some(copied_for_entry(&context, key));
+    Ok(())
+}
