@@ -2242,9 +2242,16 @@ type VerifyUpgradeResponse struct {
 	// The reason why the candidate version could not load or migrate the state. If set, no entry was replayed.
 	ActivationFailure *string `protobuf:"bytes,7,opt,name=activation_failure,json=activationFailure,proto3,oneof" json:"activation_failure,omitempty"`
 	// The reason why the replay stopped early, if it did.
-	Stopped       *string `protobuf:"bytes,8,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Stopped *string `protobuf:"bytes,8,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`
+	// The first 100 changes of a typed plugin's description that break existing clients or stored data.
+	BreakingChanges []*BreakingChange `protobuf:"bytes,9,rep,name=breaking_changes,json=breakingChanges,proto3" json:"breaking_changes,omitempty"`
+	// Whether the descriptions were compared. They are not if the current version is untyped, if `comparison_failure` is
+	// set, or if the node runs release 0.3 or earlier.
+	DescriptionsCompared bool `protobuf:"varint,10,opt,name=descriptions_compared,json=descriptionsCompared,proto3" json:"descriptions_compared,omitempty"`
+	// The reason why a description could not be read, if one could not.
+	ComparisonFailure *string `protobuf:"bytes,11,opt,name=comparison_failure,json=comparisonFailure,proto3,oneof" json:"comparison_failure,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *VerifyUpgradeResponse) Reset() {
@@ -2333,6 +2340,100 @@ func (x *VerifyUpgradeResponse) GetStopped() string {
 	return ""
 }
 
+func (x *VerifyUpgradeResponse) GetBreakingChanges() []*BreakingChange {
+	if x != nil {
+		return x.BreakingChanges
+	}
+	return nil
+}
+
+func (x *VerifyUpgradeResponse) GetDescriptionsCompared() bool {
+	if x != nil {
+		return x.DescriptionsCompared
+	}
+	return false
+}
+
+func (x *VerifyUpgradeResponse) GetComparisonFailure() string {
+	if x != nil && x.ComparisonFailure != nil {
+		return *x.ComparisonFailure
+	}
+	return ""
+}
+
+// An incompatibility between two versions of a typed plugin.
+type BreakingChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What changed, such as `command hold` or `table seats`.
+	Subject string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	// The affected value, such as `args.seats[].row`; empty for the subject as a whole.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// A human-readable description, such as `was removed`.
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// Whether the candidate version may fail on, or lose access to, stored rows or pending scheduled calls.
+	AffectsState  bool `protobuf:"varint,4,opt,name=affects_state,json=affectsState,proto3" json:"affects_state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BreakingChange) Reset() {
+	*x = BreakingChange{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BreakingChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BreakingChange) ProtoMessage() {}
+
+func (x *BreakingChange) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BreakingChange.ProtoReflect.Descriptor instead.
+func (*BreakingChange) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *BreakingChange) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *BreakingChange) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BreakingChange) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *BreakingChange) GetAffectsState() bool {
+	if x != nil {
+		return x.AffectsState
+	}
+	return false
+}
+
 // A command or timer whose outcome differed with the candidate version. Long byte strings are truncated.
 type UpgradeDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2352,7 +2453,7 @@ type UpgradeDifference struct {
 
 func (x *UpgradeDifference) Reset() {
 	*x = UpgradeDifference{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	mi := &file_quorate_v1_groups_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2465,7 @@ func (x *UpgradeDifference) String() string {
 func (*UpgradeDifference) ProtoMessage() {}
 
 func (x *UpgradeDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	mi := &file_quorate_v1_groups_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2478,7 @@ func (x *UpgradeDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeDifference.ProtoReflect.Descriptor instead.
 func (*UpgradeDifference) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{32}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpgradeDifference) GetIndex() uint64 {
@@ -2426,7 +2527,7 @@ type RollbackGroupRequest struct {
 
 func (x *RollbackGroupRequest) Reset() {
 	*x = RollbackGroupRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	mi := &file_quorate_v1_groups_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2539,7 @@ func (x *RollbackGroupRequest) String() string {
 func (*RollbackGroupRequest) ProtoMessage() {}
 
 func (x *RollbackGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	mi := &file_quorate_v1_groups_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2552,7 @@ func (x *RollbackGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGroupRequest.ProtoReflect.Descriptor instead.
 func (*RollbackGroupRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{33}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RollbackGroupRequest) GetName() string {
@@ -2473,7 +2574,7 @@ type RollbackGroupResponse struct {
 
 func (x *RollbackGroupResponse) Reset() {
 	*x = RollbackGroupResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	mi := &file_quorate_v1_groups_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2586,7 @@ func (x *RollbackGroupResponse) String() string {
 func (*RollbackGroupResponse) ProtoMessage() {}
 
 func (x *RollbackGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	mi := &file_quorate_v1_groups_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2599,7 @@ func (x *RollbackGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGroupResponse.ProtoReflect.Descriptor instead.
 func (*RollbackGroupResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{34}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RollbackGroupResponse) GetGroup() *Group {
@@ -2519,7 +2620,7 @@ type CancelUpgradeRequest struct {
 
 func (x *CancelUpgradeRequest) Reset() {
 	*x = CancelUpgradeRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[35]
+	mi := &file_quorate_v1_groups_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2632,7 @@ func (x *CancelUpgradeRequest) String() string {
 func (*CancelUpgradeRequest) ProtoMessage() {}
 
 func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[35]
+	mi := &file_quorate_v1_groups_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2645,7 @@ func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{35}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CancelUpgradeRequest) GetName() string {
@@ -2566,7 +2667,7 @@ type CancelUpgradeResponse struct {
 
 func (x *CancelUpgradeResponse) Reset() {
 	*x = CancelUpgradeResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[36]
+	mi := &file_quorate_v1_groups_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2679,7 @@ func (x *CancelUpgradeResponse) String() string {
 func (*CancelUpgradeResponse) ProtoMessage() {}
 
 func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[36]
+	mi := &file_quorate_v1_groups_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2692,7 @@ func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{36}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelUpgradeResponse) GetGroup() *Group {
@@ -2612,7 +2713,7 @@ type UnfreezeGroupRequest struct {
 
 func (x *UnfreezeGroupRequest) Reset() {
 	*x = UnfreezeGroupRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[37]
+	mi := &file_quorate_v1_groups_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2725,7 @@ func (x *UnfreezeGroupRequest) String() string {
 func (*UnfreezeGroupRequest) ProtoMessage() {}
 
 func (x *UnfreezeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[37]
+	mi := &file_quorate_v1_groups_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2738,7 @@ func (x *UnfreezeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnfreezeGroupRequest.ProtoReflect.Descriptor instead.
 func (*UnfreezeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{37}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UnfreezeGroupRequest) GetName() string {
@@ -2656,7 +2757,7 @@ type UnfreezeGroupResponse struct {
 
 func (x *UnfreezeGroupResponse) Reset() {
 	*x = UnfreezeGroupResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[38]
+	mi := &file_quorate_v1_groups_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2769,7 @@ func (x *UnfreezeGroupResponse) String() string {
 func (*UnfreezeGroupResponse) ProtoMessage() {}
 
 func (x *UnfreezeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[38]
+	mi := &file_quorate_v1_groups_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2782,7 @@ func (x *UnfreezeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnfreezeGroupResponse.ProtoReflect.Descriptor instead.
 func (*UnfreezeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{38}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{39}
 }
 
 // A request to set how a group handles consecutive traps.
@@ -2697,7 +2798,7 @@ type SetPoisonPolicyRequest struct {
 
 func (x *SetPoisonPolicyRequest) Reset() {
 	*x = SetPoisonPolicyRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[39]
+	mi := &file_quorate_v1_groups_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2810,7 @@ func (x *SetPoisonPolicyRequest) String() string {
 func (*SetPoisonPolicyRequest) ProtoMessage() {}
 
 func (x *SetPoisonPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[39]
+	mi := &file_quorate_v1_groups_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2823,7 @@ func (x *SetPoisonPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPoisonPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPoisonPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{39}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetPoisonPolicyRequest) GetName() string {
@@ -2748,7 +2849,7 @@ type SetPoisonPolicyResponse struct {
 
 func (x *SetPoisonPolicyResponse) Reset() {
 	*x = SetPoisonPolicyResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[40]
+	mi := &file_quorate_v1_groups_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2861,7 @@ func (x *SetPoisonPolicyResponse) String() string {
 func (*SetPoisonPolicyResponse) ProtoMessage() {}
 
 func (x *SetPoisonPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[40]
+	mi := &file_quorate_v1_groups_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2874,7 @@ func (x *SetPoisonPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPoisonPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPoisonPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{40}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{41}
 }
 
 // A request to set a group's checkpoint mode.
@@ -2789,7 +2890,7 @@ type SetCheckpointsRequest struct {
 
 func (x *SetCheckpointsRequest) Reset() {
 	*x = SetCheckpointsRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[41]
+	mi := &file_quorate_v1_groups_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2902,7 @@ func (x *SetCheckpointsRequest) String() string {
 func (*SetCheckpointsRequest) ProtoMessage() {}
 
 func (x *SetCheckpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[41]
+	mi := &file_quorate_v1_groups_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2915,7 @@ func (x *SetCheckpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCheckpointsRequest.ProtoReflect.Descriptor instead.
 func (*SetCheckpointsRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{41}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetCheckpointsRequest) GetName() string {
@@ -2841,7 +2942,7 @@ type SetCheckpointsResponse struct {
 
 func (x *SetCheckpointsResponse) Reset() {
 	*x = SetCheckpointsResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[42]
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +2954,7 @@ func (x *SetCheckpointsResponse) String() string {
 func (*SetCheckpointsResponse) ProtoMessage() {}
 
 func (x *SetCheckpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[42]
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +2967,7 @@ func (x *SetCheckpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCheckpointsResponse.ProtoReflect.Descriptor instead.
 func (*SetCheckpointsResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{42}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetCheckpointsResponse) GetGroup() *Group {
@@ -2887,7 +2988,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +3000,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +3013,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Spread) GetKeys() []string {
@@ -2930,14 +3031,16 @@ type GroupPlacement struct {
 	// The label that the leader's node should have, as `key=value`; empty for any node.
 	Lead string `protobuf:"bytes,2,opt,name=lead,proto3" json:"lead,omitempty"`
 	// Whether replicas move only for repair or a drain. Naming nodes at creation or changing members pins a group.
-	Pinned        bool `protobuf:"varint,3,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	Pinned bool `protobuf:"varint,3,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	// The number of voters with data that the placement driver establishes; 0 if it leaves the number as it is.
+	Replicas      uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupPlacement) Reset() {
 	*x = GroupPlacement{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3052,7 @@ func (x *GroupPlacement) String() string {
 func (*GroupPlacement) ProtoMessage() {}
 
 func (x *GroupPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3065,7 @@ func (x *GroupPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPlacement.ProtoReflect.Descriptor instead.
 func (*GroupPlacement) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GroupPlacement) GetSpread() *Spread {
@@ -2986,6 +3089,13 @@ func (x *GroupPlacement) GetPinned() bool {
 	return false
 }
 
+func (x *GroupPlacement) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
 // A finding about placement, such as an unmet preference or a reason to wait.
 type PlacementNote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2999,7 +3109,7 @@ type PlacementNote struct {
 
 func (x *PlacementNote) Reset() {
 	*x = PlacementNote{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3121,7 @@ func (x *PlacementNote) String() string {
 func (*PlacementNote) ProtoMessage() {}
 
 func (x *PlacementNote) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3134,7 @@ func (x *PlacementNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementNote.ProtoReflect.Descriptor instead.
 func (*PlacementNote) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PlacementNote) GetName() string {
@@ -3051,14 +3161,17 @@ type SetGroupPlacementRequest struct {
 	// The label that the leader's node should have, as `key=value`; empty removes the preference.
 	Lead *string `protobuf:"bytes,3,opt,name=lead,proto3,oneof" json:"lead,omitempty"`
 	// Whether replicas move only for repair or a drain. Requires the cluster operator role.
-	Pinned        *bool `protobuf:"varint,4,opt,name=pinned,proto3,oneof" json:"pinned,omitempty"`
+	Pinned *bool `protobuf:"varint,4,opt,name=pinned,proto3,oneof" json:"pinned,omitempty"`
+	// The number of voters with data that the placement driver establishes, in every range of a sharded group. Requires
+	// the cluster operator role, and a cluster that is finalized at release 0.4.0.
+	Replicas      *uint32 `protobuf:"varint,5,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetGroupPlacementRequest) Reset() {
 	*x = SetGroupPlacementRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3183,7 @@ func (x *SetGroupPlacementRequest) String() string {
 func (*SetGroupPlacementRequest) ProtoMessage() {}
 
 func (x *SetGroupPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3196,7 @@ func (x *SetGroupPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetGroupPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetGroupPlacementRequest) GetName() string {
@@ -3114,6 +3227,13 @@ func (x *SetGroupPlacementRequest) GetPinned() bool {
 	return false
 }
 
+func (x *SetGroupPlacementRequest) GetReplicas() uint32 {
+	if x != nil && x.Replicas != nil {
+		return *x.Replicas
+	}
+	return 0
+}
+
 // Confirms that the preferences are recorded in the catalog.
 type SetGroupPlacementResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3127,7 +3247,7 @@ type SetGroupPlacementResponse struct {
 
 func (x *SetGroupPlacementResponse) Reset() {
 	*x = SetGroupPlacementResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3259,7 @@ func (x *SetGroupPlacementResponse) String() string {
 func (*SetGroupPlacementResponse) ProtoMessage() {}
 
 func (x *SetGroupPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3272,7 @@ func (x *SetGroupPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetGroupPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetGroupPlacementResponse) GetPlacement() *GroupPlacement {
@@ -3230,7 +3350,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3362,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3375,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Group) GetName() string {
@@ -3457,7 +3577,7 @@ type RangeMembership struct {
 
 func (x *RangeMembership) Reset() {
 	*x = RangeMembership{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3589,7 @@ func (x *RangeMembership) String() string {
 func (*RangeMembership) ProtoMessage() {}
 
 func (x *RangeMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3602,7 @@ func (x *RangeMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeMembership.ProtoReflect.Descriptor instead.
 func (*RangeMembership) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RangeMembership) GetSharded() uint64 {
@@ -3536,7 +3656,7 @@ type GroupSource struct {
 
 func (x *GroupSource) Reset() {
 	*x = GroupSource{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3668,7 @@ func (x *GroupSource) String() string {
 func (*GroupSource) ProtoMessage() {}
 
 func (x *GroupSource) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3681,7 @@ func (x *GroupSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSource.ProtoReflect.Descriptor instead.
 func (*GroupSource) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GroupSource) GetCluster() string {
@@ -3626,7 +3746,7 @@ type NodeAlarm struct {
 
 func (x *NodeAlarm) Reset() {
 	*x = NodeAlarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3758,7 @@ func (x *NodeAlarm) String() string {
 func (*NodeAlarm) ProtoMessage() {}
 
 func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3771,7 @@ func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAlarm.ProtoReflect.Descriptor instead.
 func (*NodeAlarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeAlarm) GetNode() uint64 {
@@ -3690,7 +3810,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3822,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3835,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Alarm) GetNode() uint64 {
@@ -3773,7 +3893,7 @@ type MembersChange struct {
 
 func (x *MembersChange) Reset() {
 	*x = MembersChange{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3905,7 @@ func (x *MembersChange) String() string {
 func (*MembersChange) ProtoMessage() {}
 
 func (x *MembersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3918,7 @@ func (x *MembersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersChange.ProtoReflect.Descriptor instead.
 func (*MembersChange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *MembersChange) GetWanted() []*Member {
@@ -3830,7 +3950,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3962,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3975,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Member) GetReplica() uint64 {
@@ -3961,7 +4081,7 @@ type GroupLimits struct {
 
 func (x *GroupLimits) Reset() {
 	*x = GroupLimits{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4093,7 @@ func (x *GroupLimits) String() string {
 func (*GroupLimits) ProtoMessage() {}
 
 func (x *GroupLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4106,7 @@ func (x *GroupLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLimits.ProtoReflect.Descriptor instead.
 func (*GroupLimits) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupLimits) GetFuelPerCommand() uint64 {
@@ -4318,7 +4438,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4450,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4463,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReplicaStatus) GetGroup() uint64 {
@@ -4631,7 +4751,7 @@ type RetainedEvents struct {
 
 func (x *RetainedEvents) Reset() {
 	*x = RetainedEvents{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4763,7 @@ func (x *RetainedEvents) String() string {
 func (*RetainedEvents) ProtoMessage() {}
 
 func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4656,7 +4776,7 @@ func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedEvents.ProtoReflect.Descriptor instead.
 func (*RetainedEvents) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RetainedEvents) GetEvents() uint64 {
@@ -4712,7 +4832,7 @@ type TrappedTimer struct {
 
 func (x *TrappedTimer) Reset() {
 	*x = TrappedTimer{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4844,7 @@ func (x *TrappedTimer) String() string {
 func (*TrappedTimer) ProtoMessage() {}
 
 func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4857,7 @@ func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrappedTimer.ProtoReflect.Descriptor instead.
 func (*TrappedTimer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TrappedTimer) GetId() uint64 {
@@ -4789,7 +4909,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4921,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4934,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -4872,7 +4992,7 @@ type LeaderSeen struct {
 
 func (x *LeaderSeen) Reset() {
 	*x = LeaderSeen{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[60]
+	mi := &file_quorate_v1_groups_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4884,7 +5004,7 @@ func (x *LeaderSeen) String() string {
 func (*LeaderSeen) ProtoMessage() {}
 
 func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[60]
+	mi := &file_quorate_v1_groups_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +5017,7 @@ func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderSeen.ProtoReflect.Descriptor instead.
 func (*LeaderSeen) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{60}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LeaderSeen) GetTerm() uint64 {
@@ -5043,7 +5163,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\"B\n" +
 	"\x14VerifyUpgradeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06plugin\x18\x02 \x01(\tR\x06plugin\"\xe6\x02\n" +
+	"\x06plugin\x18\x02 \x01(\tR\x06plugin\"\xad\x04\n" +
 	"\x15VerifyUpgradeResponse\x12\x1d\n" +
 	"\n" +
 	"from_index\x18\x01 \x01(\x04R\tfromIndex\x12#\n" +
@@ -5053,10 +5173,20 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\tdiffering\x18\x05 \x01(\x04R\tdiffering\x12?\n" +
 	"\vdifferences\x18\x06 \x03(\v2\x1d.quorate.v1.UpgradeDifferenceR\vdifferences\x122\n" +
 	"\x12activation_failure\x18\a \x01(\tH\x00R\x11activationFailure\x88\x01\x01\x12\x1d\n" +
-	"\astopped\x18\b \x01(\tH\x01R\astopped\x88\x01\x01B\x15\n" +
+	"\astopped\x18\b \x01(\tH\x01R\astopped\x88\x01\x01\x12E\n" +
+	"\x10breaking_changes\x18\t \x03(\v2\x1a.quorate.v1.BreakingChangeR\x0fbreakingChanges\x123\n" +
+	"\x15descriptions_compared\x18\n" +
+	" \x01(\bR\x14descriptionsCompared\x122\n" +
+	"\x12comparison_failure\x18\v \x01(\tH\x02R\x11comparisonFailure\x88\x01\x01B\x15\n" +
 	"\x13_activation_failureB\n" +
 	"\n" +
-	"\b_stopped\"\xc6\x01\n" +
+	"\b_stoppedB\x15\n" +
+	"\x13_comparison_failure\"}\n" +
+	"\x0eBreakingChange\x12\x18\n" +
+	"\asubject\x18\x01 \x01(\tR\asubject\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12#\n" +
+	"\raffects_state\x18\x04 \x01(\bR\faffectsState\"\xc6\x01\n" +
 	"\x11UpgradeDifference\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\x12\x1d\n" +
@@ -5086,21 +5216,24 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x16SetCheckpointsResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.quorate.v1.GroupR\x05group\"\x1c\n" +
 	"\x06Spread\x12\x12\n" +
-	"\x04keys\x18\x01 \x03(\tR\x04keys\"h\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\"\x84\x01\n" +
 	"\x0eGroupPlacement\x12*\n" +
 	"\x06spread\x18\x01 \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x12\n" +
 	"\x04lead\x18\x02 \x01(\tR\x04lead\x12\x16\n" +
-	"\x06pinned\x18\x03 \x01(\bR\x06pinned\"7\n" +
+	"\x06pinned\x18\x03 \x01(\bR\x06pinned\x12\x1a\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\"7\n" +
 	"\rPlacementNote\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"\xa4\x01\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\xd2\x01\n" +
 	"\x18SetGroupPlacementRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x06spread\x18\x02 \x01(\v2\x12.quorate.v1.SpreadR\x06spread\x12\x17\n" +
 	"\x04lead\x18\x03 \x01(\tH\x00R\x04lead\x88\x01\x01\x12\x1b\n" +
-	"\x06pinned\x18\x04 \x01(\bH\x01R\x06pinned\x88\x01\x01B\a\n" +
+	"\x06pinned\x18\x04 \x01(\bH\x01R\x06pinned\x88\x01\x01\x12\x1f\n" +
+	"\breplicas\x18\x05 \x01(\rH\x02R\breplicas\x88\x01\x01B\a\n" +
 	"\x05_leadB\t\n" +
-	"\a_pinned\"\x8c\x01\n" +
+	"\a_pinnedB\v\n" +
+	"\t_replicas\"\x8c\x01\n" +
 	"\x19SetGroupPlacementResponse\x128\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1a.quorate.v1.GroupPlacementR\tplacement\x125\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x19.quorate.v1.PlacementNoteR\bwarnings\"\xeb\a\n" +
@@ -5378,7 +5511,7 @@ func file_quorate_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_quorate_v1_groups_proto_goTypes = []any{
 	(GroupPhase)(0),                   // 0: quorate.v1.GroupPhase
 	(AlarmKind)(0),                    // 1: quorate.v1.AlarmKind
@@ -5417,168 +5550,170 @@ var file_quorate_v1_groups_proto_goTypes = []any{
 	(*UpgradeGroupResponse)(nil),      // 34: quorate.v1.UpgradeGroupResponse
 	(*VerifyUpgradeRequest)(nil),      // 35: quorate.v1.VerifyUpgradeRequest
 	(*VerifyUpgradeResponse)(nil),     // 36: quorate.v1.VerifyUpgradeResponse
-	(*UpgradeDifference)(nil),         // 37: quorate.v1.UpgradeDifference
-	(*RollbackGroupRequest)(nil),      // 38: quorate.v1.RollbackGroupRequest
-	(*RollbackGroupResponse)(nil),     // 39: quorate.v1.RollbackGroupResponse
-	(*CancelUpgradeRequest)(nil),      // 40: quorate.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil),     // 41: quorate.v1.CancelUpgradeResponse
-	(*UnfreezeGroupRequest)(nil),      // 42: quorate.v1.UnfreezeGroupRequest
-	(*UnfreezeGroupResponse)(nil),     // 43: quorate.v1.UnfreezeGroupResponse
-	(*SetPoisonPolicyRequest)(nil),    // 44: quorate.v1.SetPoisonPolicyRequest
-	(*SetPoisonPolicyResponse)(nil),   // 45: quorate.v1.SetPoisonPolicyResponse
-	(*SetCheckpointsRequest)(nil),     // 46: quorate.v1.SetCheckpointsRequest
-	(*SetCheckpointsResponse)(nil),    // 47: quorate.v1.SetCheckpointsResponse
-	(*Spread)(nil),                    // 48: quorate.v1.Spread
-	(*GroupPlacement)(nil),            // 49: quorate.v1.GroupPlacement
-	(*PlacementNote)(nil),             // 50: quorate.v1.PlacementNote
-	(*SetGroupPlacementRequest)(nil),  // 51: quorate.v1.SetGroupPlacementRequest
-	(*SetGroupPlacementResponse)(nil), // 52: quorate.v1.SetGroupPlacementResponse
-	(*Group)(nil),                     // 53: quorate.v1.Group
-	(*RangeMembership)(nil),           // 54: quorate.v1.RangeMembership
-	(*GroupSource)(nil),               // 55: quorate.v1.GroupSource
-	(*NodeAlarm)(nil),                 // 56: quorate.v1.NodeAlarm
-	(*Alarm)(nil),                     // 57: quorate.v1.Alarm
-	(*MembersChange)(nil),             // 58: quorate.v1.MembersChange
-	(*Member)(nil),                    // 59: quorate.v1.Member
-	(*GroupLimits)(nil),               // 60: quorate.v1.GroupLimits
-	(*ReplicaStatus)(nil),             // 61: quorate.v1.ReplicaStatus
-	(*RetainedEvents)(nil),            // 62: quorate.v1.RetainedEvents
-	(*TrappedTimer)(nil),              // 63: quorate.v1.TrappedTimer
-	(*MemberStatus)(nil),              // 64: quorate.v1.MemberStatus
-	(*LeaderSeen)(nil),                // 65: quorate.v1.LeaderSeen
-	(CheckpointMode)(0),               // 66: quorate.v1.CheckpointMode
-	(*ShardingOptions)(nil),           // 67: quorate.v1.ShardingOptions
-	(*Outcome)(nil),                   // 68: quorate.v1.Outcome
-	(MachineKind)(0),                  // 69: quorate.v1.MachineKind
-	(*Sharding)(nil),                  // 70: quorate.v1.Sharding
-	(Partitioning)(0),                 // 71: quorate.v1.Partitioning
-	(*ShardingPolicy)(nil),            // 72: quorate.v1.ShardingPolicy
-	(*ListRangesRequest)(nil),         // 73: quorate.v1.ListRangesRequest
-	(*ShardGroupRequest)(nil),         // 74: quorate.v1.ShardGroupRequest
-	(*SplitRangeRequest)(nil),         // 75: quorate.v1.SplitRangeRequest
-	(*MergeRangesRequest)(nil),        // 76: quorate.v1.MergeRangesRequest
-	(*StopReshardingRequest)(nil),     // 77: quorate.v1.StopReshardingRequest
-	(*ReplaceRangeRequest)(nil),       // 78: quorate.v1.ReplaceRangeRequest
-	(*ListRangesResponse)(nil),        // 79: quorate.v1.ListRangesResponse
-	(*ShardGroupResponse)(nil),        // 80: quorate.v1.ShardGroupResponse
-	(*SplitRangeResponse)(nil),        // 81: quorate.v1.SplitRangeResponse
-	(*MergeRangesResponse)(nil),       // 82: quorate.v1.MergeRangesResponse
-	(*StopReshardingResponse)(nil),    // 83: quorate.v1.StopReshardingResponse
-	(*ReplaceRangeResponse)(nil),      // 84: quorate.v1.ReplaceRangeResponse
+	(*BreakingChange)(nil),            // 37: quorate.v1.BreakingChange
+	(*UpgradeDifference)(nil),         // 38: quorate.v1.UpgradeDifference
+	(*RollbackGroupRequest)(nil),      // 39: quorate.v1.RollbackGroupRequest
+	(*RollbackGroupResponse)(nil),     // 40: quorate.v1.RollbackGroupResponse
+	(*CancelUpgradeRequest)(nil),      // 41: quorate.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil),     // 42: quorate.v1.CancelUpgradeResponse
+	(*UnfreezeGroupRequest)(nil),      // 43: quorate.v1.UnfreezeGroupRequest
+	(*UnfreezeGroupResponse)(nil),     // 44: quorate.v1.UnfreezeGroupResponse
+	(*SetPoisonPolicyRequest)(nil),    // 45: quorate.v1.SetPoisonPolicyRequest
+	(*SetPoisonPolicyResponse)(nil),   // 46: quorate.v1.SetPoisonPolicyResponse
+	(*SetCheckpointsRequest)(nil),     // 47: quorate.v1.SetCheckpointsRequest
+	(*SetCheckpointsResponse)(nil),    // 48: quorate.v1.SetCheckpointsResponse
+	(*Spread)(nil),                    // 49: quorate.v1.Spread
+	(*GroupPlacement)(nil),            // 50: quorate.v1.GroupPlacement
+	(*PlacementNote)(nil),             // 51: quorate.v1.PlacementNote
+	(*SetGroupPlacementRequest)(nil),  // 52: quorate.v1.SetGroupPlacementRequest
+	(*SetGroupPlacementResponse)(nil), // 53: quorate.v1.SetGroupPlacementResponse
+	(*Group)(nil),                     // 54: quorate.v1.Group
+	(*RangeMembership)(nil),           // 55: quorate.v1.RangeMembership
+	(*GroupSource)(nil),               // 56: quorate.v1.GroupSource
+	(*NodeAlarm)(nil),                 // 57: quorate.v1.NodeAlarm
+	(*Alarm)(nil),                     // 58: quorate.v1.Alarm
+	(*MembersChange)(nil),             // 59: quorate.v1.MembersChange
+	(*Member)(nil),                    // 60: quorate.v1.Member
+	(*GroupLimits)(nil),               // 61: quorate.v1.GroupLimits
+	(*ReplicaStatus)(nil),             // 62: quorate.v1.ReplicaStatus
+	(*RetainedEvents)(nil),            // 63: quorate.v1.RetainedEvents
+	(*TrappedTimer)(nil),              // 64: quorate.v1.TrappedTimer
+	(*MemberStatus)(nil),              // 65: quorate.v1.MemberStatus
+	(*LeaderSeen)(nil),                // 66: quorate.v1.LeaderSeen
+	(CheckpointMode)(0),               // 67: quorate.v1.CheckpointMode
+	(*ShardingOptions)(nil),           // 68: quorate.v1.ShardingOptions
+	(*Outcome)(nil),                   // 69: quorate.v1.Outcome
+	(MachineKind)(0),                  // 70: quorate.v1.MachineKind
+	(*Sharding)(nil),                  // 71: quorate.v1.Sharding
+	(Partitioning)(0),                 // 72: quorate.v1.Partitioning
+	(*ShardingPolicy)(nil),            // 73: quorate.v1.ShardingPolicy
+	(*ListRangesRequest)(nil),         // 74: quorate.v1.ListRangesRequest
+	(*ShardGroupRequest)(nil),         // 75: quorate.v1.ShardGroupRequest
+	(*SplitRangeRequest)(nil),         // 76: quorate.v1.SplitRangeRequest
+	(*MergeRangesRequest)(nil),        // 77: quorate.v1.MergeRangesRequest
+	(*StopReshardingRequest)(nil),     // 78: quorate.v1.StopReshardingRequest
+	(*ReplaceRangeRequest)(nil),       // 79: quorate.v1.ReplaceRangeRequest
+	(*ListRangesResponse)(nil),        // 80: quorate.v1.ListRangesResponse
+	(*ShardGroupResponse)(nil),        // 81: quorate.v1.ShardGroupResponse
+	(*SplitRangeResponse)(nil),        // 82: quorate.v1.SplitRangeResponse
+	(*MergeRangesResponse)(nil),       // 83: quorate.v1.MergeRangesResponse
+	(*StopReshardingResponse)(nil),    // 84: quorate.v1.StopReshardingResponse
+	(*ReplaceRangeResponse)(nil),      // 85: quorate.v1.ReplaceRangeResponse
 }
 var file_quorate_v1_groups_proto_depIdxs = []int32{
-	60, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	66, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	48, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
-	67, // 3: quorate.v1.CreateGroupRequest.sharding:type_name -> quorate.v1.ShardingOptions
-	53, // 4: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
-	50, // 5: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
-	53, // 6: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
-	53, // 7: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
-	61, // 8: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
+	61, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	67, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	49, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
+	68, // 3: quorate.v1.CreateGroupRequest.sharding:type_name -> quorate.v1.ShardingOptions
+	54, // 4: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
+	51, // 5: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
+	54, // 6: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
+	54, // 7: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
+	62, // 8: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
 	11, // 9: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
 	15, // 10: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
 	12, // 11: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
-	60, // 12: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
-	60, // 13: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	53, // 14: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
-	53, // 15: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
+	61, // 12: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
+	61, // 13: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	54, // 14: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
+	54, // 15: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
 	25, // 16: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
-	53, // 17: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
-	59, // 18: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
-	53, // 19: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
-	37, // 20: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
-	68, // 21: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
-	68, // 22: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
-	53, // 23: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
-	53, // 24: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
-	66, // 25: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	53, // 26: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
-	48, // 27: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
-	48, // 28: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
-	49, // 29: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
-	50, // 30: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
-	69, // 31: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
-	59, // 32: quorate.v1.Group.members:type_name -> quorate.v1.Member
-	60, // 33: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
-	58, // 34: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
-	66, // 35: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
-	57, // 36: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
-	56, // 37: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
-	55, // 38: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
-	0,  // 39: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
-	49, // 40: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
-	70, // 41: quorate.v1.Group.sharding:type_name -> quorate.v1.Sharding
-	54, // 42: quorate.v1.Group.range:type_name -> quorate.v1.RangeMembership
-	71, // 43: quorate.v1.RangeMembership.partitioning:type_name -> quorate.v1.Partitioning
-	72, // 44: quorate.v1.RangeMembership.policy:type_name -> quorate.v1.ShardingPolicy
-	1,  // 45: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
-	59, // 46: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
-	2,  // 47: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
-	3,  // 48: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
-	4,  // 49: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
-	65, // 50: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
-	64, // 51: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
-	63, // 52: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
-	62, // 53: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
-	59, // 54: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
-	5,  // 55: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
-	7,  // 56: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
-	9,  // 57: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
-	16, // 58: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
-	18, // 59: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
-	20, // 60: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
-	22, // 61: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
-	24, // 62: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
-	27, // 63: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
-	29, // 64: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
-	31, // 65: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
-	33, // 66: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
-	35, // 67: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
-	38, // 68: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
-	40, // 69: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
-	42, // 70: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
-	44, // 71: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
-	46, // 72: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
-	13, // 73: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
-	51, // 74: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
-	73, // 75: quorate.v1.Groups.Ranges:input_type -> quorate.v1.ListRangesRequest
-	74, // 76: quorate.v1.Groups.Shard:input_type -> quorate.v1.ShardGroupRequest
-	75, // 77: quorate.v1.Groups.Split:input_type -> quorate.v1.SplitRangeRequest
-	76, // 78: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
-	77, // 79: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
-	78, // 80: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
-	6,  // 81: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
-	8,  // 82: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
-	10, // 83: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
-	17, // 84: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
-	19, // 85: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
-	21, // 86: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
-	23, // 87: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
-	26, // 88: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
-	28, // 89: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
-	30, // 90: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
-	32, // 91: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
-	34, // 92: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
-	36, // 93: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
-	39, // 94: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
-	41, // 95: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
-	43, // 96: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
-	45, // 97: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
-	47, // 98: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
-	14, // 99: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
-	52, // 100: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
-	79, // 101: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
-	80, // 102: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
-	81, // 103: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
-	82, // 104: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
-	83, // 105: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
-	84, // 106: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
-	81, // [81:107] is the sub-list for method output_type
-	55, // [55:81] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	54, // 17: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
+	60, // 18: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
+	54, // 19: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
+	38, // 20: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
+	37, // 21: quorate.v1.VerifyUpgradeResponse.breaking_changes:type_name -> quorate.v1.BreakingChange
+	69, // 22: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
+	69, // 23: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
+	54, // 24: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
+	54, // 25: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
+	67, // 26: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	54, // 27: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
+	49, // 28: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
+	49, // 29: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
+	50, // 30: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
+	51, // 31: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
+	70, // 32: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
+	60, // 33: quorate.v1.Group.members:type_name -> quorate.v1.Member
+	61, // 34: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
+	59, // 35: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
+	67, // 36: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
+	58, // 37: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
+	57, // 38: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
+	56, // 39: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
+	0,  // 40: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
+	50, // 41: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
+	71, // 42: quorate.v1.Group.sharding:type_name -> quorate.v1.Sharding
+	55, // 43: quorate.v1.Group.range:type_name -> quorate.v1.RangeMembership
+	72, // 44: quorate.v1.RangeMembership.partitioning:type_name -> quorate.v1.Partitioning
+	73, // 45: quorate.v1.RangeMembership.policy:type_name -> quorate.v1.ShardingPolicy
+	1,  // 46: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
+	60, // 47: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
+	2,  // 48: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
+	3,  // 49: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
+	4,  // 50: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
+	66, // 51: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
+	65, // 52: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
+	64, // 53: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
+	63, // 54: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
+	60, // 55: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
+	5,  // 56: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
+	7,  // 57: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
+	9,  // 58: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
+	16, // 59: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
+	18, // 60: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
+	20, // 61: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
+	22, // 62: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
+	24, // 63: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
+	27, // 64: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
+	29, // 65: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
+	31, // 66: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
+	33, // 67: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
+	35, // 68: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
+	39, // 69: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
+	41, // 70: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
+	43, // 71: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
+	45, // 72: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
+	47, // 73: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
+	13, // 74: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
+	52, // 75: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
+	74, // 76: quorate.v1.Groups.Ranges:input_type -> quorate.v1.ListRangesRequest
+	75, // 77: quorate.v1.Groups.Shard:input_type -> quorate.v1.ShardGroupRequest
+	76, // 78: quorate.v1.Groups.Split:input_type -> quorate.v1.SplitRangeRequest
+	77, // 79: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
+	78, // 80: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
+	79, // 81: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
+	6,  // 82: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
+	8,  // 83: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
+	10, // 84: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
+	17, // 85: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
+	19, // 86: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
+	21, // 87: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
+	23, // 88: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
+	26, // 89: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
+	28, // 90: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
+	30, // 91: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
+	32, // 92: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
+	34, // 93: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
+	36, // 94: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
+	40, // 95: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
+	42, // 96: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
+	44, // 97: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
+	46, // 98: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
+	48, // 99: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
+	14, // 100: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
+	53, // 101: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
+	80, // 102: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
+	81, // 103: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
+	82, // 104: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
+	83, // 105: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
+	84, // 106: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
+	85, // 107: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
+	82, // [82:108] is the sub-list for method output_type
+	56, // [56:82] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_groups_proto_init() }
@@ -5590,19 +5725,19 @@ func file_quorate_v1_groups_proto_init() {
 	file_quorate_v1_ranges_proto_init()
 	file_quorate_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[31].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[32].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[46].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[55].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[33].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[47].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[56].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[57].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[58].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_groups_proto_rawDesc), len(file_quorate_v1_groups_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

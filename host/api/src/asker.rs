@@ -150,9 +150,13 @@ impl Asker {
         Ok(())
     }
 
-    /// Pinning and unpinning override the choice of nodes, so they need the permission to change members.
-    pub(super) fn may_pin(&self, _field: &'static str, pinned: &Option<bool>) -> Result<(), ApiError> {
-        if pinned.is_some() {
+    /// A pin or a number of replicas overrides the choice of nodes, so it needs the permission to change members.
+    pub(super) fn may_change_members<T>(
+        &self,
+        _field: &'static str,
+        value: &Option<T>,
+    ) -> Result<(), ApiError> {
+        if value.is_some() {
             self.may_do(Act::ChangeMembers, Anything)?;
         }
         Ok(())

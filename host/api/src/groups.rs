@@ -35,7 +35,7 @@ asks! {
     v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by may_group;
     v1::SetCheckpointsRequest => SetCheckpoints told of name, name by may_group;
     v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by may_group;
-    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by may_group, pinned by may_pin;
+    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by may_group, pinned by may_change_members, replicas by may_change_members;
 }
 
 lists! {

@@ -162,6 +162,9 @@ impl Change {
             Self::Lifecycle(LifecycleChange::BeginImport(import)) => import.group.level().max(Level::BACKUPS),
             Self::Lifecycle(LifecycleChange::RecordBackup(_)) => Level::RANGES,
             Self::Lifecycle(_) => Level::BACKUPS,
+            Self::Placement(PlacementChange::EditGroup { edit, .. }) if edit.replicas.is_some() => {
+                Level::RELEASE_0_4
+            }
             Self::Placement(_) => Level::PLACEMENT,
             Self::Ranges(_) => Level::RANGES,
             Self::CreateGroup(new) => new.level(),

@@ -68,6 +68,13 @@ pub struct Import {
     pub witnesses: Vec<NodeId>,
 }
 
+impl Import {
+    /// The nodes that get a replica or a witness once the state is uploaded.
+    pub(crate) fn planned_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes.iter().chain(&self.witnesses).copied()
+    }
+}
+
 /// A point in another group's history, as the importing client states it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {

@@ -86,7 +86,8 @@ pub fn reconcile(
             .flatten()
         {
             if !hosted.plugins.contains(&digest) && fetched.insert(digest) {
-                instructions.push(Instruction::Fetch { digest, from: holders(state, node, group, digest) });
+                instructions
+                    .push(Instruction::Fetch { digest, from: holders(state, node, Some(group), digest) });
             }
         }
         if let Some(upgrade) = wanted.filter(|upgrade| !upgrade.prepared.contains(&node)) {
@@ -108,14 +109,20 @@ fn is_gone(state: &CatalogState, node: NodeId, group: GroupId, replica: ReplicaI
     }
 }
 
-/// Who should have the bytes of a plugin that a group needs: those that held them when they were published,
-/// then those that run the group.
+/// The nodes that may have the bytes of a plugin, the likeliest first: those that held them when they were published,
+/// those that run `group`, and then all others.
 #[must_use]
-pub fn holders(state: &CatalogState, node: NodeId, group: &Group, digest: PluginDigest) -> Vec<NodeId> {
+pub fn holders(
+    state: &CatalogState,
+    node: NodeId,
+    group: Option<&Group>,
+    digest: PluginDigest,
+) -> Vec<NodeId> {
     let published = state.plugin_with_digest(digest).map_or(&[][..], |plugin| &plugin.held_by);
     let mut holders = Vec::new();
-    let with_data = group.placed().filter(|member| !member.role.is_witness()).map(|member| member.node);
-    for holder in published.iter().copied().chain(with_data) {
+    let members = group.into_iter().flat_map(Group::placed);
+    let with_data = members.filter(|member| !member.role.is_witness()).map(|member| member.node);
+    for holder in published.iter().copied().chain(with_data).chain(state.nodes().map(|other| other.id)) {
         if holder != node && !holders.contains(&holder) {
             holders.push(holder);
         }

@@ -5,7 +5,7 @@ use quorate_types::{
     Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, RangeState,
     ReplicaId, SettingsEdit,
 };
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,6 +139,18 @@ impl Group {
     #[must_use]
     pub fn wanted(&self) -> &[Member] {
         self.change.as_ref().map_or(&self.members, |change| &change.wanted)
+    }
+
+    /// The nodes of the wanted members that have this role.
+    pub fn wanted_nodes(&self, role: MemberRole) -> impl Iterator<Item = NodeId> + Clone {
+        self.wanted().iter().filter(move |member| member.role == role).map(|member| member.node)
+    }
+
+    /// Compares the number of its wanted voters with [`GroupPlacement::replicas`]; equal if that is not set.
+    #[must_use]
+    pub fn compare_replicas(&self) -> Ordering {
+        let count = |replicas: u32| self.wanted_nodes(MemberRole::Voter).count().cmp(&(replicas as usize));
+        self.placement.replicas.map_or(Ordering::Equal, count)
     }
 
     /// The membership change in flight, if it is a move by the placement driver.

@@ -36,6 +36,33 @@ pub fn explain(facts: &ClusterFacts, group: GroupId) -> Option<Explanation> {
     Some(explanation)
 }
 
+/// The findings about each group's quorum, nodes and disks. Unknown groups are left out.
+#[must_use]
+pub fn availability_problems(
+    facts: &ClusterFacts,
+    groups: impl Iterator<Item = GroupId>,
+) -> Vec<(GroupId, Vec<Problem>)> {
+    use Problem::{DeadMember, DrainingMember, FullDisk, NoQuorum, NoTarget, SilentMember};
+    let model = Model::new(facts);
+    let of_group = |id| {
+        let index = model.groups.binary_search_by_key(&id, |group| group.facts.id).ok()?;
+        let mut problems = explain_group(&model, index, None).problems;
+        problems.retain(|problem| {
+            matches!(
+                problem,
+                NoQuorum
+                    | DeadMember { .. }
+                    | SilentMember { .. }
+                    | DrainingMember { .. }
+                    | FullDisk { .. }
+                    | NoTarget { .. }
+            )
+        });
+        Some((id, problems))
+    };
+    groups.filter_map(of_group).collect()
+}
+
 fn registered<'m>(model: &'m Model<'_>) -> impl Iterator<Item = usize> + 'm {
     (0..model.nodes.len()).filter(|node| model.nodes[*node].is_registered)
 }

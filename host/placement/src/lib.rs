@@ -21,7 +21,7 @@ mod warnings;
 
 pub use creation::{Candidate, PlacementError, Wanted, place, place_witnesses, prevailing_engine};
 pub use drain::plan_drain;
-pub use explain::explain;
+pub use explain::{availability_problems, explain};
 pub use facts::{
     CatalogFacts, ChangeFacts, ClusterFacts, DiskFacts, GroupFacts, GroupPhase, LeaderHold, NodeFacts,
     NodeHealth, NodeIntent,

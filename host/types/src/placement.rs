@@ -76,6 +76,8 @@ pub struct GroupPlacement {
     pub lead: Option<Label>,
     /// An operator chose the nodes, so replicas move only for repair or a drain.
     pub is_pinned: bool,
+    /// The number of voters with data that the driver establishes. `None` leaves the number as it is.
+    pub replicas: Option<u32>,
 }
 
 /// The driver's rules, in order of precedence.
@@ -92,6 +94,7 @@ pub enum PlacementRule {
     BalanceLoad,
     BalanceQueries,
     BalanceLeaders,
+    ReplicaCount,
     SplitSize,
     SplitLoad,
     Merge,
@@ -99,7 +102,7 @@ pub enum PlacementRule {
 
 impl PlacementRule {
     /// Every rule, in order of precedence.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Repair,
         Self::CatalogVoters,
         Self::Drain,
@@ -111,6 +114,7 @@ impl PlacementRule {
         Self::BalanceLoad,
         Self::BalanceQueries,
         Self::BalanceLeaders,
+        Self::ReplicaCount,
         Self::SplitSize,
         Self::SplitLoad,
         Self::Merge,
@@ -131,6 +135,7 @@ impl PlacementRule {
             Self::BalanceLoad => "balance-load",
             Self::BalanceQueries => "balance-queries",
             Self::BalanceLeaders => "balance-leaders",
+            Self::ReplicaCount => "replica-count",
             Self::SplitSize => "split-size",
             Self::SplitLoad => "split-load",
             Self::Merge => "merge",
@@ -151,6 +156,10 @@ pub enum PlacementAction {
     Move { from: NodeId, to: NodeId },
     /// Reverts the driver's move in flight, because it cannot finish.
     CancelMove,
+    /// Adds a voter with data, towards [`GroupPlacement::replicas`].
+    AddReplica { to: NodeId },
+    /// Removes one, likewise.
+    RemoveReplica { from: NodeId },
     /// Transfers the leadership.
     TransferLeader { from: NodeId, to: NodeId },
     /// Replaces the catalog's voters.

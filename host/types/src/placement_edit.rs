@@ -99,6 +99,7 @@ pub struct GroupPlacementEdit {
     /// `Some(None)` removes the preference.
     pub lead: Option<Option<Label>>,
     pub is_pinned: Option<bool>,
+    pub replicas: Option<u32>,
 }
 
 impl GroupPlacementEdit {
@@ -108,6 +109,7 @@ impl GroupPlacementEdit {
             spread: self.spread.as_ref().or(before.spread.as_ref()).cloned(),
             lead: self.lead.as_ref().unwrap_or(&before.lead).clone(),
             is_pinned: self.is_pinned.unwrap_or(before.is_pinned),
+            replicas: self.replicas.or(before.replicas),
         };
         after.validate().map(|()| after)
     }
@@ -125,7 +127,8 @@ impl fmt::Display for GroupPlacementEdit {
             None => "no leader preference".to_owned(),
         });
         let pin = self.is_pinned.map(|is_pinned| if is_pinned { "pinned" } else { "unpinned" }.to_owned());
-        write_present(formatter, [spread, lead, pin])
+        let replicas = self.replicas.map(|replicas| format!("{replicas} replicas"));
+        write_present(formatter, [spread, lead, pin, replicas])
     }
 }
 

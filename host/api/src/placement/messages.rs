@@ -43,6 +43,7 @@ pub(crate) fn preferences(placement: &GroupPlacement) -> v1::GroupPlacement {
         spread: spread.map(|keys| v1::Spread { keys: keys.iter().map(ToString::to_string).collect() }),
         lead: placement.lead.as_ref().map(ToString::to_string).unwrap_or_default(),
         pinned: placement.is_pinned,
+        replicas: placement.replicas.unwrap_or_default(),
     }
 }
 
@@ -62,6 +63,8 @@ pub(super) fn decision(decision: &PlacementDecision, group: String) -> v1::Place
             (Action::Split, 0, 0, voters.iter().map(|node| node.0).collect())
         }
         PlacementAction::Merge { .. } => (Action::Merge, 0, 0, Vec::new()),
+        PlacementAction::AddReplica { to } => (Action::AddReplica, 0, to.0, Vec::new()),
+        PlacementAction::RemoveReplica { from } => (Action::RemoveReplica, from.0, 0, Vec::new()),
         PlacementAction::CancelMove => (Action::CancelMove, 0, 0, Vec::new()),
         PlacementAction::TransferLeader { from, to } => (Action::TransferLeader, from.0, to.0, Vec::new()),
         PlacementAction::SetCatalogVoters(voters) => {

@@ -99,7 +99,7 @@ pub(crate) fn preferences(request: &v1::CreateGroupRequest) -> Result<GroupPlace
     let placement = GroupPlacement {
         spread: spread(request.spread.as_ref())?,
         lead: lead(&request.lead)?,
-        is_pinned: false,
+        ..GroupPlacement::default()
     };
     placement.validate().map_err(|error| invalid("spread", error.to_string()))?;
     Ok(placement)
@@ -110,6 +110,7 @@ pub(super) fn group_edit(request: &v1::SetGroupPlacementRequest) -> Result<Group
         spread: spread(request.spread.as_ref())?,
         lead: request.lead.as_deref().map(lead).transpose()?,
         is_pinned: request.pinned,
+        replicas: request.replicas,
     })
 }
 

@@ -15,7 +15,7 @@ use quorate_types::{
 impl CatalogState {
     pub(super) fn create_group(&mut self, new: &NewGroup, time_ms: u64) -> Changed {
         self.check_name_is_free(&new.name)?;
-        let group = self.plan_group(new, 0, time_ms)?;
+        let group = self.plan_group(new, Some(0), time_ms)?;
         self.add_group(&group);
         let evicted = self.evict_for_group_quota(new.name.tenant(), time_ms);
         let change =
@@ -31,11 +31,12 @@ impl CatalogState {
         }
     }
 
-    /// Validates a new group, which takes the place of `replaced` others in its tenant's quota, and returns its record.
+    /// Validates a new group, and returns its record. It takes the place of `replaced` others in its tenant's quota;
+    /// `None` exempts it from the quotas.
     pub(super) fn plan_group(
         &self,
         new: &NewGroup,
-        replaced: usize,
+        replaced: Option<usize>,
         time_ms: u64,
     ) -> Result<Group, CatalogError> {
         let NewGroup { name, nodes, witnesses, limits, .. } = new;
@@ -51,7 +52,7 @@ impl CatalogState {
         let placement = if self.has_placement() { new.placement.clone() } else { GroupPlacement::default() };
         placement.validate().map_err(invalid)?;
         check_room("groups", self.groups.len(), GROUPS_MAX)?;
-        self.check_group_quotas(name, limits, replaced)?;
+        replaced.map_or(Ok(()), |replaced| self.check_group_quotas(name, limits, replaced))?;
         check_voters(nodes.len(), witnesses.len())?;
         let engine_fingerprint = self.fingerprint_of(nodes, new.execution)?;
         self.check_witnesses(nodes, witnesses)?;

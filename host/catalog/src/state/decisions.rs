@@ -18,6 +18,7 @@ use quorate_types::{
     GroupName, Level, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule,
     Position,
 };
+use std::cmp::Ordering;
 
 impl CatalogState {
     pub(super) fn decide(
@@ -58,6 +59,20 @@ impl CatalogState {
                 self.start_move(&group, DrivenMove { from, to, rule: decision.rule }, time_ms)
             }
             PlacementAction::CancelMove => self.cancel_move(&group, time_ms),
+            PlacementAction::AddReplica { to } => {
+                let edit = MembersEdit::Some {
+                    add: vec![(to, MemberRole::Voter)],
+                    remove: Vec::new(),
+                    promote: Vec::new(),
+                };
+                self.resize(&group, Ordering::Less, &edit, time_ms)
+                    .then(|| format!("add a replica on node {to}"))
+            }
+            PlacementAction::RemoveReplica { from } => {
+                let edit = MembersEdit::Some { add: Vec::new(), remove: vec![from], promote: Vec::new() };
+                self.resize(&group, Ordering::Greater, &edit, time_ms)
+                    .then(|| format!("remove the replica on node {from}"))
+            }
             PlacementAction::TransferLeader { from, to } => {
                 let can_lead =
                     group.members.iter().any(|member| (member.node, member.role) == (to, MemberRole::Voter));
@@ -78,6 +93,24 @@ impl CatalogState {
             }
         }?;
         Some((group.name, action))
+    }
+
+    /// The number of further groups whose number of replicas the driver may start to change.
+    #[must_use]
+    pub fn free_resizing_slots(&self) -> usize {
+        let is_resizing =
+            |group: &&Group| group.placement.replicas.is_some() && group.driven_move().is_none();
+        (self.placement.settings.moves_max as usize)
+            .saturating_sub(self.changing_groups().filter(is_resizing).count())
+    }
+
+    /// Changes the members of a steady group if it still has too few or too many replicas. Returns whether it did.
+    fn resize(&mut self, group: &Group, expected: Ordering, edit: &MembersEdit, time_ms: u64) -> bool {
+        group.compare_replicas() == expected
+            && group.change.is_none()
+            && group.phase.is_active()
+            && self.free_resizing_slots() > 0
+            && matches!(self.change_members(&group.name, edit, &[], time_ms), Ok((_, Some(_))))
     }
 
     /// The driver's splits and merges in flight.
@@ -158,7 +191,7 @@ impl CatalogState {
     fn replace_member(&mut self, group: &Group, old: NodeId, new: NodeId, time_ms: u64) -> Option<Group> {
         let role = group.wanted().iter().find(|member| member.node == old)?.role;
         let edit = MembersEdit::Some { add: vec![(new, role)], remove: vec![old], promote: Vec::new() };
-        self.change_members(&group.name, &edit, None, time_ms).ok().map(|(group, _)| group)
+        self.change_members(&group.name, &edit, &[], time_ms).ok().map(|(group, _)| group)
     }
 
     fn set_own_voters(&mut self, decision: &PlacementDecision) -> Option<String> {

@@ -138,7 +138,7 @@ impl CatalogState {
         let admission =
             self.admit_import(&new.group.name, std::slice::from_ref(source), new.replace, time_ms)?;
         admission.check_previous_plugins(&new.group, source)?;
-        let mut group = self.plan_group(&new.group, admission.replaced, time_ms)?;
+        let mut group = self.plan_group(&new.group, Some(admission.replaced), time_ms)?;
         admission.detach(&mut group, &new.group, source);
         let purged = self.purge_all(&admission.aborted, time_ms);
         self.add_group(&group);
@@ -179,7 +179,11 @@ impl CatalogState {
         if !import.has_state {
             let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
             let witnesses = import.witnesses.iter().map(|node| (*node, MemberRole::Witness));
-            self.change_members(name, &MembersEdit::All(voters.chain(witnesses).collect()), None, time_ms)?;
+            let edit = MembersEdit::All(voters.chain(witnesses).collect());
+            // A drain that began during the upload moves its replica afterwards.
+            let promised: Vec<_> =
+                import.planned_nodes().filter(|_| self.level >= Level::RELEASE_0_4).collect();
+            self.change_members(name, &edit, &promised, time_ms)?;
         }
         let (group, _) = self.known_import(name)?;
         Ok((CatalogReply::Group(self.put_import(group, Import { has_state: true, ..import }, time_ms)), None))

@@ -27,12 +27,13 @@ pub(super) fn unfit(cause: impl Into<String>) -> CatalogError {
 }
 
 impl CatalogState {
-    /// Returns the group, and the audit text if it changed. The node `renewed` may get a replica even while it drains.
+    /// Returns the group, and the audit text if it changed. The `promised` nodes may get a replica even while they
+    /// drain.
     pub(super) fn change_members(
         &mut self,
         name: &GroupName,
         edit: &MembersEdit,
-        renewed: Option<NodeId>,
+        promised: &[NodeId],
         time_ms: u64,
     ) -> Result<(Group, Option<String>), CatalogError> {
         let group = self.known_group_named(name)?;
@@ -41,7 +42,7 @@ impl CatalogState {
         if after == before {
             return Ok((group.clone(), None));
         }
-        self.check_roles(group, &after, renewed)?;
+        self.check_roles(group, &after, promised)?;
 
         for member in group.placed() {
             let is_witness = member.role.is_witness();
@@ -88,7 +89,7 @@ impl CatalogState {
     }
 
     /// Whether a group can have such members.
-    fn check_roles(&self, group: &Group, roles: &Roles, renewed: Option<NodeId>) -> Result<(), CatalogError> {
+    fn check_roles(&self, group: &Group, roles: &Roles, promised: &[NodeId]) -> Result<(), CatalogError> {
         let count = |role| roles.values().filter(|held| **held == role).count();
         let learners = count(MemberRole::Learner);
         check_voters(count(MemberRole::Voter), count(MemberRole::Witness))?;
@@ -96,7 +97,7 @@ impl CatalogState {
             return Err(unfit(format!("a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}")));
         }
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
-            let node = if renewed == Some(*id) { self.known_node(*id) } else { self.active_node(*id) }?;
+            let node = if promised.contains(id) { self.known_node(*id) } else { self.active_node(*id) }?;
             // A witness runs nothing.
             if !group.runs_on(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(unfit(format!(
@@ -134,7 +135,7 @@ impl CatalogState {
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
             let node = self.has_placement().then_some(renewed.0);
             // If the node cannot take it, the group goes on without it.
-            text = match self.change_members(&group.name, &edit, node, time_ms) {
+            text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
                 Ok((_, Some(more))) => format!("{text}; {more}"),
                 Ok((_, None)) => text,
                 Err(error) => format!("{text}; it gets no new replica on node {}: {error}", renewed.0),
@@ -179,6 +180,13 @@ impl CatalogState {
         let lost = |member: &&Member| !survivors.iter().any(|survivor| survivor.replica == member.replica);
         let lost: Vec<String> = group.placed().filter(lost).map(|member| member.node.to_string()).collect();
         let mut group = group.clone();
+        if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
+            // The driver regrows the group. It adds no witnesses, so voters with data take the place of lost ones.
+            let voters = group.wanted().iter().filter(|member| member.role.votes()).count();
+            let witnesses = survivors.iter().filter(|member| member.role.is_witness()).count();
+            let replicas = u32::try_from(voters.saturating_sub(witnesses)).ok();
+            group.placement.replicas = group.placement.replicas.max(replicas);
+        }
         group.members = survivors.to_vec();
         group.members.sort_unstable_by_key(|member| member.node);
         // Another change, so that nobody completes the one that was under way.

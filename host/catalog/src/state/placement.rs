@@ -1,13 +1,13 @@
 //! The placement driver's inputs: settings, pauses, labels, drains and preferences.
 
-use super::{CatalogState, apply::Changed, journal::Journal};
+use super::{CatalogState, apply::Changed, journal::Journal, members::check_voters};
 use crate::{
     CatalogError, CatalogReply, Drain, Group, MembersEdit, Node, NodeStatus, PlacementChange,
     PlacementRecord, catalog_group,
 };
 use quorate_types::{
-    GroupName, GroupPlacementEdit, LabelKey, Labels, Level, NodeId, PlacementMode, PlacementSettings,
-    PlacementSettingsEdit, Position,
+    GroupName, GroupPlacementEdit, LabelKey, Labels, Level, MemberRole, NodeId, PlacementMode,
+    PlacementSettings, PlacementSettingsEdit, Position,
     placement_limits::{DRAIN_AT_ONCE, PAUSE_MS, check},
 };
 use std::{fmt::Display, mem, sync::Arc};
@@ -131,6 +131,9 @@ impl CatalogState {
 
     fn edit_group_placement(&mut self, name: &GroupName, edit: &GroupPlacementEdit) -> Changed {
         let (group, is_changed) = self.edit_with_ranges(name, |group| {
+            if let Some(replicas) = edit.replicas {
+                check_voters(replicas as usize, group.wanted_nodes(MemberRole::Witness).count())?;
+            }
             Ok(Group { placement: edit.applied_to(&group.placement).map_err(invalid)?, ..group.clone() })
         })?;
         let text = is_changed.then(|| format!("placement of group {name} changed: {edit}"));
@@ -142,6 +145,9 @@ impl CatalogState {
             return Err(invalid(
                 "the catalog takes no spread or leader preference; it can only be pinned or unpinned",
             ));
+        }
+        if edit.replicas.is_some() {
+            return Err(invalid("the catalog's number of voters follows the size of the cluster"));
         }
         let is_changed = edit.is_pinned.is_some_and(|is_pinned| self.set_own_pin(is_pinned));
         let text = is_changed.then(|| format!("placement of the catalog changed: {edit}"));
@@ -161,9 +167,18 @@ impl CatalogState {
         time_ms: u64,
     ) -> Changed {
         self.check_has_state(name)?;
-        let (mut group, text) = self.change_members(name, edit, None, time_ms)?;
+        let (mut group, mut text) = self.change_members(name, edit, &[], time_ms)?;
+        if matches!(edit, MembersEdit::All(_))
+            && !group.placement.is_pinned
+            && self.level >= Level::RELEASE_0_4
+        {
+            text.get_or_insert_with(|| format!("group {name} pinned to its nodes"));
+        }
         if text.is_some() && self.has_placement() {
             group.placement.is_pinned = true;
+            if group.compare_replicas().is_ne() {
+                group.placement.replicas = None;
+            }
             self.put_group(&group);
         }
         Ok((CatalogReply::Group(group), text))

@@ -5,8 +5,8 @@ use super::{
     CatalogState,
     apply::{Changed, check_room},
 };
-use crate::{CatalogError, CatalogReply, Group, catalog_group, limits::REMOVED_NODES_MAX};
-use quorate_types::NodeId;
+use crate::{CatalogError, CatalogReply, Group, Phase, catalog_group, limits::REMOVED_NODES_MAX};
+use quorate_types::{Level, NodeId};
 use std::sync::Arc;
 
 impl CatalogState {
@@ -19,7 +19,13 @@ impl CatalogState {
     /// A group that has a replica on this node, or is to have one.
     #[must_use]
     pub fn group_on(&self, node: NodeId) -> Option<&Group> {
-        self.groups().find(|group| group.placed().any(|member| member.node == node))
+        let is_planned = |group: &Group| match &group.phase {
+            Phase::Importing(import) if !import.has_state && self.level >= Level::RELEASE_0_4 => {
+                import.planned_nodes().any(|planned| planned == node)
+            }
+            _ => false,
+        };
+        self.groups().find(|group| group.replica_on(node).is_some() || is_planned(group))
     }
 
     /// Who votes in the catalog is known here only once somebody has said so. Of founders whoever asks for

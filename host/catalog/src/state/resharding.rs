@@ -6,12 +6,12 @@ use super::{
     sharded::into_range,
 };
 use crate::{
-    CatalogError, CatalogReply, FailureRecord, Finished, Goal, Group, NewGroup, Range, RangeNodes,
-    RangeOrigin, Resharding, ReshardingEnd, Retired, ShardedGroup,
+    CatalogError, CatalogReply, FailureRecord, Finished, Goal, Group, MembersEdit, NewGroup, Range,
+    RangeNodes, RangeOrigin, Resharding, ReshardingEnd, Retired, ShardedGroup,
     limits::{FAILURE_BYTES_MAX, FINISHED_RESHARDINGS_MAX, GROUP_RESHARDINGS_MAX, RANGES_MAX},
 };
 use bytes::Bytes;
-use quorate_types::{Bounds, GroupId, GroupName, POSITION_BYTES_MAX};
+use quorate_types::{Bounds, GroupId, GroupName, Level, MemberRole, POSITION_BYTES_MAX};
 use std::{mem, sync::Arc};
 
 const UNCHANGED: Changed = Ok((CatalogReply::Acknowledged, None));
@@ -53,6 +53,10 @@ impl CatalogState {
             }
             Goal::At(_) | Goal::Bytes(_) => {
                 check_room("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
+                if self.level >= Level::RELEASE_0_4 {
+                    // A group may keep limits above a quota that was lowered later.
+                    return self.check_group_count(name.tenant(), 1, 0);
+                }
                 self.check_group_quotas(name, &source.limits, 0)
             }
             Goal::Merge => {
@@ -105,7 +109,7 @@ impl CatalogState {
         Ok((CatalogReply::Reshardings(vec![resharding]), Some(change)))
     }
 
-    /// Adds an empty range with the plugin and the settings of `model`.
+    /// Adds an empty range with the plugin, the settings and the learners of `model`.
     fn add_range(
         &mut self,
         sharded: &mut ShardedGroup,
@@ -127,8 +131,19 @@ impl CatalogState {
         };
         let (partitioning, initial) = (sharded.partitioning, Some(Bounds::empty()));
         let origin = RangeOrigin { sharded: sharded.record.id, partitioning, initial };
-        let range = into_range(self.plan_group(&new, replaced, time_ms)?, origin);
+        let is_finalized = self.level >= Level::RELEASE_0_4;
+        let mut range =
+            into_range(self.plan_group(&new, (!is_finalized).then_some(replaced), time_ms)?, origin);
         self.add_group(&range);
+        let learners = model
+            .wanted_nodes(MemberRole::Learner)
+            .filter(|node| is_finalized && range.replica_on(*node).is_none());
+        let add = learners.map(|node| (node, MemberRole::Learner)).collect();
+        let edit = MembersEdit::Some { add, remove: Vec::new(), promote: Vec::new() };
+        // A learner whose node is draining does not hold up the range.
+        if let Ok((with_learners, _)) = self.change_members(&range.name, &edit, &[], time_ms) {
+            range = with_learners;
+        }
         if self.access.paused_groups.contains(&model.id) {
             Arc::make_mut(&mut self.access).paused_groups.insert(range.id);
         }

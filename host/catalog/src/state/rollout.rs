@@ -132,6 +132,11 @@ impl CatalogState {
             if own.edit.is_some() {
                 (own.to, own.digest) = (range.plugin.clone(), range.digest);
             }
+            // Undoing a partial upgrade must also release its version in each range's history.
+            own.is_rollback |= self.level() >= Level::RELEASE_0_4
+                && own.edit.is_none()
+                && own.to == sharded.record.plugin
+                && range.before() == Some(&own.to);
             request(&mut range, own);
             self.put_group(&range);
         }

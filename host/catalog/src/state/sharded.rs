@@ -166,7 +166,7 @@ impl CatalogState {
         let (mut ranges, mut retired) = (Vec::new(), Vec::new());
         for (place, range) in new.ranges.iter().enumerate() {
             let initial = Some(range.bounds.clone().unwrap_or(Bounds::empty()));
-            let group = self.plan_group(&range.group, replaced, time_ms)?;
+            let group = self.plan_group(&range.group, Some(replaced), time_ms)?;
             let mut group = into_range(group, RangeOrigin { sharded: id, partitioning, initial });
             adapt(place, &mut group);
             self.add_group(&group);
@@ -176,13 +176,19 @@ impl CatalogState {
                 None => retired.push(Retired { group, since_ms: time_ms }),
             }
         }
-        let sharded = ShardedGroup {
+        let mut sharded = ShardedGroup {
             partitioning,
             policy: new.policy,
             ranges,
             retired,
             ..around(self.known_group(id)?)
         };
+        // The source may have been in a rollout, which reaches the highest range last.
+        if let Some(highest) = sharded.ranges.last().filter(|_| self.level >= Level::RELEASE_0_4) {
+            let (highest, record) = (self.known_group(highest.group)?, &mut sharded.record);
+            (record.plugin, record.digest) = (highest.plugin.clone(), highest.digest);
+            (record.execution, record.limits) = (highest.execution, highest.limits.clone());
+        }
         let record = sharded.record.clone();
         self.sharded.insert(sharded);
         self.bind_name(&record);

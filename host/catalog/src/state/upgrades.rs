@@ -10,7 +10,7 @@ use crate::{
     limits::{FAILURE_BYTES_MAX, RECONFIGURATIONS_MAX, UPGRADES_MAX},
 };
 use quorate_replica::ports::ActivationRecord;
-use quorate_types::{GroupId, GroupName, GroupSettings, NodeId, PluginReference};
+use quorate_types::{GroupId, GroupName, GroupSettings, Level, NodeId, PluginReference};
 
 /// What is said of an upgrade whose place another has taken.
 const OVERTAKEN: &str = "another version was asked for before it was activated";
@@ -112,6 +112,12 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(change)))
     }
 
+    /// Whether a group repeats the upgrades and reconfigurations that a recovery has undone.
+    #[must_use]
+    pub fn repeats_lost_upgrades(&self, group: &Group) -> bool {
+        group.range.is_some() || self.level() >= Level::RELEASE_0_4
+    }
+
     /// The group's own log says what it runs: whatever was wanted, or given up, meanwhile. What it says of an
     /// earlier entry may come late, from a leader of then, and is only history.
     pub(super) fn note_activation(
@@ -123,8 +129,9 @@ impl CatalogState {
         let group = self.known_group(id)?;
         let mut group = group.clone();
         let activated_at = |upgrade: &Upgrade| upgrade.outcome.as_ref()?.index;
-        // A recovery may have rewound a range's log below the indexes of its earlier upgrades.
-        let may_be_newer = |upgrade: &&Upgrade| group.range.is_none() || upgrade.number > record.number;
+        // A recovery may have rewound the log below the indexes of earlier upgrades.
+        let is_rewound = self.repeats_lost_upgrades(&group);
+        let may_be_newer = |upgrade: &&Upgrade| !is_rewound || upgrade.number > record.number;
         let newest = group.upgrades.iter().filter(may_be_newer).filter_map(activated_at).max();
         let is_late = newest.is_some_and(|newest| newest > record.index);
         let known = group.upgrades.iter_mut().find(|upgrade| upgrade.number == record.number);

@@ -159,7 +159,7 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     refuses(&mut state, start(2, 1, Goal::Merge), "another plugin version");
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [2]);
-    must(&mut state, [activated(2, 2, b"kv 1", None), start(2, 1, Goal::Merge)]);
+    must(&mut state, [activated(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, Goal::Merge)]);
     refuses(&mut state, rollback("acme/s"), "no previous");
 }
 

@@ -39,6 +39,7 @@ pub(super) fn wire_preferences(placement: &GroupPlacement) -> Option<v1::GroupPl
         spread: placement.spread.as_deref().map(wire_keys),
         lead: wire_lead(placement.lead.as_ref()),
         is_pinned: placement.is_pinned,
+        replicas: placement.replicas,
     })
 }
 
@@ -48,6 +49,7 @@ pub(super) fn preferences(wire: Option<v1::GroupPlacement>) -> Result<GroupPlace
         spread: wire.spread.as_ref().map(keys).transpose()?,
         lead: lead(&wire.lead)?,
         is_pinned: wire.is_pinned,
+        replicas: wire.replicas,
     })
 }
 
@@ -91,6 +93,8 @@ fn wire_decision(decision: &PlacementDecision) -> v1::PlacementDecision {
     let action = match &decision.action {
         PlacementAction::Move { from, to } => Action::MoveReplica(v1::NodePair { from: from.0, to: to.0 }),
         PlacementAction::CancelMove => Action::CancelMove(true),
+        PlacementAction::AddReplica { to } => Action::AddReplica(to.0),
+        PlacementAction::RemoveReplica { from } => Action::RemoveReplica(from.0),
         PlacementAction::Split { generation, at, bytes, voters, witnesses } => {
             Action::Split(v1::SplitDecision {
                 generation: *generation,
@@ -123,6 +127,8 @@ fn decision(wire: v1::PlacementDecision) -> Result<PlacementDecision, CatalogErr
     let action = match wire.action.ok_or_else(|| malformed("a placement decision has no action"))? {
         Action::MoveReplica(pair) => PlacementAction::Move { from: NodeId(pair.from), to: NodeId(pair.to) },
         Action::CancelMove(_) => PlacementAction::CancelMove,
+        Action::AddReplica(to) => PlacementAction::AddReplica { to: NodeId(to) },
+        Action::RemoveReplica(from) => PlacementAction::RemoveReplica { from: NodeId(from) },
         Action::Split(v1::SplitDecision { generation, at, bytes, voters, witnesses }) => {
             PlacementAction::Split {
                 generation,
@@ -204,6 +210,7 @@ impl From<&PlacementChange> for v1::ChangePlacement {
                 spread: edit.spread.as_deref().map(wire_keys),
                 lead: edit.lead.as_ref().map(|lead| wire_lead(lead.as_ref())),
                 is_pinned: edit.is_pinned,
+                replicas: edit.replicas,
             }),
             PlacementChange::Drain { node, at_once } => {
                 Wire::Drain(v1::DrainNode { node: node.0, at_once: *at_once })
@@ -241,6 +248,7 @@ impl TryFrom<v1::ChangePlacement> for PlacementChange {
                     spread: wire.spread.as_ref().map(keys).transpose()?,
                     lead: wire.lead.as_deref().map(lead).transpose()?,
                     is_pinned: wire.is_pinned,
+                    replicas: wire.replicas,
                 },
             },
             Wire::Drain(wire) => Self::Drain { node: NodeId(wire.node), at_once: wire.at_once },

@@ -17,6 +17,9 @@ pub(super) struct Plugins {
     blocked: BTreeMap<GroupId, CodeId>,
     /// When to look next for plugins that nothing refers to; none: the node has just started.
     removal_at: Option<Duration>,
+    /// The published plugin that was last fetched without a replica needing it, and when to look for the next one.
+    copied: Option<PluginDigest>,
+    copy_at: Duration,
 }
 
 #[derive(Debug)]
@@ -86,7 +89,7 @@ impl Plugins {
     ) -> bool {
         let is_here = view.plugins.contains(&plugin);
         if !is_here {
-            self.fetch(plugin, holders(view.catalog, view.node, group, plugin), look);
+            self.fetch(plugin, holders(view.catalog, view.node, Some(group), plugin), look);
         }
         is_here
     }
@@ -152,7 +155,29 @@ impl Plugins {
         look.look_at(self.compiled.values().map(|compiled| compiled.kept_until).min());
         look.look_at(self.fetches.next_retry());
         look.look_at(self.compilations.next_retry());
+        self.copy_published(view, look);
         self.remove_unneeded(view, look);
+    }
+
+    /// Fetches the published plugins that this node lacks, one at a time. A version that no replica runs would
+    /// otherwise disappear as the nodes that received its upload are replaced.
+    fn copy_published(&mut self, view: &View<'_>, look: &mut Look<'_>) {
+        let was_stored = self.copied.is_some_and(|plugin| view.plugins.contains(&plugin));
+        let is_busy = self.copied.is_some_and(|plugin| self.fetches.is_in_flight(plugin));
+        if is_busy || (!was_stored && look.now < self.copy_at) {
+            return;
+        }
+        let lacking = view
+            .catalog
+            .plugins()
+            .map(|plugin| plugin.digest)
+            .filter(|plugin| !view.plugins.contains(plugin));
+        // Taking turns keeps a plugin that no node has from blocking the others.
+        self.copied = lacking.min_by_key(|plugin| (Some(*plugin) <= self.copied, *plugin));
+        self.copy_at = look.now + look.policy.look_interval;
+        if let Some(plugin) = self.copied {
+            self.fetch(plugin, holders(view.catalog, view.node, None, plugin), look);
+        }
     }
 
     /// Has plugins removed now and then that nothing refers to. What this node knows of the catalog may be old: others

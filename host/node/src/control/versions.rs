@@ -68,7 +68,7 @@ impl Versions {
                     let (record, settings) = (record.clone(), replica.applied.settings.clone());
                     look.change(id, Change::NoteActivation { group: group.id, record, settings });
                 }
-            } else if let Some(upgrade) = pending_upgrade(group, replica) {
+            } else if let Some(upgrade) = pending_upgrade(view, group, replica) {
                 pending.insert(group.id);
                 if look.ensure_fresh(view) {
                     self.step(view, (group, upgrade), look);
@@ -141,10 +141,11 @@ fn is_known(group: &Group, record: &ActivationRecord) -> bool {
 }
 
 /// The upgrade that is wanted of a group, and is not in its log yet.
-fn pending_upgrade<'a>(group: &'a Group, replica: &LeadingReplica) -> Option<&'a Upgrade> {
+fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingReplica) -> Option<&'a Upgrade> {
     let last = replica.applied.activation.as_ref().map_or(0, |record| record.number);
-    // A recovery can undo an upgrade. A range repeats it, so that it runs the same version as its neighbors.
-    let may_be_lost = |upgrade: &&Upgrade| group.range.is_some() && group.epoch > 0 && upgrade.is_done();
+    // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
+    let was_recovered = group.epoch > 0 && view.catalog.repeats_lost_upgrades(group);
+    let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.is_done();
     group.upgrades.iter().filter(may_be_lost).chain(group.upgrade()).find(|upgrade| upgrade.number > last)
 }
 

@@ -3,8 +3,7 @@
 use super::facts::registered_facts;
 use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
 use quorate_placement::{
-    Candidate, DiskFacts, NodeFacts, NodeHealth, PlacementError, Wanted, place, place_witnesses,
-    prevailing_engine,
+    Candidate, DiskFacts, NodeFacts, NodeHealth, Wanted, place, place_witnesses, prevailing_engine,
 };
 use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
@@ -35,21 +34,20 @@ pub fn creation_facts(
     catalog.nodes().map(candidate).collect()
 }
 
-/// The nodes for a new range of about `bytes`, with the shape of `model`. A pinned model's own nodes come first.
+/// The nodes for a new range of about `bytes`, with the shape of `model`. A pinned model allows only its own.
 ///
 /// # Errors
-/// If too few nodes are eligible.
+/// The reason, in words, if too few nodes are eligible.
 pub fn range_nodes(
     candidates: &[Candidate],
     model: &Group,
     bytes: u64,
     disk_fill_percent: u32,
-) -> Result<RangeNodes, PlacementError> {
+) -> Result<RangeNodes, String> {
     let engine_fingerprint =
         model.required_engine().or_else(|| prevailing_engine(candidates)).unwrap_or_default();
     let choose = |role: MemberRole, taken: &[NodeId]| {
-        let own: Vec<NodeId> =
-            model.wanted().iter().filter(|member| member.role == role).map(|member| member.node).collect();
+        let own: Vec<NodeId> = model.wanted_nodes(role).collect();
         let wanted = Wanted {
             replicas: own.len(),
             engine_fingerprint,
@@ -64,8 +62,11 @@ pub fn range_nodes(
                 place(nodes, taken, wanted)
             }
         };
-        let pinned = candidates.iter().filter(|one| model.placement.is_pinned && own.contains(&one.node.id));
-        among(&pinned.cloned().collect::<Vec<_>>()).or_else(|_| among(candidates))
+        if !model.placement.is_pinned {
+            return among(candidates).map_err(|error| error.to_string());
+        }
+        let pinned: Vec<_> = candidates.iter().filter(|one| own.contains(&one.node.id)).cloned().collect();
+        among(&pinned).map_err(|error| format!("it is pinned to its nodes, and there are {error}"))
     };
     let voters = choose(MemberRole::Voter, &[])?;
     Ok(RangeNodes { witnesses: choose(MemberRole::Witness, &voters)?, voters })

@@ -115,7 +115,9 @@ impl Driver {
         let mut horizon = Horizon::new(now, view.wall_ms);
         let facts = self.facts(view, &mut horizon);
         let mut ranges = RangePlan::default();
-        if view.catalog.sharded_groups().next().is_some() {
+        if view.catalog.sharded_groups().next().is_some()
+            || view.catalog.groups().any(|group| group.compare_replicas().is_ne())
+        {
             let moves = plan(&facts, PlanOptions::all(&facts.settings));
             ranges = plan_ranges(
                 (view.catalog, &facts, &moves),

@@ -6,8 +6,8 @@ use super::{
 };
 use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_placement::{
-    ClusterFacts, DrainMove, GroupFacts, NodeHealth, PlanOptions, Problem, Wait, explain, plan, plan_drain,
-    rebalance_leaders,
+    ClusterFacts, DrainMove, GroupFacts, NodeHealth, PlanOptions, Problem, Wait, availability_problems,
+    explain, plan, plan_drain, rebalance_leaders,
 };
 use quorate_types::{GroupId, Member, MemberRole, NodeId, PlacementMode, ReplicaId};
 
@@ -89,9 +89,11 @@ impl Inspection {
                 .problems
                 .retain(|problem| *problem != Problem::Cooldown || sharded.resharding_of(group).is_none());
             explanation.problems.extend(self.range_problems(sharded, group));
-            let planned = self.ranges.decisions.iter().find(|decision| decision.group == group);
-            explanation.decision = explanation.decision.or_else(|| planned.cloned());
+        } else {
+            explanation.problems.extend(self.planned_problems(group));
         }
+        let planned = self.ranges.decisions.iter().find(|decision| decision.group == group);
+        explanation.decision = explanation.decision.or_else(|| planned.cloned());
         let facts = self.facts.groups.iter().find(|facts| facts.id == group);
         Some(GroupExplanation {
             facts: facts.cloned().unwrap_or_else(|| self.catalog_as_group()),
@@ -101,13 +103,13 @@ impl Inspection {
         })
     }
 
-    /// Explains a sharded group: the placement of its first range, and the splits and merges of all.
+    /// Explains a sharded group: the placement of its first range, and the availability, splits and merges of all.
     #[must_use]
     pub fn explain_sharded(&self, sharded: &ShardedGroup) -> Option<GroupExplanation> {
         let first = sharded.ranges.first()?.group;
         let mut whole = self.explain(first)?;
         whole.explanation.problems.insert(0, Problem::Sharded { ranges: sharded.ranges.len(), first });
-        for range in sharded.owners().skip(1) {
+        for (range, of_members) in availability_problems(&self.facts, sharded.owners().skip(1)) {
             let facts =
                 &self.facts.groups[self.facts.groups.binary_search_by_key(&range, |facts| facts.id).ok()?];
             whole.facts.bytes += facts.bytes;
@@ -118,6 +120,7 @@ impl Inspection {
                 .is_none()
                 .then_some(Problem::NoLeader)
                 .into_iter()
+                .chain(of_members)
                 .chain(self.range_problems(sharded, range));
             whole
                 .explanation
@@ -137,8 +140,11 @@ impl Inspection {
         let failed = last
             .and_then(|last| last.failure.clone())
             .map(|failure| Problem::ReshardingFailed { why: failure.why });
-        let planned = self.ranges.problems.iter().filter(|(group, _)| *group == range);
-        planned.map(|(_, problem)| problem.clone()).chain(failed).collect()
+        self.planned_problems(range).chain(failed).collect()
+    }
+
+    fn planned_problems(&self, id: GroupId) -> impl Iterator<Item = Problem> {
+        self.ranges.problems.iter().filter(move |(group, _)| *group == id).map(|(_, problem)| problem.clone())
     }
 
     /// Every step of a node's drain, whether or not one was requested.

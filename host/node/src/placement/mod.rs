@@ -15,6 +15,7 @@ mod moves;
 mod policy;
 mod ranges;
 mod reporter;
+mod resizing;
 mod schedule;
 mod smoothing;
 mod surveys;

@@ -1,8 +1,10 @@
-//! The driver's rules for sharded groups: split by size, split by load, and merge.
+//! The driver's rules that change the number of replicas or ranges: resize, split by size, split by load, and merge.
 
-use super::{creation::range_nodes, figures::Figures, schedule::Horizon, smoothing::LOAD_WINDOW_MIN};
+use super::{
+    creation::range_nodes, figures::Figures, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
+};
 use quorate_catalog::{
-    CatalogState, Goal, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
+    CatalogState, Goal, Group, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
     limits::DRIVEN_RESHARDINGS_MAX,
 };
 use quorate_placement::{
@@ -12,6 +14,7 @@ use quorate_types::{
     GroupId, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementRule, RangeReport,
 };
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     mem,
     time::Duration,
@@ -31,7 +34,7 @@ const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_
 /// Since when a rule's condition has held for a range with this generation.
 pub(super) type Streaks = BTreeMap<(PlacementRule, GroupId, u64), Duration>;
 
-/// The splits and merges that are due, and the obstacles to others.
+/// The resizings, splits and merges that are due, and the obstacles to others.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangePlan {
     pub(super) decisions: Vec<PlacementDecision>,
@@ -52,7 +55,7 @@ impl Measured<'_> {
     }
 }
 
-/// Plans splits and merges around `moves`, which take precedence. `facts.groups` must be sorted by ID.
+/// Plans resizings, splits and merges around `moves`, which take precedence. `facts.groups` must be sorted by ID.
 pub(super) fn plan_ranges(
     (catalog, facts, moves): (&CatalogState, &ClusterFacts, &Plan),
     figures: &Figures,
@@ -63,16 +66,20 @@ pub(super) fn plan_ranges(
     let earlier = mem::take(streaks);
     let mut planner =
         Planner { catalog, facts, moves, earlier, streaks, horizon, taken, plan: RangePlan::default() };
+    planner.resize();
     let driven = catalog
         .sharded_groups()
         .filter(|sharded| !sharded.policy.is_fixed && sharded.record.phase.is_active());
     let groups: Vec<_> =
         driven.map(|sharded| (sharded.effective_policy(), planner.measured(sharded, figures))).collect();
-    for (policy, ranges) in &groups {
-        for range in ranges.iter().flatten() {
-            if let Err(why) = planner.split(policy, range) {
-                planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why }));
-            }
+    let all =
+        groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
+    let mut all: Vec<_> = all.collect();
+    // The writers of a range that is far above its threshold are throttled, so it gets the first slot.
+    all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
+    for (policy, range) in all {
+        if let Err(why) = planner.split(policy, range) {
+            planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why }));
         }
     }
     for (policy, ranges) in &groups {
@@ -120,6 +127,40 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
+    /// Decides the next step of each group whose number of replicas is not the wanted one.
+    fn resize(&mut self) {
+        let (catalog, fill_percent) = (self.catalog, self.facts.settings.disk_fill_percent);
+        let mut slots = catalog.free_resizing_slots();
+        for facts in self.facts.groups.iter().filter(|facts| facts.placement.replicas.is_some()) {
+            let is_due = |group: &&Group| group.compare_replicas().is_ne() && group.phase.is_active();
+            let Some(group) = catalog.group(facts.id).filter(is_due) else { continue };
+            let wanted = facts.placement.replicas.unwrap_or_default();
+            let step = if facts.leader.is_none() || facts.change.is_some() || self.taken.contains(&facts.id) {
+                Err("it has no leader, or its members are changing".to_owned())
+            } else if slots == 0 {
+                Err("it waits for the changes of other groups to end".to_owned())
+            } else {
+                resizing::next_step(&self.candidates(), group, facts, fill_percent)
+            };
+            match step {
+                Ok(PlacementAction::AddReplica { to }) if !self.has_room(to, facts.bytes) => {
+                    let why = format!("the disk of node {to} would be over {fill_percent}% full");
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why }));
+                }
+                Ok(action) => {
+                    slots -= 1;
+                    self.decide(
+                        facts,
+                        action,
+                        PlacementRule::ReplicaCount,
+                        format!("the group should have {wanted} replicas"),
+                    );
+                }
+                Err(why) => self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why })),
+            }
+        }
+    }
+
     /// The map, with none for each range that the rules must leave alone.
     fn measured(&mut self, sharded: &'a ShardedGroup, figures: &'a Figures) -> Vec<Option<Measured<'a>>> {
         let groups = &self.facts.groups;
@@ -152,7 +193,9 @@ impl<'a> Planner<'a> {
         let moving = self.catalog.driven_reshardings().filter(is_moving).count();
         let sharded = self.catalog.group(range.entry.group).and_then(|group| self.catalog.sharded_of(group));
         let free = sharded.map_or(0, |sharded| self.catalog.free_resharding_slots(sharded));
-        self.plan.decisions.len() < free.min(DRIVEN_RESHARDINGS_MAX.saturating_sub(moving))
+        let planned =
+            self.plan.decisions.iter().filter(|decision| decision.rule != PlacementRule::ReplicaCount);
+        planned.count() < free.min(DRIVEN_RESHARDINGS_MAX.saturating_sub(moving))
     }
 
     fn has_quorum(&self, range: GroupId) -> bool {
@@ -209,17 +252,19 @@ impl<'a> Planner<'a> {
             .map_err(|error| error.to_string())?;
         let fill_percent = self.facts.settings.disk_fill_percent;
         let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
-        let RangeNodes { voters, witnesses } = nodes.map_err(|error| error.to_string())?;
-        if source.placement.is_pinned && voters.iter().any(|node| source.replica_on(*node).is_none()) {
-            return Err("it is pinned, and one of its nodes cannot take the new range".to_owned());
-        }
+        let RangeNodes { voters, witnesses } = nodes?;
         if let Some(node) = voters.iter().find(|node| !self.has_room(**node, bytes)) {
             return Err(format!(
                 "the new range needs node {node}, whose disk would be over {fill_percent}% full"
             ));
         }
         let generation = range.entry.generation;
-        self.decide(range, PlacementAction::Split { generation, at, bytes, voters, witnesses }, rule, reason);
+        self.decide(
+            range.facts,
+            PlacementAction::Split { generation, at, bytes, voters, witnesses },
+            rule,
+            reason,
+        );
         Ok(())
     }
 
@@ -260,12 +305,12 @@ impl<'a> Planner<'a> {
             let action =
                 PlacementAction::Merge { generation: lower.entry.generation, target: upper.entry.group };
             self.taken.insert(upper.entry.group);
-            self.decide(lower, action, PlacementRule::Merge, reason);
+            self.decide(lower.facts, action, PlacementRule::Merge, reason);
         }
     }
 
-    fn decide(&mut self, range: &Measured<'_>, action: PlacementAction, rule: PlacementRule, reason: String) {
-        let (group, changes) = (range.facts.id, range.facts.changes);
+    fn decide(&mut self, facts: &GroupFacts, action: PlacementAction, rule: PlacementRule, reason: String) {
+        let (group, changes) = (facts.id, facts.changes);
         self.taken.insert(group);
         self.plan.decisions.push(PlacementDecision { group, changes, action, rule, reason });
     }
@@ -277,10 +322,11 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// All nodes, counting the new ranges of this plan.
+    /// All nodes, counting the new replicas of this plan.
     fn candidates(&self) -> Vec<Candidate> {
         let planned = self.plan.decisions.iter().filter_map(|decision| match &decision.action {
-            PlacementAction::Split { voters, .. } => Some(voters),
+            PlacementAction::Split { voters, .. } => Some(&voters[..]),
+            PlacementAction::AddReplica { to } => Some(std::slice::from_ref(to)),
             _ => None,
         });
         let count = |number| usize::try_from(number).unwrap_or_default();

@@ -65,6 +65,11 @@ pub enum Problem {
     Cooldown,
     HeldLeader,
     RecentTransfer,
+    /// The group does not have its wanted number of replicas yet.
+    ReplicaCount {
+        wanted: u32,
+        why: String,
+    },
     /// A range is due for a split.
     CannotSplit {
         why: String,
@@ -112,6 +117,7 @@ impl Problem {
             Self::Cooldown => "cooldown",
             Self::HeldLeader => "held-leader",
             Self::RecentTransfer => "recent-transfer",
+            Self::ReplicaCount { .. } => "replica-count",
             Self::CannotSplit { .. } => "cannot-split",
             Self::ReshardingInFlight => "resharding-in-flight",
             Self::ReshardingFailed { .. } => "resharding-failed",
@@ -194,6 +200,9 @@ impl fmt::Display for Problem {
                 "replicas move only for repair or a drain until the group is healthy on {}",
                 nodes_text(nodes)
             ),
+            Self::ReplicaCount { wanted, why } => {
+                write!(formatter, "the group should have {wanted} replicas, but {why}")
+            }
             Self::CannotSplit { why } => write!(formatter, "the range should be split, but cannot be: {why}"),
             Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
             Self::ReshardingFailed { why } => write!(formatter, "the last split or merge failed: {why}"),

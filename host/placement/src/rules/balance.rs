@@ -102,7 +102,12 @@ impl<'a> Source<'a> {
         let weight_min = (self.held / node.held[Measure::Count].max(1) / 2).max(1);
         node.groups.iter().filter_map(move |index| {
             let group = &model.groups[*index];
-            if !group.is_movable || group.weight(MemberRole::Voter)[self.measure] < weight_min {
+            // A move would hand a replica's leader priority to another node.
+            let has_priorities = !group.facts.outranked.is_empty();
+            if !group.is_movable
+                || has_priorities
+                || group.weight(MemberRole::Voter)[self.measure] < weight_min
+            {
                 return None;
             }
             let mut replica = model.replica(*index, model.seat_on(*index, self.node)?);

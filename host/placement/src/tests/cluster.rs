@@ -140,7 +140,10 @@ impl Cluster {
     fn execute(&mut self, decision: &PlacementDecision) {
         match decision.action {
             PlacementAction::SetCatalogVoters(ref voters) => self.facts.catalog.voters = voters.clone(),
-            PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
+            PlacementAction::AddReplica { .. }
+            | PlacementAction::RemoveReplica { .. }
+            | PlacementAction::Split { .. }
+            | PlacementAction::Merge { .. } => {
                 panic!("this planner only moves")
             }
             PlacementAction::CancelMove => self.group(decision.group.0).change = None,

@@ -83,6 +83,10 @@ fn log_accepted(
         PlacementAction::Move { from, to } => {
             tracing::info!(%group, %from, %to, %rule, reason, "moving a replica");
         }
+        PlacementAction::AddReplica { to } => tracing::info!(%group, %to, %rule, reason, "adding a replica"),
+        PlacementAction::RemoveReplica { from } => {
+            tracing::info!(%group, %from, %rule, reason, "removing a replica");
+        }
         PlacementAction::Split { .. } => tracing::info!(%group, %rule, reason, "splitting a range"),
         PlacementAction::Merge { .. } => tracing::info!(%group, %rule, reason, "merging a range"),
         PlacementAction::CancelMove => tracing::warn!(%group, %rule, reason, "cancelling a replica move"),

@@ -22,7 +22,7 @@ use crate::{Deadline, GroupView, RequestError, catalog::Catalog};
 use quorate_catalog::{CatalogState, Change, PlacementChange};
 use quorate_placement::{disk_warnings, placement_warnings};
 use quorate_transport::{Background, spawn_blocking_on};
-use quorate_types::{GroupId, GroupName, Level};
+use quorate_types::{GroupId, GroupName, Level, MemberRole, PlacementMode};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use task::InspectionRequest;
 use tokio::{
@@ -143,7 +143,9 @@ impl Placement {
         deadline: Deadline,
     ) -> Result<Arc<CatalogState>, RequestError> {
         self.require_driver(deadline).await?;
-        self.catalog.change(Change::Placement(change), deadline).await?;
+        let change = Change::Placement(change);
+        self.catalog.require_finalized(change.level(), "setting the number of replicas", deadline).await?;
+        self.catalog.change(change, deadline).await?;
         // The wait for the local replica ends at the deadline, and the state may then lack the change.
         if deadline.remaining().is_zero() {
             let why = "this node did not apply the change in time";
@@ -180,6 +182,18 @@ impl Placement {
         let members = first_range.map_or(&members[..], |range| range.wanted());
         let mut warnings = placement_warnings(nodes(), members, &group.placement);
         warnings.extend(disk_warnings(nodes(), members, state.placement_settings().disk_fill_percent));
+        let voters = members.iter().filter(|member| member.role == MemberRole::Voter).count();
+        if let Some(wanted) = group.placement.replicas.filter(|wanted| *wanted as usize != voters) {
+            let obstacles = [
+                (wanted as usize > candidates.len(), "the cluster has too few nodes"),
+                (
+                    state.placement_settings().mode == PlacementMode::Advise,
+                    "the placement driver only advises",
+                ),
+            ];
+            let obstacles = obstacles.into_iter().filter(|(applies, _)| *applies);
+            warnings.extend(obstacles.map(|(_, why)| Problem::ReplicaCount { wanted, why: why.to_owned() }));
+        }
         warnings
     }
 

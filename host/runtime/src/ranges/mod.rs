@@ -106,7 +106,7 @@ impl Ranges {
     /// If a node with its data is reachable, or too few other nodes are.
     pub async fn replace(&self, name: &GroupName, deadline: Deadline) -> Result<GroupView, RequestError> {
         self.current(name, deadline).await?;
-        let lost = self.catalog.find_group(name, deadline).await?;
+        let mut lost = self.catalog.find_group(name, deadline).await?;
         let with_data =
             lost.members.iter().filter(|member| !member.role.is_witness() && !lost.has_alarm(member.replica));
         if let Some(node) =
@@ -119,6 +119,8 @@ impl Ranges {
                 ),
             ));
         }
+        // The nodes that it was pinned to are gone.
+        lost.placement.is_pinned = false;
         let change = RangeChange::Replace { range: name.clone(), nodes: self.nodes_like(&lost)? };
         let range = self.catalog.change_group(Change::Ranges(change), deadline).await?;
         tracing::warn!(group = %name, by = %range.name, "lost range replaced by an empty one");
@@ -190,7 +192,7 @@ impl Ranges {
         let (cluster, state) = (&self.catalog.cluster, self.catalog.cluster.catalog_state());
         let nodes =
             range_nodes(&cluster.candidates(&state), model, 0, state.placement_settings().disk_fill_percent);
-        nodes.map_err(|error| refused(&model.name, error.to_string()))
+        nodes.map_err(|error| refused(&model.name, error))
     }
 
     async fn begin(

@@ -165,8 +165,7 @@ impl Versions {
                         return Err(error.to_string());
                     }
                     let state = self.cluster.catalog_state();
-                    let from =
-                        holders(&state, self.cluster.node(), state.group(group.id).unwrap_or(group), digest);
+                    let from = holders(&state, self.cluster.node(), state.group(group.id), digest);
                     // It goes on when nobody waits any more: the next trial finds the plugin.
                     let bytes = self.bytes.clone();
                     let fetching = self.tasks.spawn(async move { bytes.fetch(digest, &from).await });

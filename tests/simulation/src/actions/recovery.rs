@@ -139,7 +139,7 @@ impl Simulation {
         let has_it =
             |node: NodeId| !down.contains(&node) && self.nodes[&node].plugins.contains(&known.digest);
         survivors.iter().filter(|survivor| !survivor.role.is_witness()).all(|survivor| {
-            let holders = holders(&catalog, survivor.node, known, known.digest);
+            let holders = holders(&catalog, survivor.node, Some(known), known.digest);
             has_it(survivor.node) || holders.into_iter().any(has_it)
         })
     }

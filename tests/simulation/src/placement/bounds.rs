@@ -80,6 +80,11 @@ fn admit(
         }
         PlacementAction::CancelMove => moves.retain(|other| other.group != group),
         PlacementAction::TransferLeader { .. } | PlacementAction::SetCatalogVoters(_) => {}
+        PlacementAction::AddReplica { .. } | PlacementAction::RemoveReplica { .. } => {
+            if catalog.group(group).is_none_or(|group| group.compare_replicas().is_eq()) {
+                return Err("the group has its number of replicas".into());
+            }
+        }
         PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
             return Err("the group is not sharded".into());
         }

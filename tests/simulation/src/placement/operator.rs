@@ -66,6 +66,7 @@ impl Simulation {
                     spread: None,
                     lead: Some(Some(zone)),
                     is_pinned: Some(random.chance(200)),
+                    replicas: None,
                 };
                 self.change_placement(PlacementChange::EditGroup { name: group.name.clone(), edit });
             }

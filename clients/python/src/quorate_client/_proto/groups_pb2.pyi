@@ -358,7 +358,7 @@ class VerifyUpgradeRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ...) -> None: ...
 
 class VerifyUpgradeResponse(_message.Message):
-    __slots__ = ("from_index", "through_index", "entries", "commands", "differing", "differences", "activation_failure", "stopped")
+    __slots__ = ("from_index", "through_index", "entries", "commands", "differing", "differences", "activation_failure", "stopped", "breaking_changes", "descriptions_compared", "comparison_failure")
     FROM_INDEX_FIELD_NUMBER: _ClassVar[int]
     THROUGH_INDEX_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
@@ -367,6 +367,9 @@ class VerifyUpgradeResponse(_message.Message):
     DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     ACTIVATION_FAILURE_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
+    BREAKING_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    DESCRIPTIONS_COMPARED_FIELD_NUMBER: _ClassVar[int]
+    COMPARISON_FAILURE_FIELD_NUMBER: _ClassVar[int]
     from_index: int
     through_index: int
     entries: int
@@ -375,7 +378,22 @@ class VerifyUpgradeResponse(_message.Message):
     differences: _containers.RepeatedCompositeFieldContainer[UpgradeDifference]
     activation_failure: str
     stopped: str
-    def __init__(self, from_index: _Optional[int] = ..., through_index: _Optional[int] = ..., entries: _Optional[int] = ..., commands: _Optional[int] = ..., differing: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[UpgradeDifference, _Mapping]]] = ..., activation_failure: _Optional[str] = ..., stopped: _Optional[str] = ...) -> None: ...
+    breaking_changes: _containers.RepeatedCompositeFieldContainer[BreakingChange]
+    descriptions_compared: bool
+    comparison_failure: str
+    def __init__(self, from_index: _Optional[int] = ..., through_index: _Optional[int] = ..., entries: _Optional[int] = ..., commands: _Optional[int] = ..., differing: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[UpgradeDifference, _Mapping]]] = ..., activation_failure: _Optional[str] = ..., stopped: _Optional[str] = ..., breaking_changes: _Optional[_Iterable[_Union[BreakingChange, _Mapping]]] = ..., descriptions_compared: bool = ..., comparison_failure: _Optional[str] = ...) -> None: ...
+
+class BreakingChange(_message.Message):
+    __slots__ = ("subject", "path", "message", "affects_state")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    AFFECTS_STATE_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    path: str
+    message: str
+    affects_state: bool
+    def __init__(self, subject: _Optional[str] = ..., path: _Optional[str] = ..., message: _Optional[str] = ..., affects_state: bool = ...) -> None: ...
 
 class UpgradeDifference(_message.Message):
     __slots__ = ("index", "ordinal", "command", "before", "after")
@@ -458,14 +476,16 @@ class Spread(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GroupPlacement(_message.Message):
-    __slots__ = ("spread", "lead", "pinned")
+    __slots__ = ("spread", "lead", "pinned", "replicas")
     SPREAD_FIELD_NUMBER: _ClassVar[int]
     LEAD_FIELD_NUMBER: _ClassVar[int]
     PINNED_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
     spread: Spread
     lead: str
     pinned: bool
-    def __init__(self, spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ...) -> None: ...
+    replicas: int
+    def __init__(self, spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ..., replicas: _Optional[int] = ...) -> None: ...
 
 class PlacementNote(_message.Message):
     __slots__ = ("name", "text")
@@ -476,16 +496,18 @@ class PlacementNote(_message.Message):
     def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class SetGroupPlacementRequest(_message.Message):
-    __slots__ = ("name", "spread", "lead", "pinned")
+    __slots__ = ("name", "spread", "lead", "pinned", "replicas")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SPREAD_FIELD_NUMBER: _ClassVar[int]
     LEAD_FIELD_NUMBER: _ClassVar[int]
     PINNED_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
     name: str
     spread: Spread
     lead: str
     pinned: bool
-    def __init__(self, name: _Optional[str] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ...) -> None: ...
+    replicas: int
+    def __init__(self, name: _Optional[str] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ..., replicas: _Optional[int] = ...) -> None: ...
 
 class SetGroupPlacementResponse(_message.Message):
     __slots__ = ("placement", "warnings")

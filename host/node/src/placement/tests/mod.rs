@@ -6,3 +6,4 @@ mod liveness;
 mod moves;
 mod ranges;
 mod reporter;
+mod resizing;

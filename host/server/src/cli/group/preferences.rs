@@ -34,6 +34,7 @@ A preference that the nodes cannot satisfy is accepted with a warning, and met a
 
 Examples:
   quorate group placement demo/visits --spread region,zone --lead zone=a
+  quorate group placement demo/visits --replicas 5
   quorate group placement quorate/catalog --unpin")]
 pub(crate) struct GroupPlacementArguments {
     /// The group: tenant/name.
@@ -41,6 +42,9 @@ pub(crate) struct GroupPlacementArguments {
     name: GroupName,
     #[command(flatten)]
     preferences: PreferenceArguments,
+    /// Have the placement driver add or remove voters until the group, or each of its ranges, has this many with data.
+    #[arg(long, value_name = "COUNT")]
+    replicas: Option<u32>,
     /// Move the replicas only for repair or a drain. Naming nodes at creation or changing members also pins a group.
     #[arg(long)]
     pin: bool,
@@ -68,8 +72,16 @@ pub(super) async fn run(arguments: GroupPlacementArguments, output: Output) -> R
     let PreferenceArguments { spread, lead } = arguments.preferences;
     let group = arguments.name.to_string();
     let pinned = (arguments.pin || arguments.unpin).then_some(arguments.pin);
-    let request = SetGroupPlacementRequest { name: group.clone(), spread, lead, pinned };
+    let request =
+        SetGroupPlacementRequest { name: group.clone(), spread, lead, pinned, replicas: arguments.replicas };
     let response = client.set_group_placement(request).await?;
+    // A node of an earlier release ignores the field.
+    if arguments.replicas.is_some()
+        && response.placement.as_ref().is_none_or(|placement| placement.replicas == 0)
+    {
+        let message = "the node does not support --replicas".to_owned();
+        return Err(super::ranges::failure(quorate_proto::errors::NOT_FINALIZED, &group, message));
+    }
     let warnings = Note::all(response.warnings);
     warn(&warnings, output);
     output.print(&PreferencesReport {

@@ -46,14 +46,16 @@ pub(crate) struct Preferences {
     spread: Vec<String>,
     lead: Option<String>,
     pinned: bool,
+    replicas: Option<u32>,
 }
 
 impl From<v1::GroupPlacement> for Preferences {
-    fn from(v1::GroupPlacement { spread, lead, pinned }: v1::GroupPlacement) -> Self {
+    fn from(v1::GroupPlacement { spread, lead, pinned, replicas }: v1::GroupPlacement) -> Self {
         Self {
             spread: spread.map_or_else(|| DEFAULT_SPREAD.map(String::from).to_vec(), |spread| spread.keys),
             lead: Some(lead).filter(|lead| !lead.is_empty()),
             pinned,
+            replicas: (replicas > 0).then_some(replicas),
         }
     }
 }
@@ -66,6 +68,7 @@ impl fmt::Display for Preferences {
         } else {
             write!(formatter, "; spread by {}", self.spread.join(", then "))?;
         }
+        self.replicas.iter().try_for_each(|replicas| write!(formatter, "; {replicas} replicas wanted"))?;
         self.lead.iter().try_for_each(|lead| write!(formatter, "; leader preferred in {lead}"))
     }
 }

@@ -30,6 +30,8 @@ impl From<v1::PlacementDecision> for Decision {
         let v1::PlacementDecision { group, from_node, to_node, voters, rule, reason, time_ms, .. } = decision;
         let (action, summary) = match action {
             PlacementAction::Move => ("move", format!("move replica {from_node} -> {to_node}")),
+            PlacementAction::AddReplica => ("add-replica", format!("add replica on {to_node}")),
+            PlacementAction::RemoveReplica => ("remove-replica", format!("remove replica on {from_node}")),
             PlacementAction::Split => ("split", "split range".to_owned()),
             PlacementAction::Merge => ("merge", "merge range".to_owned()),
             PlacementAction::CancelMove => ("cancel-move", "cancel move".to_owned()),

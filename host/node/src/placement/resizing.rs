@@ -1,0 +1,43 @@
+//! The driver's rule that gives a group its wanted number of replicas, one replica at a time.
+
+use quorate_catalog::Group;
+use quorate_placement::{Candidate, GroupFacts, NodeHealth, Wanted, place, prevailing_engine};
+use quorate_types::{MemberRole, NodeId, PlacementAction};
+
+/// The next step for a group that has too few or too many replicas. Fails with the obstacle.
+pub(super) fn next_step(
+    candidates: &[Candidate],
+    group: &Group,
+    facts: &GroupFacts,
+    disk_fill_percent: u32,
+) -> Result<PlacementAction, String> {
+    let voters: Vec<NodeId> = group.wanted_nodes(MemberRole::Voter).collect();
+    let wanted = Wanted {
+        replicas: 1,
+        engine_fingerprint: group
+            .required_engine()
+            .or_else(|| prevailing_engine(candidates))
+            .unwrap_or_default(),
+        placement: &group.placement,
+        bytes: facts.bytes,
+        disk_fill_percent,
+    };
+    if group.compare_replicas().is_lt() {
+        // A node holds one replica of a group, whatever its role.
+        let is_usable =
+            |one: &&Candidate| voters.contains(&one.node.id) || group.replica_on(one.node.id).is_none();
+        let usable: Vec<_> = candidates.iter().filter(is_usable).cloned().collect();
+        let chosen = place(&usable, &voters, wanted).ok().and_then(|nodes| nodes.first().copied());
+        let to = chosen.ok_or("every node has a replica of it, is unreachable or is draining")?;
+        return Ok(PlacementAction::AddReplica { to });
+    }
+    let own: Vec<_> = candidates.iter().filter(|one| voters.contains(&one.node.id)).cloned().collect();
+    let kept =
+        place(&own, &[], Wanted { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
+    // Removing a live replica while another one is down could cost the quorum.
+    let first_to_go = own.iter().max_by_key(|one| {
+        let node = &one.node;
+        (node.health != NodeHealth::Live, facts.lagging.contains(&node.id), !kept.contains(&node.id))
+    });
+    Ok(PlacementAction::RemoveReplica { from: first_to_go.ok_or("its nodes are not registered")?.node.id })
+}

@@ -1,0 +1,38 @@
+//! Changes of the number of replicas.
+
+use super::cluster::Cluster;
+use quorate_catalog::{Change, MembersEdit, PlacementChange};
+use quorate_types::{GroupId, GroupPlacementEdit, MemberRole, NodeId};
+
+const GROUP: GroupId = GroupId(1);
+
+fn voters_after(cluster: &mut Cluster, seconds: u64) -> Vec<u64> {
+    cluster.run(seconds);
+    cluster.catalog.group(GROUP).unwrap().wanted_nodes(MemberRole::Voter).map(|node| node.0).collect()
+}
+
+fn want(replicas: u32) -> Change {
+    let edit = GroupPlacementEdit { replicas: Some(replicas), ..Default::default() };
+    Change::Placement(PlacementChange::EditGroup { name: "acme/g1".parse().unwrap(), edit })
+}
+
+#[test]
+fn a_group_gets_its_wanted_number_until_an_operator_chooses_other_members() {
+    let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
+    cluster.apply(want(7));
+    assert_eq!(voters_after(&mut cluster, 10), [1, 2, 3, 4, 5]);
+    cluster.apply(want(4));
+    assert_eq!(voters_after(&mut cluster, 10).len(), 4);
+    let edit = MembersEdit::All([1, 2].map(|node| (NodeId(node), MemberRole::Voter)).to_vec());
+    cluster.apply(Change::ChangeMembers { name: "acme/g1".parse().unwrap(), edit });
+    assert_eq!(voters_after(&mut cluster, 10), [1, 2]);
+}
+
+#[test]
+fn a_recovered_group_regrows() {
+    let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
+    let survivors = cluster.catalog.group(GROUP).unwrap().members[..1].to_vec();
+    cluster.apply(Change::NoteRecovery { group: GROUP, epoch: 1, survivors });
+    assert_eq!(voters_after(&mut cluster, 0), [1]);
+    assert_eq!(voters_after(&mut cluster, 10).len(), 3);
+}
