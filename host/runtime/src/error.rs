@@ -280,6 +280,12 @@ pub enum RequestError {
         /// Which queue.
         queue: &'static str,
     },
+    /// A range is far above its split threshold.
+    #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
+    RangeThrottled {
+        /// The range.
+        group: GroupId,
+    },
     /// A majority of the group did not answer in time; the request certainly had no effect.
     #[error("group {group} has no quorum: {why} within {waited:.1?}")]
     NoQuorum {
@@ -569,7 +575,9 @@ impl RequestError {
             Self::NoUpgrade { .. } => errors::NO_UPGRADE,
             Self::UpgradeRefused { .. } => errors::UPGRADE_REFUSED,
             Self::UpgradeUnverified { .. } => errors::UPGRADE_UNVERIFIED,
-            Self::Overloaded { .. } | Self::RateExceeded { .. } => errors::OVERLOADED,
+            Self::Overloaded { .. } | Self::RangeThrottled { .. } | Self::RateExceeded { .. } => {
+                errors::OVERLOADED
+            }
             Self::NoQuorum { .. } => errors::NO_QUORUM,
             Self::DeadlineExceeded { .. } => errors::DEADLINE_EXCEEDED,
             Self::OutcomeUnknown { .. } => errors::OUTCOME_UNKNOWN,

@@ -174,6 +174,19 @@ limits! {
 }
 
 impl GroupLimits {
+    /// These limits, with the highest allowed sizes of keys and values and number of timers. A state can exceed such a
+    /// limit, because lowering it removes nothing.
+    #[must_use]
+    pub fn admitting_any_state(&self) -> Self {
+        let mut limits = self.clone();
+        for (name, bounds) in Self::BOUNDS.iter().filter(|(name, _)| Self::OF_STATE.contains(name)) {
+            limits.get_mut(name).into_iter().for_each(|limit| *limit = *bounds.end());
+        }
+        limits
+    }
+
+    const OF_STATE: [&str; 3] = ["key_bytes_max", "value_bytes_max", "timers_max"];
+
     /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
     pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
 

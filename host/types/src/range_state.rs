@@ -32,6 +32,8 @@ pub struct Slice {
     pub bytes: u64,
     /// The length of the plugin's state.
     pub state_bytes: u64,
+    /// Whether the slice may hold keys and values above the group's limits, which may have been lowered.
+    pub is_exempt: bool,
 }
 
 /// A target's final decision on a slice.

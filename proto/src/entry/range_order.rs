@@ -47,6 +47,8 @@ pub struct Release {
     pub bytes: u32,
     /// Whether the slice may take all remaining positions, as in a merge.
     pub may_empty: bool,
+    /// See [`Slice::is_exempt`]. The log states this, because nodes before level 17 enforce the limits.
+    pub is_exempt: bool,
 }
 
 /// A part of a slice's data. Parts are applied in order, and others are ignored.
@@ -103,6 +105,7 @@ impl From<&RangeOrder> for wire::RangeOrder {
                 floor: release.floor.clone(),
                 bytes: release.bytes,
                 may_empty: release.may_empty,
+                is_exempt: release.is_exempt,
             }),
             RangeOrder::Adopt(part) => Step::Adopt(part.into()),
             RangeOrder::Settle { slice, verdict } => Step::Settle((*slice, verdict.clone()).into()),
@@ -127,9 +130,9 @@ impl TryFrom<wire::RangeOrder> for RangeOrder {
         use wire::range_order::Step;
         Ok(match message.step.ok_or_else(|| damaged("unknown range order"))? {
             Step::Shard(wire::Shard {}) => Self::Shard,
-            Step::Release(wire::Release { slice, target, floor, bytes, may_empty }) => {
+            Step::Release(wire::Release { slice, target, floor, bytes, may_empty, is_exempt }) => {
                 let slice = slice.unwrap_or_default().into();
-                Self::Release(Release { slice, target: GroupId(target), floor, bytes, may_empty })
+                Self::Release(Release { slice, target: GroupId(target), floor, bytes, may_empty, is_exempt })
             }
             Step::Adopt(part) => Self::Adopt(part.into()),
             Step::Settle(settled) => {

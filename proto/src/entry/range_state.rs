@@ -44,6 +44,7 @@ impl From<&Slice> for wire::Slice {
             state_version: slice.state_version,
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
+            is_exempt: slice.is_exempt,
         }
     }
 }
@@ -61,6 +62,7 @@ impl From<wire::Slice> for Slice {
             state_version: slice.state_version,
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
+            is_exempt: slice.is_exempt,
         }
     }
 }

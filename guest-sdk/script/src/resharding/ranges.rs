@@ -137,7 +137,8 @@ fn release(
 ) -> Result<Slice, MoveError> {
     *resharding += 1;
     let slice = SliceId { resharding: *resharding, number: 1 };
-    let release = Release { slice, target: group().id, floor: floor.clone(), bytes, may_empty: true };
+    let release =
+        Release { slice, target: group().id, floor: floor.clone(), bytes, may_empty: true, is_exempt: false };
     let state = range.order(RangeOrder::Release(release))?;
     state.outgoing.clone().ok_or_else(|| failure(&state))
 }

@@ -8,13 +8,15 @@ mod measuring;
 mod moving;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use fitting::deletion_waits_for;
 pub use measuring::{RangeSize, SizeChecks};
+pub use throttle::{Throttle, Writes};
 
 use quorate_catalog::{CatalogState, Change, ShardedGroup};
 use quorate_replica::{RangeOrder, ports::AppliedPoint};
-use quorate_types::{GroupId, RangeState};
+use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
 
 /// The bounds of the pause after a step that failed or had no effect.
@@ -43,7 +45,16 @@ pub struct Facts<'a> {
     pub pace: Pace,
 }
 
-/// The next action of a range's leader. The first three must end with [`Resharder::answered`].
+/// The settings that a split copies from its source's log to its target's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inheritance {
+    pub target: GroupId,
+    pub freeze_after_traps: u32,
+    /// The leader priorities that differ from the default, on the nodes that both ranges use.
+    pub priorities: Vec<(NodeId, u32)>,
+}
+
+/// The next action of a range's leader. The first four must end with [`Resharder::answered`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // One at a time.
 pub enum Step {
@@ -51,6 +62,8 @@ pub enum Step {
     Refresh,
     /// At the leader of this range or another, apply the order, or else pass a read barrier. Then read its state.
     Call { group: GroupId, order: Option<RangeOrder> },
+    /// Apply the settings at the target's leader.
+    Inherit(Inheritance),
     /// Change the catalog.
     Change(Change),
     /// Ask again after this time.
@@ -62,7 +75,7 @@ pub enum Step {
 /// The result of a [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// A refresh or a change succeeded.
+    /// A refresh, an inheritance or a change succeeded.
     Done,
     /// A call succeeded, and left the called range in this state.
     Range(Arc<RangeState>),
@@ -100,6 +113,8 @@ pub struct Resharder {
     closed_at_target: u64,
     /// The range's state and the map's version before the latest refresh.
     refreshed: Option<(Arc<RangeState>, u64)>,
+    /// The latest target that has received its [`Inheritance`].
+    heir: Option<GroupId>,
     released_at: Option<Duration>,
     resume_at: Duration,
     /// Doubles with each retry. It has no jitter, because this crate draws no randomness.
@@ -114,6 +129,7 @@ impl Default for Resharder {
             peer: None,
             closed_at_target: 0,
             refreshed: None,
+            heir: None,
             released_at: None,
             resume_at: Duration::ZERO,
             retry_pause: RETRY_PAUSE_MIN,
@@ -149,6 +165,9 @@ impl Resharder {
                 self.peer = Some((*group, Some(state)));
             }
             (Some((Step::Call { group, .. }, true)), _) => self.peer = Some((*group, None)),
+            (Some((Step::Inherit(inheritance), _)), StepOutcome::Done) => {
+                self.heir = Some(inheritance.target);
+            }
             (Some((Step::Refresh, _)), StepOutcome::Failed) => self.refreshed = None,
             (Some((Step::Change(_), _)), _) => {
                 (self.peer, self.refreshed) = (None, None);
@@ -162,7 +181,9 @@ impl Resharder {
     #[must_use]
     pub fn waits_for(&self) -> Option<&'static str> {
         Some(match self.last.as_ref().filter(|_| self.is_retrying)? {
-            (Step::Call { .. }, true) => "the target range to have a leader and a quorum",
+            (Step::Call { .. }, true) | (Step::Inherit(_), _) => {
+                "the target range to have a leader and a quorum"
+            }
             (Step::Call { order: Some(RangeOrder::Settle { .. }), .. }, _) => {
                 "the source range to settle a slice, which needs a quorum and a plugin that can adopt it"
             }

@@ -1,11 +1,11 @@
 //! The source's side of a split or a merge: release, adopt and settle for each slice, and then the report to the catalog.
 
-use super::{Resharder, Situation, Step};
-use crate::planted::planted;
+use super::{Facts, Inheritance, Resharder, Situation, Step};
+use crate::{placement::priorities, planted::planted};
 use bytes::Bytes;
 use quorate_catalog::{Change, FailureRecord, Goal, RangeChange, Resharding, ReshardingEnd};
 use quorate_replica::{RangeOrder, Release};
-use quorate_types::{ReshardingFailure, ReshardingProgress, Slice, Verdict};
+use quorate_types::{Level, ReshardingFailure, ReshardingProgress, Slice, Verdict};
 use std::time::Duration;
 
 /// The longest pause between two slices. A slice that waited for an election says nothing about the load.
@@ -46,7 +46,32 @@ impl Situation<'_> {
             }
         };
         let (target, may_empty) = (resharding.target, resharding.goal == Goal::Merge);
-        bounds.ends_above(floor).then(|| Release { slice, target, floor: floor.clone(), bytes, may_empty })
+        let is_exempt = self.facts.catalog.level() >= Level::RELEASE_0_4;
+        bounds.ends_above(floor).then(|| Release {
+            slice,
+            target,
+            floor: floor.clone(),
+            bytes,
+            may_empty,
+            is_exempt,
+        })
+    }
+
+    /// The settings in this range's log that the target of a split lacks; none if there are none.
+    fn inheritance(&self, resharding: &Resharding) -> Option<Inheritance> {
+        let Facts { catalog, applied, .. } = *self.facts;
+        let is_due = resharding.goal != Goal::Merge
+            && self.progress(resharding).is_none()
+            && catalog.level() >= Level::RELEASE_0_4;
+        let target = catalog.group(resharding.target).filter(|_| is_due)?;
+        let mut priorities = priorities(&applied.configuration);
+        priorities.retain(|(node, _)| target.replica_on(*node).is_some());
+        let freeze_after_traps = applied.poison.freeze_after;
+        (freeze_after_traps != target.freeze_after_traps || !priorities.is_empty()).then_some(Inheritance {
+            target: target.id,
+            freeze_after_traps,
+            priorities,
+        })
     }
 
     fn finish(
@@ -107,6 +132,11 @@ impl Resharder {
         // A slice's keys are unavailable until it is adopted, so the target must be known to work.
         if self.state_of(resharding.target).is_none() {
             return Step::Call { group: resharding.target, order: None };
+        }
+        if let Some(inheritance) =
+            situation.inheritance(resharding).filter(|_| self.heir != Some(resharding.target))
+        {
+            return Step::Inherit(inheritance);
         }
         self.released_at = Some(now);
         situation.order(RangeOrder::Release(release))

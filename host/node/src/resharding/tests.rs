@@ -129,7 +129,7 @@ impl World {
             {
                 Step::Done => continue,
                 Step::Wait(_) => None,
-                Step::Refresh => Some(StepOutcome::Done),
+                Step::Refresh | Step::Inherit(_) => Some(StepOutcome::Done),
                 Step::Change(change) => {
                     self.apply(change);
                     Some(StepOutcome::Done)

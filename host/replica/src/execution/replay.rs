@@ -135,7 +135,9 @@ impl Replay<'_> {
                 self.instance.set_range(&change.range);
             }
             let position = Position { index: entry.index, ordinal: 0, time_ms: change.time_ms };
-            let performed = call.perform(self.start, self.instance, position, Overlay::empty(), self.timers);
+            // The call has passed the limit on timers before.
+            let performed =
+                call.perform(self.start, u64::MAX, self.instance, position, Overlay::empty(), self.timers);
             let (output, _) =
                 performed.map_err(ReplicaFault::while_doing("replaying the move of a slice"))?;
             if output.call.outcome != Outcome::Reply(reply.clone()) {

@@ -64,6 +64,7 @@ impl SliceCall {
     pub(crate) fn perform(
         &self,
         start: &ReplicaStart,
+        timers_max: u64,
         instance: &mut dyn LogCalls,
         position: Position,
         store: Overlay,
@@ -82,7 +83,7 @@ impl SliceCall {
             }
         };
         // The reply is a border or an error text, to which the limit for clients' replies does not apply.
-        let limits = GroupLimits { reply_bytes_max: u64::MAX, ..start.limits.clone() };
+        let limits = GroupLimits { reply_bytes_max: u64::MAX, timers_max, ..start.limits.clone() };
         let call = execution::check_call(start, call, timers, &limits, limits.fuel_per_migration)?;
         let (state, state_bytes) =
             mem::take(&mut *sink.written.lock().unwrap_or_else(PoisonError::into_inner));

@@ -104,6 +104,7 @@ impl RangeEntry<'_> {
             state_version: self.start.plugin.state_version(),
             bytes: data.len() as u64,
             state_bytes,
+            is_exempt: release.is_exempt,
         });
         self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), self.rows);
     }

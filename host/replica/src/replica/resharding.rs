@@ -7,7 +7,10 @@ use crate::{
     digest::EntryDigest,
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, Full, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges, StoreView},
+    ports::{
+        AppliedPoint, Full, GroupLimits, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges,
+        StoreView,
+    },
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
 };
 use bytes::Bytes;
@@ -47,6 +50,7 @@ impl Replica {
         let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
         let mut machine = OrderMachine {
             start,
+            limits: slice_limits(order, &range, &start.limits),
             machine: &mut self.machine,
             growth: &mut self.growth,
             digest: &mut digest,
@@ -95,6 +99,20 @@ impl Replica {
     }
 }
 
+/// The limits of the call that an order makes. A range must be able to take back whatever it has released.
+fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
+    // Too many timers are a reason for the target to refuse, because it could then set no others.
+    let of_sizes = || GroupLimits { timers_max: limits.timers_max, ..limits.admitting_any_state() };
+    match order {
+        RangeOrder::Release(release) if release.is_exempt => limits.admitting_any_state(),
+        RangeOrder::Adopt(part) if part.slice.is_exempt => of_sizes(),
+        RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt) => {
+            limits.admitting_any_state()
+        }
+        _ => limits.clone(),
+    }
+}
+
 /// A view whose scans bypass the block cache. Released keys are never read again, and would displace those that are.
 struct Uncached(Arc<dyn StoreView>);
 
@@ -115,6 +133,7 @@ impl StoreView for Uncached {
 /// A replica's machine while it applies a range order.
 struct OrderMachine<'a> {
     start: &'a ReplicaStart,
+    limits: GroupLimits,
     machine: &'a mut Machine,
     growth: &'a mut Growth,
     digest: &'a mut EntryDigest,
@@ -156,14 +175,14 @@ impl SliceMachine for OrderMachine<'_> {
                     .view_of_writer()
                     .map_err(ReplicaFault::while_doing("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
-                (&mut fresh, Overlay::for_migration(Arc::new(Uncached(view)), &start.limits))
+                (&mut fresh, Overlay::for_migration(Arc::new(Uncached(view)), &self.limits))
             }
             Machine::Memory(machine) => {
                 (machine.instance_before(start, position, None, self.growth)?, Overlay::empty())
             }
         };
         instance.set_range(&Arc::new(range.clone()));
-        let performed = call.perform(start, instance, position, store, timers);
+        let performed = call.perform(start, self.limits.timers_max, instance, position, store, timers);
         let (output, store) = performed.map_err(ReplicaFault::while_doing("moving a slice"))?;
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);

@@ -15,7 +15,7 @@ use quorate_node::{
     applying::{ApplyInput, ReplicaPlace},
     quotas::Meter,
     requests::Freshness,
-    resharding::RangeSize,
+    resharding::{RangeSize, Throttle, Writes},
 };
 use quorate_replica::{
     KeySample, TimerTraps,
@@ -161,6 +161,8 @@ pub(crate) struct ReplicaShared {
     /// How new the state is known to be.
     freshness: Mutex<Freshness>,
     key_sample: Mutex<KeySample>,
+    /// Locked before `progress`.
+    throttle: Mutex<Throttle>,
 }
 
 impl ReplicaShared {
@@ -205,6 +207,7 @@ impl ReplicaShared {
             lead: Mutex::new(lead),
             freshness: Mutex::default(),
             key_sample: Mutex::default(),
+            throttle: Mutex::default(),
         }
     }
 
@@ -220,6 +223,23 @@ impl ReplicaShared {
     /// The routing keys of a range's recent commands and queries.
     pub(crate) fn key_sample(&self) -> MutexGuard<'_, KeySample> {
         self.key_sample.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn throttle(&self) -> MutexGuard<'_, Throttle> {
+        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether this replica leads a range that must shrink before it takes more commands.
+    pub(crate) fn is_throttled(&self) -> bool {
+        let writes = self.throttle().check(clock::monotonic, || {
+            let progress = self.progress();
+            (progress.applied.range.as_ref().map_or(0, |range| range.generation), progress.range_size())
+        });
+        let is_throttled = writes != Writes::Admitted && self.leads();
+        if is_throttled && writes == (Writes::Refused { measure: true }) {
+            self.tell_apply(ApplyInput::MeasurementDue);
+        }
+        is_throttled
     }
 
     /// Notes that a snapshot could not be taken.

@@ -141,8 +141,12 @@ fn admit_each(
 ) -> (Vec<Command>, Vec<Pending>, Vec<BatchedOutcome>) {
     let (mut taken, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
     let (mut refused, mut rate) = (Vec::new(), Ok(()));
+    let is_throttled = replica.shared.is_throttled();
     for BatchedCommand { sequence, command, deadline, span } in commands {
         let admitted = admit(&replica.shared, &command).and_then(|()| {
+            if is_throttled && matches!(command, Command::Apply { .. } | Command::ApplyKeyed(_)) {
+                return Err(RequestError::RangeThrottled { group: replica.shared.group });
+            }
             if rate.is_ok() {
                 rate = meter(&replica.shared, &command);
             }

@@ -2,12 +2,12 @@
 
 use super::Resharders;
 use crate::{Deadline, RequestError};
-use quorate_consensus::Request;
-use quorate_node::{applying::ApplyInput, resharding::deletion_waits_for};
-use quorate_proto::peer::v1::{RangeReply, RangeRequest, range_request::Ask};
+use quorate_consensus::{Order, Refusal, Request};
+use quorate_node::{applying::ApplyInput, requests::Unanswered, resharding::deletion_waits_for};
+use quorate_proto::peer::v1::{Inheritance, RangeReply, RangeRequest, range_request::Ask};
 use quorate_replica::RangeOrder;
-use quorate_types::{GroupId, NodeId};
-use std::time::Duration;
+use quorate_types::{GroupId, Member, NodeId};
+use std::{collections::BTreeMap, time::Duration};
 
 impl Resharders {
     /// Tries each reachable node of the range once, the likeliest leader first. Every request is idempotent.
@@ -86,6 +86,7 @@ impl Resharders {
                 let answer = requests.ask(range, Request::ProposeOrder(order.into()), deadline).await;
                 answer.map_err(|unanswered| requests.router.unanswered(range, 0, unanswered))?;
             }
+            Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
             Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,
             Some(Ask::Measure(_)) => self.measure(range, deadline.at_most(deadline.remaining() / 2)).await?,
             Some(Ask::Figures(_)) | None => load = cluster.reporter().load(range),
@@ -102,6 +103,31 @@ impl Resharders {
             load,
             waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
         })
+    }
+
+    async fn inherit(
+        &self,
+        range: GroupId,
+        inheritance: &Inheritance,
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
+        let requests = &self.catalog.requests;
+        let unanswered = |unanswered| requests.router.unanswered(range, 0, unanswered);
+        let order = Order::FreezeAfter { traps: inheritance.freeze_after_traps };
+        requests.ask(range, Request::ProposeOrder(order), deadline).await.map_err(unanswered)?;
+        let point = requests.router.leading_replica(range)?.shared.point();
+        let priority = |member: &Member| Some((member.replica, *inheritance.priorities.get(&member.node.0)?));
+        let mut priorities: BTreeMap<_, _> =
+            point.configuration.members.iter().filter_map(priority).collect();
+        priorities.retain(|replica, priority| point.configuration.priority(*replica) != *priority);
+        if priorities.is_empty() {
+            return Ok(());
+        }
+        match requests.ask(range, Request::ChangePriorities(priorities), deadline).await {
+            // On other nodes than the source's, these priorities may leave no voter that can lead.
+            Ok(_) | Err(Unanswered::Refused(Refusal::Configuration { .. })) => Ok(()),
+            Err(failed) => Err(unanswered(failed)),
+        }
     }
 
     /// Waits for a new measurement if the last one is inaccurate. At the deadline, the last one has to do.

@@ -8,9 +8,9 @@ use crate::{
 use quorate_catalog::{CatalogState, Change, RangeChange};
 use quorate_node::{
     applying::ApplyInput,
-    resharding::{Facts, Pace, Resharder, SizeChecks, Step, StepOutcome, has_work},
+    resharding::{Facts, Inheritance, Pace, Resharder, SizeChecks, Step, StepOutcome, has_work},
 };
-use quorate_proto::peer::v1::range_request::Ask;
+use quorate_proto::peer::v1::{self, range_request::Ask};
 use quorate_replica::RangeOrder;
 use quorate_types::{GroupId, NodeId, Verdict};
 use std::{
@@ -96,7 +96,11 @@ impl Resharders {
                 if self.with_facts(&catalog, &replica, has_work) {
                     start(replica.group);
                 }
-                let size = replica.progress().range_size();
+                let (size, can_reshard) = {
+                    let progress = replica.progress();
+                    (progress.range_size(), progress.can_reshard)
+                };
+                replica.throttle().follow(&catalog, sharded, can_reshard, clock::now().wall_ms);
                 if sizes.is_due(clock::monotonic(), sharded, replica.group, size) {
                     replica.tell_apply(ApplyInput::MeasurementDue);
                 }
@@ -120,7 +124,11 @@ impl Resharders {
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
         let pace = Pace {
             slice_bytes: narrow(config.resharding_slice_bytes),
-            time_percent: narrow(config.resharding_time_percent),
+            time_percent: if replica.throttle().is_active() {
+                100
+            } else {
+                narrow(config.resharding_time_percent)
+            },
         };
         decide(&Facts {
             catalog,
@@ -152,6 +160,12 @@ impl Resharders {
                 }
                 Step::Refresh => self.refresh(range, deadline).await,
                 Step::Call { group, order } => self.order(group, order, deadline).await,
+                Step::Inherit(Inheritance { target, freeze_after_traps, priorities }) => {
+                    let priorities =
+                        priorities.into_iter().map(|(node, priority)| (node.0, priority)).collect();
+                    let ask = Ask::Inherit(v1::Inheritance { freeze_after_traps, priorities });
+                    self.call(target, ask, deadline).await.map(|_| StepOutcome::Done)
+                }
                 Step::Change(change) => self.change(change, deadline).await,
             };
             let outcome = outcome

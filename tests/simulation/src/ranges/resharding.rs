@@ -76,6 +76,11 @@ impl Simulation {
                     Payload::Barrier,
                 );
             }
+            // The invariants depend on neither setting.
+            Step::Inherit(_) => {
+                self.ranges.resharders.entry(leader).or_default().answered(now, StepOutcome::Done);
+                return self.push_range_event(Duration::from_millis(1), RangeEvent::Step(leader));
+            }
             Step::Change(change) => {
                 let command = CatalogCommand { actor: "resharder".into(), change, requester: None };
                 (GroupId::CATALOG, Payload::Command(Command::new(command.encode())))

@@ -98,7 +98,14 @@ impl Range {
 
     fn next_release(&self, floor: &str, bytes: u32) -> Release {
         let slice = self.state().next_slice(self.state().closed + 1).unwrap();
-        Release { slice, target: TARGET, floor: floor.to_owned().into(), bytes, may_empty: true }
+        Release {
+            slice,
+            target: TARGET,
+            floor: floor.to_owned().into(),
+            bytes,
+            may_empty: true,
+            is_exempt: true,
+        }
     }
 
     /// Releases everything from `floor` on.

@@ -77,7 +77,7 @@ async fn transfer(arguments: &TransferArguments, output: Output) -> Result<(), F
 /// `quorate group priority`
 #[derive(Args, Debug)]
 pub(crate) struct PriorityArguments {
-    /// The group: tenant/name.
+    /// The group: tenant/name. For a sharded group, every range that has a replica on the node.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
     /// ID of the node that hosts the replica.
@@ -116,7 +116,17 @@ async fn priority(arguments: &PriorityArguments, output: Output) -> Result<(), F
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let PriorityArguments { node, priority, .. } = *arguments;
     let name = arguments.name.to_string();
-    client.set_priority(&name, node, priority).await?;
+    let mut groups = vec![name.clone()];
+    if super::ranges::expand(&client, &arguments.name).await? != groups {
+        let mut ranges = client.list_ranges(&name, false).await?.ranges;
+        if ranges.iter().any(|range| range.nodes.contains(&node)) {
+            ranges.retain(|range| range.nodes.contains(&node));
+        }
+        groups = ranges.into_iter().map(|range| range.name).collect();
+    }
+    for group in groups {
+        client.set_priority(&group, node, priority).await?;
+    }
     output.print(&PriorityReport { name, node, priority })
 }
 

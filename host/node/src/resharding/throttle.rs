@@ -1,0 +1,120 @@
+//! Slows the writers of a range that grows faster than it can be split.
+
+use super::RangeSize;
+use quorate_catalog::{CatalogState, ShardedGroup};
+use quorate_types::PlacementMode;
+use std::time::Duration;
+
+/// Writers are throttled above this multiple of the split threshold.
+const LIMIT_FACTOR: u64 = 2;
+/// A smaller range needs no protection, and overwrites would make it measure itself all the time.
+const LIMIT_BYTES_MIN: u64 = 4 << 20;
+/// Throttling ends if no keys have moved for this long. A split that cannot start must not cause an outage.
+const PATIENCE_MS: u64 = 20_000;
+/// Until then, the range may still grow by this fraction of the limit.
+const TRICKLE_DIVISOR: u64 = 4;
+/// The shortest time between two requests for a measurement.
+const MEASUREMENT_PAUSE: Duration = Duration::from_millis(250);
+
+/// Whether a range's leader admits commands for the plugin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writes {
+    Admitted,
+    /// `measure` asks for a measurement, because overwrites also count as growth until the next one.
+    Refused {
+        measure: bool,
+    },
+}
+
+/// The throttle of one range at its leader. Times are monotonic.
+#[derive(Debug, Default)]
+pub struct Throttle {
+    limit_bytes: Option<u64>,
+    excess: Option<Excess>,
+    measure_at: Duration,
+}
+
+/// The moment at which the range passed its limit, or at which keys last moved since then.
+#[derive(Clone, Copy, Debug)]
+struct Excess {
+    since: Duration,
+    generation: u64,
+    bytes: u64,
+}
+
+impl Throttle {
+    /// Takes the limit from the catalog. There is none unless the placement driver would split the range.
+    pub fn follow(
+        &mut self,
+        catalog: &CatalogState,
+        sharded: &ShardedGroup,
+        can_reshard: bool,
+        wall_ms: u64,
+    ) {
+        let policy = sharded.effective_policy();
+        let is_driven = can_reshard
+            && !policy.is_fixed
+            && catalog.placement_settings().mode == PlacementMode::Act
+            && catalog.placement_paused_until(wall_ms).is_none();
+        self.limit_bytes =
+            is_driven.then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
+    }
+
+    /// Whether writers are waiting for the range to shrink, so that its split should not pause between slices.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.excess.is_some()
+    }
+
+    /// Decides on the next commands. `range` returns the range's generation and size, and is called only if needed.
+    pub fn check(
+        &mut self,
+        now: impl FnOnce() -> Duration,
+        range: impl FnOnce() -> (u64, RangeSize),
+    ) -> Writes {
+        let earlier = self.excess.take();
+        let Some(limit) = self.limit_bytes else { return Writes::Admitted };
+        let (generation, size) = range();
+        let bytes = size.measured.saturating_add(size.written);
+        if bytes <= limit {
+            return Writes::Admitted;
+        }
+        let now = now();
+        let earlier = earlier.filter(|excess| excess.generation == generation);
+        let excess = *self.excess.insert(earlier.unwrap_or(Excess { since: now, generation, bytes }));
+        let waited_ms = u64::try_from(now.saturating_sub(excess.since).as_millis()).unwrap_or(u64::MAX);
+        let trickle = (limit / TRICKLE_DIVISOR / PATIENCE_MS).saturating_mul(waited_ms);
+        if waited_ms >= PATIENCE_MS || bytes < excess.bytes.saturating_add(trickle) {
+            return Writes::Admitted;
+        }
+        let measure = !size.is_accurate() && now >= self.measure_at;
+        if measure {
+            self.measure_at = now + MEASUREMENT_PAUSE;
+        }
+        Writes::Refused { measure }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn writers_get_a_trickle_while_keys_move_and_are_released_if_none_do() {
+        let mut throttle = Throttle { limit_bytes: Some(80 * MIB), ..Throttle::default() };
+        let mut check = |second, generation, measured, written| {
+            let size = RangeSize { measured: measured * MIB, written: written * MIB, is_outdated: false };
+            throttle.check(|| Duration::from_secs(second), || (generation, size))
+        };
+        let refused = Writes::Refused { measure: false };
+        assert_eq!(check(1, 1, 40, 40), Writes::Admitted);
+        assert_eq!(check(2, 1, 40, 41), Writes::Refused { measure: true });
+        assert_eq!(check(2, 1, 40, 41), refused);
+        assert_eq!([check(5, 1, 81, 2), check(5, 1, 81, 4)], [Writes::Admitted, refused]);
+        assert_eq!([check(21, 2, 150, 0), check(40, 2, 170, 0)], [refused; 2], "a slice has left");
+        assert_eq!(check(41, 2, 500, 0), Writes::Admitted);
+        assert_eq!([check(42, 2, 70, 0), check(43, 2, 90, 0)], [Writes::Admitted, refused]);
+    }
+}
