@@ -232,6 +232,13 @@ impl Restorer {
         let settings =
             retained::admitting(&summary.tables, &summary.settings, &self.options.settings, warnings);
         let settings = limits::overridden(&settings, &self.options.settings)?;
+        if summary.tables.keys.has_owners() && plan.name.tenant() != history.id.name.tenant() {
+            warnings.push(
+                "the idempotency keys belong to tokens of the source's tenant; a retry with one fails with \
+                 IDEMPOTENCY_KEY_REUSED, and must not be repeated with a new key"
+                    .to_owned(),
+            );
+        }
         if summary.is_frozen {
             warnings
                 .push("the source was frozen after repeated traps; the new group is not frozen".to_owned());

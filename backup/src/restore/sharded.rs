@@ -82,19 +82,26 @@ impl Restorer {
         };
         let (mut ranges, mut newest_ms, mut versions) = (Vec::new(), 0, BTreeSet::new());
         for range @ (point, piece) in &points.ranges {
-            let state = self.range_state(archive, point, piece).await?;
+            let mut state = self.range_state(archive, point, piece).await?;
             let has_keys = !piece.bounds.is_empty();
             if !has_keys && state.summary.tables.events.as_ref().is_none_or(|events| events.count() == 0) {
                 continue;
             }
             let (import, record) = self.prepare(plugins, archive, plan, point, &state, warnings).await?;
+            // Passing the quota would purge the replaced group, so that the restore could not be undone.
+            while self.options.replace
+                && let Some(piece) = state.next_piece().await?
+            {
+                request.state_bytes += piece.len() as u64;
+            }
             let membership = record.group.range.unwrap_or_default();
             if record.read_ms >= newest_ms {
                 newest_ms = record.read_ms;
                 (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
             }
             versions.extend(has_keys.then_some(state.summary.plugin));
-            if request.ranges.is_empty() {
+            // Like the group's version, its history is that of the highest range, which a rollout reaches last.
+            if has_keys {
                 request.previous_plugins = import.previous_plugins;
             }
             request.ranges.push(ImportedRange {
@@ -109,8 +116,7 @@ impl Restorer {
         }
         if versions.len() > 1 {
             warnings.push(
-                "the ranges run different plugin versions; name the one for all of them in `quorate group upgrade`, \
-                 because `quorate group rollback` would select that of the first range"
+                "the ranges run different plugin versions; name the one for all of them in `quorate group upgrade`"
                     .to_owned(),
             );
         }

@@ -7,6 +7,7 @@ use quorate_proto::{
 };
 use quorate_replica::ports::ConsumerStatus;
 use quorate_runtime::{Deadline, Destination, ShardedConsumer, ShardedConsumers, ShardedCursor, WatchCursor};
+use quorate_types::GroupName;
 use tonic::{Request, Response, Status};
 
 asks! {
@@ -28,6 +29,12 @@ impl Api {
         deadline: Deadline,
     ) -> Result<bool, ApiError> {
         let command = ConsumerCommand { name: validate::parse("name", name)?, change };
+        if validate::name::<GroupName>("group", group)?.range_id().is_some() {
+            return Err(validate::invalid(
+                "group",
+                "a consumer belongs to all ranges, so name the sharded group",
+            ));
+        }
         Ok(match asker.destination(group, deadline).await? {
             Destination::Group(group) => self.node.requests.change_consumer(group, command, deadline).await?,
             sharded => {

@@ -90,6 +90,7 @@ impl v1::imports_server::Imports for Api {
                 replace,
                 paused,
                 previous_plugins: mut previous,
+                state_bytes,
             } = request;
             let partitioning = requests::partitioning(partitioning)?;
             let policy = requests::policy(policy)?.applied_to(RangePolicy::default());
@@ -98,7 +99,7 @@ impl v1::imports_server::Imports for Api {
                 .map(|range| import_range(range, replace, paused, mem::take(&mut previous)))
                 .collect::<Result<_, _>>()?;
             let (group, ranges) =
-                self.node.imports.begin_sharded(partitioning, policy, ranges, deadline).await?;
+                self.node.imports.begin_sharded(partitioning, policy, ranges, state_bytes, deadline).await?;
             let ranges = ranges.iter().map(convert::group).collect();
             let previous_plugins = previous_plugins(&group);
             Ok(v1::BeginShardedImportResponse {

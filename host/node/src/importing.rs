@@ -2,7 +2,7 @@
 
 use crate::opening::NotOpened;
 use bytes::Bytes;
-use quorate_catalog::{Group, Phase};
+use quorate_catalog::{CatalogState, Group, Phase};
 use quorate_replica::{
     Configuration, ReplicaFault,
     portable::{exceeded_limits, tables_bytes_max},
@@ -64,6 +64,23 @@ pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Resu
     }
 }
 
+/// The limits that an imported state must meet. Its source may have held keys, values and timers above limits that were
+/// lowered later, so only the upper bounds and the tenant's quotas apply to them.
+#[must_use]
+pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
+    let (own, any) = (&group.limits, group.limits.admitting_any_state());
+    let quotas = catalog.access().tenant(group.name.tenant()).map(|tenant| &tenant.quotas.limits_max);
+    let allowed = |name: &str, own: u64, any: u64| {
+        quotas.and_then(|quotas| quotas.get(name)).map_or(any, |quota| any.min(*quota)).max(own)
+    };
+    GroupLimits {
+        key_bytes_max: allowed("key_bytes_max", own.key_bytes_max, any.key_bytes_max),
+        value_bytes_max: allowed("value_bytes_max", own.value_bytes_max, any.value_bytes_max),
+        timers_max: allowed("timers_max", own.timers_max, any.timers_max),
+        ..any
+    }
+}
+
 /// The header of an imported group's first snapshot, still without its [`imported_tables`]. `timers` are pairs of an ID
 /// and a due time.
 ///
@@ -72,12 +89,13 @@ pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Resu
 /// under the new identity.
 pub fn first_snapshot(
     group: &Group,
+    limits: &GroupLimits,
     state_version: u32,
     timers: &[(u64, u64)],
 ) -> Result<SnapshotHeader, InvalidImport> {
     let origin =
         group.origin.as_ref().filter(|_| group.phase.awaits_state()).ok_or(InvalidImport::NotAwaited)?;
-    let (count, max) = (timers.len(), group.limits.timers_max);
+    let (count, max) = (timers.len(), limits.timers_max);
     if count as u64 > max {
         return Err(InvalidImport::TooManyTimers { count, max });
     }

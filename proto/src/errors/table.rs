@@ -140,7 +140,7 @@ errors! {
     CURSOR_UNKNOWN {
         code: FAILED_PRECONDITION,
         cause: "it belongs to another group, or to events that were lost in a restore or recovery",
-        remedy: "query the group's state, and watch from the index of the answer",
+        remedy: "restart a consumer without the cursor; otherwise, start a new watch, and then query the group's state",
     }
     /// The client's or the node's timeout expired. The request had no effect.
     DEADLINE_EXCEEDED {
@@ -162,7 +162,7 @@ errors! {
     EVENTS_GONE {
         code: FAILED_PRECONDITION,
         cause: "they exceeded the group's retention time or size, or retention was not enabled throughout",
-        remedy: "query the group's state, and watch from the index of the answer; to prevent this, create a \
+        remedy: "start a new watch, and then query the group's state; to prevent this, create a \
             consumer or extend the retention with `quorate group keep-events`",
     }
     /// The group does not retain events.

@@ -133,7 +133,7 @@ impl Http {
             let why = "the supported parameters are `key`, `key_hex` and `before`";
             return Err(Refused::request(StatusCode::BAD_REQUEST, "the query string", why));
         }
-        let route = route(parts)?;
+        let mut route = route(parts)?;
         let idempotency_key = idempotency::key(&parts.headers, "")?;
         let repeat = if ticket.is_some() || !idempotency_key.is_empty() {
             Repeat::Deduplicated
@@ -141,6 +141,9 @@ impl Http {
             Repeat::Never
         };
         let command = body::read_message(body, false, caller.deadline).await?;
+        if route.is_none() && ticket.is_none() && !idempotency_key.is_empty() {
+            route = Box::pin(self.route_of_keyed(&caller, &group, &command)).await?;
+        }
         // A session belongs to one range, so its client does the routing.
         let mut may_route = route.is_none() && ticket.is_none();
         let mut encoded =

@@ -75,12 +75,21 @@ pub(super) struct Http {
     documents: [OnceLock<Bytes>; 2],
     health: Health,
     connections: Arc<Connections>,
+    descriptions: typed_route::Descriptions,
 }
 
 impl Http {
     pub(super) fn new(api: Api, routes: Routes, health: Health, connections: Arc<Connections>) -> Self {
         let grpc = Counted::new(routes, api.node.clone());
-        Self { node: api.node.clone(), api, grpc, documents: Default::default(), health, connections }
+        Self {
+            node: api.node.clone(),
+            api,
+            grpc,
+            documents: Default::default(),
+            health,
+            connections,
+            descriptions: typed_route::Descriptions::default(),
+        }
     }
 
     fn asks_for_tokens(&self) -> bool {

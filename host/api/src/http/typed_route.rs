@@ -17,9 +17,48 @@ use quorate_schema::{
     DESCRIBE_QUERY, Description,
     request::{is_typed, routing_key},
 };
+use quorate_types::{GroupId, Level, PluginDigest};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
 use tonic::codegen::http::uri::PathAndQuery;
 
+/// How long a description is reused. During an upgrade, a replica may describe another version than the catalog names.
+const DESCRIPTION_LIFETIME: Duration = Duration::from_secs(10);
+/// The maximum number of cached descriptions.
+const DESCRIPTIONS_MAX: usize = 256;
+
+/// Recent descriptions, by group and plugin; `None` for a plugin that is not typed.
+#[derive(Default)]
+pub(super) struct Descriptions(Mutex<HashMap<(GroupId, PluginDigest), Cached>>);
+
+type Cached = (Instant, Option<Arc<Description>>);
+
+impl Descriptions {
+    fn lock(&self) -> MutexGuard<'_, HashMap<(GroupId, PluginDigest), Cached>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Http {
+    /// Returns the route of a command with an idempotency key. The route selects the key's record, so it must be the
+    /// same whether or not the group needs it.
+    pub(super) async fn route_of_keyed(
+        &self,
+        caller: &Caller,
+        group: &str,
+        request: &[u8],
+    ) -> Result<Option<v1::Route>, Refused> {
+        // A node of an earlier release would send a retry without the route, and run the command again.
+        let state = self.node.placement.state().filter(|state| state.level() >= Level::RELEASE_0_4);
+        if state.is_none() || !is_typed(request) {
+            return Ok(None);
+        }
+        self.derive_route(caller, group, request).await
+    }
+
     /// Returns the route with which to repeat a request that was refused for lack of a routing key.
     ///
     /// Commands are otherwise opaque, so the request is read only after that refusal, which is returned unless the
@@ -34,9 +73,36 @@ impl Http {
         if refused.reason() != reason::KEY_REQUIRED || !is_typed(request) {
             return Err(refused);
         }
-        let description = self.description(caller, group).await?;
-        let key = description.and_then(|description| routing_key(&description, request)).ok_or(refused)?;
-        Ok(v1::Route { key: key.into(), before: false })
+        self.derive_route(caller, group, request).await?.ok_or(refused)
+    }
+
+    async fn derive_route(
+        &self,
+        caller: &Caller,
+        group: &str,
+        request: &[u8],
+    ) -> Result<Option<v1::Route>, Refused> {
+        let id = self
+            .node
+            .placement
+            .state()
+            .zip(group.parse().ok())
+            .and_then(|(state, name)| state.record_named(&name).map(|record| (record.id, record.digest)));
+        let is_fresh = |(at, _): &Cached| at.elapsed() < DESCRIPTION_LIFETIME;
+        let cached = id.and_then(|id| self.descriptions.lock().get(&id).cloned()).filter(is_fresh);
+        let description = if let Some((_, description)) = cached {
+            description
+        } else {
+            let description = self.description(caller, group).await?.map(Arc::new);
+            let mut cache = self.descriptions.lock();
+            cache.retain(|_, cached| is_fresh(cached));
+            if let Some(id) = id.filter(|_| cache.len() < DESCRIPTIONS_MAX) {
+                cache.insert(id, (Instant::now(), description.clone()));
+            }
+            description
+        };
+        let key = description.and_then(|description| routing_key(&description, request));
+        Ok(key.map(|key| v1::Route { key: key.into(), before: false }))
     }
 
     /// `None` if the plugin is not typed.

@@ -35,7 +35,7 @@ pub(super) async fn list(
 }
 
 pub(super) async fn record(
-    call: Call,
+    mut call: Call,
     request: v1::RecordBackupRequest,
 ) -> Result<v1::RecordBackupResponse, ApiError> {
     let scope = call.asker.may(validate::name::<BackupScope>("scope", &request.scope)?)?.get().clone();
@@ -45,6 +45,14 @@ pub(super) async fn record(
         if value > BACKUP_TIME_MS_MAX {
             return Err(validate::invalid(field, format!("must be at most {BACKUP_TIME_MS_MAX}")));
         }
+    }
+    // A single backup must not hide a dead service, or shorten the interval that a live one has announced.
+    let is_single = request.archived_until_ms > 0 && request.overdue_after_ms == 0 && !request.continuous;
+    let is_of_service = |known: &BackupRecord| {
+        known.scope == scope && (known.is_continuous || known.overdue_after_ms != OVERDUE_AFTER_MS_DEFAULT)
+    };
+    if is_single && call.catalog().await?.backups().any(is_of_service) {
+        return Ok(v1::RecordBackupResponse {});
     }
     let record = BackupRecord {
         scope,

@@ -22,6 +22,8 @@ struct Row<'a> {
     parts: Vec<&'a Group>,
     /// The number of ranges in a sharded group's map; otherwise 0.
     ranges: usize,
+    /// The number of leading parts that may own keys. The others were emptied.
+    owners: usize,
 }
 
 impl<'a> Row<'a> {
@@ -31,8 +33,9 @@ impl<'a> Row<'a> {
             record: &sharded.record,
             parts: sharded.groups().filter_map(|id| state.group(id)).collect(),
             ranges: sharded.ranges.len(),
+            owners: sharded.owners().count(),
         });
-        single.map(|record| Self { record, parts: vec![record], ranges: 0 }).chain(sharded)
+        single.map(|record| Self { record, parts: vec![record], ranges: 0, owners: 1 }).chain(sharded)
     }
 
     fn status(&self, observations: &Observations) -> GroupStatus {
@@ -40,7 +43,9 @@ impl<'a> Row<'a> {
             return observations.status(self.record);
         }
         let mut status = GroupStatus::default();
-        self.parts.iter().for_each(|range| status.add_range(&observations.status(range)));
+        for (place, range) in self.parts.iter().enumerate() {
+            status.add_range(&observations.status(range), place >= self.owners);
+        }
         status
     }
 }

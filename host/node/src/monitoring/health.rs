@@ -146,9 +146,10 @@ pub struct GroupStatus {
 }
 
 impl GroupStatus {
-    /// Adds a range to the status of its sharded group.
-    pub fn add_range(&mut self, range: &Self) {
-        self.health = self.health.max(range.health);
+    /// Adds a range to the status of its sharded group. An emptied range holds up only watches and consumers.
+    pub fn add_range(&mut self, range: &Self, is_emptied: bool) {
+        self.health =
+            self.health.max(if is_emptied { range.health.min(Health::Degraded) } else { range.health });
         self.troubles.extend(&range.troubles);
         self.state_bytes = self.state_bytes.saturating_add(range.state_bytes);
     }

@@ -164,7 +164,7 @@ fn overdue_backup(scope: &BackupScope) -> Problem {
         BackupScope::Group(name) => (format!("group {name}"), name.to_string()),
     };
     let remedy = format!(
-        "Check the backup service, or run `quorate backup create`. If these backups have ended on purpose, run \
+        "Restart the backup service, or repair the job that takes single backups. If these backups have ended on purpose, run \
          `quorate backup forget {argument}`."
     );
     let problem = Problem::new("backup_stale", format!("The backup of {subject} is overdue."), remedy);

@@ -6,7 +6,7 @@ use super::{
 };
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::KeyedCommand;
+use quorate_proto::entry::{KeyedCommand, Routing};
 use quorate_types::{Bounds, Partitioning};
 use ring::digest::{SHA256, digest};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
@@ -148,10 +148,13 @@ impl IdempotencyKeys {
             return repeat(record).map(Some).ok_or(RetentionRefusal::KeyReused);
         }
         // The first attempt may have had no routing key, because the group was not sharded yet.
-        if let Some(kept) =
-            command.routing.route().and_then(|_| live(&unrouted_key(command))).and_then(repeat)
-        {
-            return Ok(Some(kept));
+        match command.routing.route().and_then(|_| live(&unrouted_key(command))).map(repeat) {
+            Some(Some(kept)) => return Ok(Some(kept)),
+            // Nodes before level 17 run such a command, and only later levels mark the routing key as retained.
+            Some(None) if matches!(command.routing, Routing::RetainedKey(_)) => {
+                return Err(RetentionRefusal::KeyReused);
+            }
+            _ => {}
         }
         self.remove(key, rows);
         while self.count() >= limits.idempotency_keys_max || self.bytes >= limits.idempotency_bytes_max {

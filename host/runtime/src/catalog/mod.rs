@@ -109,6 +109,15 @@ impl Catalog {
         let state = self.cluster.catalog_state();
         let status = GroupStatus::new(self);
         let sharded = state.sharded(group.id).filter(|_| group.is_sharded()).cloned();
+        // A sharded group shows the alarms of its ranges.
+        let ranges =
+            sharded.iter().flat_map(|sharded| sharded.groups()).filter_map(|range| state.group(range));
+        let parts: Vec<&Group> = ranges.chain([group]).collect();
+        let mut members: Vec<_> = parts.iter().flat_map(|part| part.members.iter().copied()).collect();
+        if sharded.is_some() {
+            members.sort_unstable_by_key(|member| member.node);
+            members.dedup_by_key(|member| member.node);
+        }
         GroupView {
             id: group.id,
             name: group.name.clone(),
@@ -123,8 +132,8 @@ impl Catalog {
             required_engine: group.required_engine().map(str::to_owned),
             limits: group.limits.clone(),
             checkpoints: group.checkpoints,
-            alarms: group.alarms.clone(),
-            node_alarms: self.cluster.alarms_of_members(&group.members),
+            alarms: parts.iter().flat_map(|part| part.alarms.iter().cloned()).collect(),
+            node_alarms: self.cluster.alarms_of_members(&members),
             is_paused: state.is_paused(&group.name),
             snapshot_failure: sharded.as_ref().map_or_else(
                 || status.snapshot_failure(group.id),

@@ -17,7 +17,8 @@ pub struct ImportRange {
 }
 
 impl Imports {
-    /// Creates a detached sharded group, and returns it with its ranges, in the given order.
+    /// Creates a detached sharded group, and returns it with its ranges, in the given order. `state_bytes` is the size
+    /// of all ranges. Each upload is checked too, but against a usage that may lack the ranges before it.
     ///
     /// # Errors
     /// Like [`Imports::begin`], and if the bounds do not cover every key exactly once.
@@ -26,6 +27,7 @@ impl Imports {
         partitioning: Partitioning,
         policy: RangePolicy,
         ranges: Vec<ImportRange>,
+        state_bytes: u64,
         deadline: Deadline,
     ) -> Result<(GroupView, Vec<GroupView>), RequestError> {
         let sharded = NewSharded { partitioning, policy, ranges: Vec::new() };
@@ -40,6 +42,9 @@ impl Imports {
             (new.replace, new.paused) = (import.replace, import.paused);
         }
         self.catalog.require_finalized(Level::RANGES, "restoring a sharded group", deadline).await?;
+        if let Some(first) = new.sharded.ranges.first() {
+            self.check_storage(&first.group.name, state_bytes, deadline).await?;
+        }
         let whole = self
             .catalog
             .change_group(Change::Ranges(RangeChange::BeginImport(Box::new(new))), deadline)

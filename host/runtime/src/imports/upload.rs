@@ -4,7 +4,7 @@ use super::{Imports, invalid};
 use crate::{Deadline, RequestError};
 use bytes::Bytes;
 use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MAX};
-use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables};
+use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables, state_limits};
 use quorate_replica::ports::{HostFault, Tables};
 use quorate_storage::{ImportFailure, SnapshotImport};
 use quorate_types::{GroupId, GroupName, Level, ReplicaId};
@@ -91,8 +91,9 @@ impl Imports {
         if group.is_sharded() {
             return Err(RequestError::RangeRequired { name }.into());
         }
+        let limits = state_limits(&self.catalog.cluster.catalog_state(), &group);
         let mut header =
-            first_snapshot(&group, state_version, timers).map_err(|error| invalid(&name, &error))?;
+            first_snapshot(&group, &limits, state_version, timers).map_err(|error| invalid(&name, &error))?;
         let expected = self.groups.execution.state_version(group.code(), deadline).await?;
         if state_version != expected {
             return Err(invalid(
@@ -105,7 +106,7 @@ impl Imports {
         let deadline = Deadline::after(STEP_TIMEOUT);
         let claim =
             self.uploading.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
-        let quota = self.storage_quota(&group, deadline).await;
+        let quota = self.storage_quota(&group.name, deadline).await?;
         if tables_bytes > 0 {
             self.catalog
                 .require_finalized(Level::RETENTION, "restoring events or idempotency keys", deadline)
@@ -146,7 +147,7 @@ impl Imports {
             let _held = (held, claim);
             let snapshots = folder.snapshots(group.id).map_err(HostFault::from)?;
             let state = folder.state(group.id, replica).map_err(HostFault::from)?;
-            let mut import = SnapshotImport::begin(snapshots, state, header, &group.limits)?;
+            let mut import = SnapshotImport::begin(snapshots, state, header, &limits)?;
             while let Some(piece) = queue.blocking_recv() {
                 match piece {
                     Some(bytes) => import.write(bytes)?,
@@ -179,13 +180,36 @@ impl Imports {
         }
     }
 
-    async fn storage_quota(&self, group: &Group, deadline: Deadline) -> Option<StorageQuota> {
-        let (state, tenant) = (self.catalog.cluster.catalog_state(), group.name.tenant());
-        let max = state.access().tenant(tenant)?.quotas.stored_bytes_max?;
-        let shares = self.quotas.used(deadline).await.unwrap_or_default();
+    /// Refuses a state of `bytes` that does not fit its tenant's quota.
+    pub(super) async fn check_storage(
+        &self,
+        name: &GroupName,
+        bytes: u64,
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
+        self.storage_quota(name, deadline).await?.map_or(Ok(()), |quota| quota.check(name, bytes))
+    }
+
+    async fn storage_quota(
+        &self,
+        name: &GroupName,
+        deadline: Deadline,
+    ) -> Result<Option<StorageQuota>, RequestError> {
+        let (state, tenant) = (self.catalog.cluster.catalog_state(), name.tenant());
+        let max = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max);
+        let Some(max) = max else { return Ok(None) };
+        let shares = loop {
+            if let Some(shares) = self.quotas.used(deadline).await {
+                break shares;
+            }
+            if !deadline.allows_another_look().await {
+                let what = "the tenant's storage usage".to_owned();
+                return Err(RequestError::DeadlineExceeded { what, waited: deadline.waited() });
+            }
+        };
         let used = shares.get(tenant).map_or(0, |share| share.stored.measured);
         // A group that is being replaced counts too. It would otherwise be evicted, and the restore could not be undone.
-        Some(StorageQuota { max, available: max.saturating_sub(used) })
+        Ok(Some(StorageQuota { max, available: max.saturating_sub(used) }))
     }
 }
 

@@ -17,7 +17,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How many replicas are checked concurrently.
@@ -26,6 +26,8 @@ const CHECKS_IN_FLIGHT_MAX: usize = 64;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How many election timeouts one check may take: long enough for a group to elect a leader.
 const ELECTIONS_PER_CHECK: u32 = 3;
+/// A group that has had no leader for this many election timeouts is not waited for.
+const LEADERLESS_ELECTIONS_MAX: u32 = 20;
 /// The value of `behind` until the catalog has caught up.
 const UNKNOWN: usize = usize::MAX;
 
@@ -77,14 +79,14 @@ impl CatchUp {
         // An import may wait for its client indefinitely, and a deleted group serves no clients.
         let active = catalog.groups().filter(|group| group.phase.is_active());
         let own = active.filter(|group| group.replica_on(self.cluster.node()).is_some());
-        let mut behind: Vec<GroupId> = own.map(|group| group.id).collect();
+        let mut behind: Vec<_> = own.map(|group| (group.id, Instant::now())).collect();
         loop {
             self.behind.store(behind.len(), Ordering::Relaxed);
             if behind.is_empty() {
                 return tracing::info!("all replicas have caught up");
             }
             let checks = stream::iter(behind)
-                .map(|group| self.still_behind(group))
+                .map(|(group, led_at)| self.still_behind(group, led_at))
                 .buffer_unordered(CHECKS_IN_FLIGHT_MAX);
             behind = checks.collect::<Vec<_>>().await.into_iter().flatten().collect();
             if !behind.is_empty() {
@@ -100,21 +102,31 @@ impl CatchUp {
     }
 
     /// Returns the group if its replica is behind and can still catch up. One broken group must not block a rollout.
-    async fn still_behind(&self, id: GroupId) -> Option<GroupId> {
+    /// `led_at` is when the replica last knew a leader, or was not running yet.
+    async fn still_behind(&self, id: GroupId, mut led_at: Instant) -> Option<(GroupId, Instant)> {
         let catalog = self.cluster.catalog_state();
         let group = catalog.group(id).filter(|group| group.replica_on(self.cluster.node()).is_some())?;
         let is_behind = match self.registry.get(id) {
             Some(replica) => {
-                !self.is_current(id).await
-                    && replica.shared.failure().is_none()
+                if self.is_current(id).await {
+                    return None;
+                }
+                if replica.shared.lead().leader.is_some() {
+                    led_at = Instant::now();
+                } else if led_at.elapsed() > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX {
+                    tracing::warn!(group = %group.name, "not waiting for a group that has no leader");
+                    return None;
+                }
+                replica.shared.failure().is_none()
                     && !is_majority_gone(&group.members, &self.cluster.reachable())
             }
             // A witness has no state to catch up, so it is enough that it is open.
             None => {
+                led_at = Instant::now();
                 self.registry.witness(id).is_none()
                     && !matches!(self.control.replica_state(id), ReplicaState::Failed { .. })
             }
         };
-        is_behind.then_some(id)
+        is_behind.then_some((id, led_at))
     }
 }

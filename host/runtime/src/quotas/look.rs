@@ -203,7 +203,11 @@ fn fill(
         let in_memory = StoredBytes { measured: share.held.memory_bytes, since: 0 };
         let memory = of_memory.look(in_memory, record.quotas.per_node_max.memory_bytes);
         // Full groups stay full until the tenant is somewhat below its quota.
-        let has_full_group = groups.iter().any(|group| group.shared.progress().applied.full.is_some());
+        let has_full_group = groups.iter().any(|group| {
+            // Freeing storage does not help a machine that is full of memory.
+            let may_be_for_storage = group.shared.kind == MachineKind::Store || memory.is_full == Some(false);
+            may_be_for_storage && group.shared.progress().applied.full.is_some()
+        });
         let needs_storage = record.quotas.stored_bytes_max.is_some_and(|max| share.stored.measured > max)
             || (has_full_group && storage.is_full.is_none());
         let candidate = needs_storage.then(|| state.deleted_groups(tenant.as_str()).into_iter().next());

@@ -187,7 +187,7 @@ fn base_of(local: &Local, group: &Group) -> Option<(SnapshotHeader, Option<Bytes
 
 fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Box<dyn Error>> {
     let timers: Vec<_> = state.summary.timers.iter().collect();
-    let mut header = first_snapshot(group, state.summary.state_version, &timers)?;
+    let mut header = first_snapshot(group, &group.limits, state.summary.state_version, &timers)?;
     let tables = state.summary.tables.export(state.with_consumers);
     check_tables_size(tables.len() as u64, &group.limits)?;
     header.point.tables = imported_tables(tables, header.point.index, &group.limits)?;

@@ -10,7 +10,7 @@ use crate::cli::{
     typed::compatibility::{self, Compatibility},
 };
 use clap::{Args, Subcommand};
-use quorate_client::{Client, ClientConfig, Group, Upgrade};
+use quorate_client::{Client, ClientConfig, Group, ReplicaStatus, Upgrade};
 use quorate_proto::reason;
 use quorate_types::{GroupName, PluginReference};
 use std::{
@@ -194,6 +194,23 @@ fn outcome(
     Some(if is_met && report.failure().is_some() { UpgradeReport::new(group, None) } else { report })
 }
 
+fn obstacle(replicas: &[ReplicaStatus]) -> Option<String> {
+    replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|what| !what.is_empty()).cloned()
+}
+
+/// The first range that holds up the rollout of a sharded group, and why.
+async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>, Failure> {
+    let listed = client.list_ranges(name, false).await?;
+    for range in &listed.ranges {
+        let described = client.describe_group(&range.name).await?;
+        if described.upgrades.iter().any(|upgrade| upgrade.outcome.is_none()) {
+            let why = obstacle(&gather(client, &range.name).await?.replicas);
+            return Ok(Some(format!("{} in range {}", why.as_deref().unwrap_or("a leader"), range.name)));
+        }
+    }
+    Ok(listed.reshardings.first().map(|one| format!("the split or merge of range {} to end", one.source)))
+}
+
 /// Waits until it is known what came of it, and fails if nothing did.
 async fn finish(
     client: &Client,
@@ -229,9 +246,11 @@ async fn finish(
         if let Some(report) = report.filter(|report| !report.is_under_way()) {
             return output.print(&report);
         }
-        let waits_for =
-            replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|what| !what.is_empty());
-        let waits_for = waits_for.cloned().unwrap_or_else(|| "the nodes to receive the change".to_owned());
+        let waits_for = match group.sharding {
+            Some(_) if tells || Instant::now() >= end => rollout_obstacle(client, name).await?,
+            _ => obstacle(&replicas),
+        };
+        let waits_for = waits_for.unwrap_or_else(|| "the nodes to receive the change".to_owned());
         if Instant::now() >= end {
             let message =
                 format!("{name} is still being upgraded after {timeout:?}: waiting for {waits_for}");

@@ -285,6 +285,9 @@ pub(crate) struct RangeReplaced {
 
 impl Report for RangeReplaced {
     fn human(&self) -> String {
-        format!("replaced {} with the empty range {}", self.name, self.replacement)
+        format!(
+            "replaced {} with the empty range {}\nif the group has consumers, create each again with --from-oldest",
+            self.name, self.replacement
+        )
     }
 }

@@ -25,7 +25,12 @@ pub(super) async fn outcome(
     let request = Bytes::from_static(DESCRIBE_QUERY);
     let answer = match client.query(group, request.clone(), consistency).await {
         Err(error) if error.reason == reason::KEY_REQUIRED => {
-            client.group(group).for_key("").query(request, consistency).await
+            // Any range can describe the plugin, so the first one's quorum must not matter to the others' keys.
+            let first = client.group(group).for_key("");
+            match first.query(request.clone(), consistency).await {
+                Err(error) if error.is_transient() => first.query(request, Consistency::Local).await,
+                answer => answer,
+            }
         }
         answer => answer,
     };

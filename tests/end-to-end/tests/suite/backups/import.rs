@@ -104,11 +104,12 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     let fixture = Fixture::start(3).await.with_groups().await;
     fixture.ok("submit test/pairs 'put kept yes'");
     fixture.ok("submit test/count 'add 7'");
+    let too_many: Vec<u64> = (0..=4096).collect();
     for (group, state, timers, cause) in [
         ("test/pairs", pairs(&[b"b", b"1", b"a", b"2"]), &[][..], "ascending"),
-        ("test/pairs", pairs(&[&[0; 65], b"1"]), &[], "key_bytes_max"),
+        ("test/pairs", pairs(&[&vec![0; (64 << 10) + 1], b"1"]), &[], "key_bytes_max"),
         ("test/pairs", pairs(&[b"a"]), &[], "ends within"),
-        ("test/pairs", Vec::new(), &[1, 2, 3], "timers_max"),
+        ("test/pairs", Vec::new(), &too_many, "timers_max"),
         ("test/pairs", Vec::new(), &[1, 1], "same ID"),
         ("test/count", vec![0; (1 << 20) + 1], &[], "snapshot_bytes_max"),
         ("test/count", b"?".to_vec(), &[], "too short for a counter"),

@@ -8,6 +8,7 @@ mod linearizability;
 mod management;
 mod operations;
 mod routing;
+mod settings;
 
 use crate::retained_events::{assert_fails, handle, json, run};
 use futures::{FutureExt, future::LocalBoxFuture};
