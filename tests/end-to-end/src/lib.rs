@@ -15,6 +15,7 @@ mod leadership;
 pub mod long_life;
 pub mod memory;
 pub mod metrics;
+pub mod mixed;
 pub mod plain_http;
 pub mod power_cuts;
 mod proxy;

@@ -1,6 +1,7 @@
-//! What only shows after a long time: `cargo xtask endurance power | life`, or both.
+//! What only shows after a long time: `cargo xtask endurance power | life | mixed`, or all of them.
 
 mod life;
+mod mixed;
 mod power;
 
 use clap::{Args, Subcommand};
@@ -24,6 +25,8 @@ enum Part {
     Power(power::Arguments),
     /// Run a soak test: check that the cost of commands stays constant and that no resources leak
     Life(life::Arguments),
+    /// Run all features at once, with random operator actions and faults, and check every answer against a model
+    Mixed(mixed::Arguments),
 }
 
 /// Fails when a group has become slow or large, or the power cannot be cut here.
@@ -31,7 +34,15 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
     let is_well = match &arguments.part {
         Some(Part::Power(power)) => power::run(power).await,
         Some(Part::Life(life)) => life::run(life).await,
-        None => power::run(&arguments.power).await & life::run(&arguments.life).await,
+        Some(Part::Mixed(mixed)) => {
+            mixed::run(mixed).await;
+            true
+        }
+        None => {
+            let is_well = power::run(&arguments.power).await & life::run(&arguments.life).await;
+            mixed::run(&mixed::Arguments::default()).await;
+            is_well
+        }
     };
     ExitCode::from(u8::from(!is_well))
 }

@@ -1,9 +1,9 @@
 //! Each broken state must appear as a problem and as an alert, and the printed remedy must end it.
 
 use crate::retained_events::{handle, json, run};
-use quorate_end_to_end::{Cluster, plain_http, prometheus, wait};
+use quorate_end_to_end::{Background, Cluster, Settings, binary, plain_http, prometheus, wait};
 use serde_json::{Value, json};
-use std::{fs, path::Path};
+use std::{fs, net::TcpStream, path::Path, process::Command};
 
 struct BrokenState {
     /// Command lines, or the steps of [`perform`], that cause the state in `test/GROUP`.
@@ -15,7 +15,31 @@ struct BrokenState {
     in_words: (&'static str, &'static [&'static str]),
 }
 
-const STATES: [(&str, BrokenState); 7] = [
+const STATES: [(&str, BrokenState); 11] = [
+    (
+        "quota",
+        BrokenState {
+            cause: &[
+                "tenant create test",
+                "group create GROUP --plugin test/kv@1",
+                "tenant quota test --groups 1",
+            ],
+            kind: "quota",
+            is_critical: false,
+            alert: "QuorateQuotaRunsOut",
+            in_words: ("raise the quota", &["tenant quota test --groups 100"]),
+        },
+    ),
+    (
+        "backup",
+        BrokenState {
+            cause: &["!report-backup"],
+            kind: "backup_stale",
+            is_critical: false,
+            alert: "QuorateBackupBehind",
+            in_words: ("Restart the backup service", &["!serve-backups"]),
+        },
+    ),
     (
         "traps",
         BrokenState {
@@ -95,15 +119,62 @@ const STATES: [(&str, BrokenState); 7] = [
             in_words: ("Start a majority", &["!start"]),
         },
     ),
+    (
+        "disk",
+        BrokenState {
+            cause: &["group delete test/quorum --purge", "!kill", "!unmount", "!start"],
+            kind: "node_failed",
+            is_critical: true,
+            alert: "QuorateNodeApart",
+            in_words: ("", &["!kill", "!mount", "!start"]),
+        },
+    ),
+    (
+        "node",
+        BrokenState {
+            cause: &["!kill"],
+            kind: "node_unreachable",
+            is_critical: true,
+            alert: "QuorateNodeDown",
+            in_words: (
+                "add a node to take its replicas, then run `quorate node drain 3` and `quorate node remove 3`",
+                &["!add", "node wait 4", "node drain 3", "node remove 3"],
+            ),
+        },
+    ),
 ];
 
-/// Runs a command line, or a step that starts with `!`.
-async fn perform(cluster: &mut Cluster, name: &str, step: &str) {
+/// A node that is never started. The backup service serves its metrics at that address.
+const SPARE: u64 = 5;
+
+/// Runs a command line, or a step that starts with `!`. Returns the process that the step has started, if any.
+async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Background> {
     let (group, step) = (format!("test/{name}"), step.replace("GROUP", &format!("test/{name}")));
     match step.strip_prefix('!') {
         None => drop(json(cluster, &step)),
         Some("kill") => cluster.node_mut(3).kill(),
         Some("start") => cluster.node_mut(3).start(),
+        Some("add") => cluster.node_mut(4).start(),
+        Some(step @ ("unmount" | "mount")) => {
+            let (data, away) = (cluster.node(3).data(), cluster.folder().join("volume"));
+            let (from, to) = if step == "mount" { (away, data) } else { (data, away) };
+            fs::remove_dir_all(&to).ok();
+            fs::rename(from, to).expect("the directory moves");
+        }
+        Some("report-backup") => {
+            let body = br#"{"archivedUntilMs": 1, "overdueAfterMs": 1, "continuous": true}"#;
+            assert_eq!(monitor(cluster, "RecordBackup", body).await, json!({}));
+        }
+        Some("serve-backups") => {
+            let line = "backup run archive --cluster --no-encryption --continuous --metrics-listen";
+            let mut command = Command::new(binary());
+            command.args(line.split(' ')).args([
+                cluster.node(SPARE).address(),
+                "--server",
+                cluster.node(1).address(),
+            ]);
+            return Some(Background::spawn(command.current_dir(cluster.folder()), cluster.folder()));
+        }
         Some("session") => {
             let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");
             let session = wait::until("a session opens", async || {
@@ -128,32 +199,44 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) {
             }
         }
     }
+    None
 }
 
-/// The problems of a group and its ranges, from the method that the console calls too.
-async fn problems(cluster: &Cluster, name: &str) -> Vec<Value> {
-    let headers = "content-type: application/json\r\n";
+/// Calls a method of the service that the console uses too.
+async fn monitor(cluster: &Cluster, method: &str, body: &[u8]) -> Value {
+    let request = format!("POST /quorate.v1.Monitor/{method}");
     let response =
-        plain_http::ask(cluster.node(1).address(), "POST /quorate.v1.Monitor/Problems", headers, b"{}").await;
-    let response: Value = serde_json::from_str(&response.body).expect("JSON");
-    let all = response["problems"].as_array().into_iter().flatten();
-    let group = |problem: &Value| Some(problem["group"].as_str()?.split(':').next()?.to_owned());
-    all.filter(|problem| group(problem) == Some(format!("test/{name}"))).cloned().collect()
+        plain_http::ask(cluster.node(1).address(), &request, "content-type: application/json\r\n", body)
+            .await;
+    serde_json::from_str(&response.body).expect("JSON")
+}
+
+/// The problems of a group and its ranges, and those of this kind that concern no group.
+async fn problems(cluster: &Cluster, name: &str, kind: &str) -> Vec<Value> {
+    let response = monitor(cluster, "Problems", b"{}").await;
+    let is_selected = |problem: &&Value| match problem["group"].as_str().filter(|group| !group.is_empty()) {
+        Some(group) => group.split(':').next() == Some(&format!("test/{name}")),
+        None => problem["kind"] == kind,
+    };
+    response["problems"].as_array().into_iter().flatten().filter(is_selected).cloned().collect()
 }
 
 /// Whether the alert fires once the nodes' current metrics have lasted for an hour. None without Prometheus.
 async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     let mut series = Vec::new();
-    for node in cluster.nodes().iter().filter(|node| node.is_running()) {
-        let page = plain_http::ask(node.address(), "GET /metrics", "", b"").await.body;
-        let gauges = page
-            .lines()
-            .filter(|line| ["quorate_groups_", "quorate_r"].iter().any(|name| line.starts_with(name)));
-        for (name, value) in
-            gauges.filter_map(|line| line.rsplit_once(' ')).filter(|(_, value)| *value != "0")
-        {
+    let members = json(cluster, "node list")["nodes"].take();
+    let members = members.as_array().expect("a list").iter().filter_map(|node| node["id"].as_u64());
+    for id in members.chain([SPARE]) {
+        let (address, job) =
+            (cluster.node(id).address(), if id == SPARE { "quorate-backup" } else { "quorate" });
+        let is_up = TcpStream::connect(address).is_ok();
+        let page =
+            if is_up { plain_http::ask(address, "GET /metrics", "", b"").await.body } else { String::new() };
+        let up = format!("up {}", u8::from(is_up));
+        let gauges = page.lines().filter(|line| line.starts_with("quorate_") && !line.contains("_seconds_"));
+        for (name, value) in gauges.chain([&*up]).filter_map(|line| line.rsplit_once(' ')) {
             let (name, labels) = name.split_once('{').unwrap_or((name, "}"));
-            let name = format!("{name}{{instance=\"{}\",{labels}", node.id());
+            let name = format!("{name}{{job=\"{job}\",instance=\"{id}\",{labels}");
             series.push(json!({"series": name, "values": format!("{value}+0x60")}));
         }
     }
@@ -173,7 +256,7 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     Some(output.status.success())
 }
 
-async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
+pub(crate) async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
     wait::until(&format!("{alert} fires: {expected}"), async || match fires(cluster, alert).await {
         Some(fires) if fires != expected => Err("not yet".to_owned()),
         _ => Ok(()),
@@ -183,7 +266,8 @@ async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_is_reported_until_its_remedy_is_carried_out() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster =
+        Cluster::start_with(Settings { nodes: SPARE, founders: Some(3), ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.upload("kv").await;
     for (name, state) in STATES {
@@ -191,7 +275,7 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
             perform(&mut cluster, name, step).await;
         }
         let problem = wait::until(&format!("{name} has the problem {}", state.kind), async || {
-            let problems = problems(&cluster, name).await;
+            let problems = problems(&cluster, name, state.kind).await;
             let is_expected = |problem: &&Value| {
                 problem["kind"] == state.kind && (problem["critical"] == true) == state.is_critical
             };
@@ -204,16 +288,17 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
         await_alert(&cluster, state.alert, true).await;
 
         // The commands after a condition are the alternative for a permanent loss.
-        let unconditional = remedy.split("If they are permanently lost").next().unwrap_or_default();
+        let unconditional = remedy.split(". If ").next().unwrap_or_default();
         for command in unconditional.split('`').filter_map(|part| part.strip_prefix("quorate ")) {
             let output = run(&cluster, command);
             assert_eq!(output.code, 0, "{command}: {output:?}");
         }
+        let mut services = Vec::new();
         for step in state.in_words.1 {
-            perform(&mut cluster, name, step).await;
+            services.extend(perform(&mut cluster, name, step).await);
         }
         wait::until(&format!("{name} has no problem"), async || {
-            let problems = problems(&cluster, name).await;
+            let problems = problems(&cluster, name, state.kind).await;
             if problems.is_empty() { Ok(()) } else { Err(format!("{problems:?}")) }
         })
         .await;
@@ -234,7 +319,7 @@ async fn creating_and_splitting_a_group_raises_nothing_critical() {
         }
     });
     while !changes.is_finished() {
-        let problems = problems(&cluster, "new").await;
+        let problems = problems(&cluster, "new", "").await;
         assert!(problems.iter().all(|problem| problem["critical"] != true), "{problems:?}");
     }
     changes.await.expect("both succeed");

@@ -1,0 +1,94 @@
+//! Runs `quorate` while nodes fail.
+
+use crate::{Background, Cluster, binary, quorate_in, wait};
+use quorate_proto::reason;
+use serde_json::Value;
+use std::{fmt, path::PathBuf, process::Command};
+
+/// The reasons of failures that a killed or frozen node can cause, and that a repetition overcomes.
+const PASSING: [&str; 10] = [
+    reason::DEADLINE_EXCEEDED,
+    reason::GROUP_NOT_READY,
+    reason::NOT_ENOUGH_NODES,
+    reason::NOT_LEADER,
+    reason::NO_QUORUM,
+    reason::OUTCOME_UNKNOWN,
+    reason::OVERLOADED,
+    reason::RANGE_MOVING,
+    reason::STORAGE_STALLED,
+    reason::UNREACHABLE,
+];
+
+/// The command line, in the cluster's directory.
+pub(super) struct CommandLine {
+    directory: PathBuf,
+    servers: String,
+    token_file: Option<&'static str>,
+}
+
+/// A command that failed.
+pub(super) struct Failure {
+    pub(super) reason: String,
+    text: String,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text)
+    }
+}
+
+impl CommandLine {
+    /// Connects to the first `nodes` nodes.
+    pub(super) fn new(cluster: &Cluster, nodes: u64) -> Self {
+        let servers: Vec<_> = (1..=nodes).map(|node| cluster.node(node).address()).collect();
+        Self { directory: cluster.folder().to_owned(), servers: servers.join(","), token_file: None }
+    }
+
+    pub(super) fn with_token(self, file: &'static str) -> Self {
+        Self { token_file: Some(file), ..self }
+    }
+
+    /// Starts a command that names its own token, and runs until it is stopped.
+    pub(super) fn spawn(&self, line: &str) -> Background {
+        let mut command = Command::new(binary());
+        command.args(line.split(' ')).current_dir(&self.directory).env("QUORATE_SERVER", &self.servers);
+        Background::spawn(&mut command, &self.directory)
+    }
+
+    /// Runs a command once, and returns the last line of its JSON output.
+    pub(super) async fn run(&self, line: &str) -> Result<Value, Failure> {
+        let token = self.token_file.into_iter().flat_map(|file| ["--token-file", file]);
+        let words = line.split_whitespace().chain(["--output", "json"]).chain(token);
+        let arguments: Vec<String> = words.map(str::to_owned).collect();
+        let (directory, servers) = (self.directory.clone(), self.servers.clone());
+        let output = tokio::task::spawn_blocking(move || quorate_in(&directory, &servers, &arguments, ""));
+        let output = output.await.expect("the command starts");
+        let last_json =
+            |text: &str| text.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
+        if output.code == 0 {
+            return Ok(last_json(&output.stdout).unwrap_or_default());
+        }
+        let error = last_json(&output.stderr).unwrap_or_default();
+        let reason = error["error"]["reason"].as_str().unwrap_or_default().to_owned();
+        Err(Failure { reason, text: format!("quorate {line}: {}{}", output.stdout, output.stderr) })
+    }
+
+    /// Repeats a command after passing failures and those in `repeated`. Returns `None` for a failure in `refusals`.
+    pub(super) async fn settle(&self, line: &str, repeated: &[&str], refusals: &[&str]) -> Option<Value> {
+        wait::until(&format!("`quorate {line}` succeeds"), async || match self.run(line).await {
+            Ok(output) => Ok(Some(output)),
+            Err(failure) if refusals.contains(&&*failure.reason) => Ok(None),
+            Err(failure) if PASSING.iter().chain(repeated).any(|reason| *reason == failure.reason) => {
+                Err(failure.text)
+            }
+            Err(failure) => panic!("{failure}"),
+        })
+        .await
+    }
+
+    /// Repeats a command until it succeeds.
+    pub(super) async fn ok(&self, line: &str) -> Value {
+        self.settle(line, &[], &[]).await.unwrap_or_default()
+    }
+}

@@ -1,0 +1,54 @@
+//! Kills and freezes nodes, one at a time, and restarts the backup service.
+
+use super::Run;
+use fastrand::Rng;
+use std::{ops::Range, time::Duration};
+use tokio::time::sleep;
+
+/// The time between two faults, and the length of one, in milliseconds. Some are shorter than an election timeout.
+const PAUSE_MS: Range<u64> = 2_000..9_000;
+const LENGTH_MS: Range<u64> = 200..3_000;
+
+impl Run {
+    pub(super) async fn inject_faults(&self, mut random: Rng) {
+        while !self.is_ending.get() {
+            sleep(Duration::from_millis(random.u64(PAUSE_MS))).await;
+            let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
+            let length = Duration::from_millis(random.u64(LENGTH_MS));
+            match random.u8(..5) {
+                0 => {
+                    self.note("restart the backup service", "");
+                    self.restart_backup_service();
+                }
+                1 | 2 => {
+                    self.note("kill", &format!("node {node} for {length:?}"));
+                    self.cluster.borrow_mut().node_mut(node).kill();
+                    sleep(length).await;
+                    self.cluster.borrow_mut().node_mut(node).start();
+                }
+                _ => {
+                    self.note("freeze", &format!("node {node} for {length:?}"));
+                    self.cluster.borrow().node(node).pause();
+                    sleep(length).await;
+                    self.cluster.borrow().node(node).resume();
+                }
+            }
+        }
+    }
+
+    pub(super) fn restart_backup_service(&self) {
+        let mut service = self.backup_service.borrow_mut();
+        if let Some(mut old) = service.take() {
+            // It gives up only if it cannot reach the cluster at its start.
+            assert!(
+                old.is_running() || old.log().contains("UNREACHABLE"),
+                "the backup service ended: {}",
+                old.log()
+            );
+        }
+        *service = Some(self.admin.spawn(
+            "backup run archive --cluster --key backup.key --token-file backup.token --continuous --every 20s \
+             --poll-interval 1s",
+        ));
+    }
+}

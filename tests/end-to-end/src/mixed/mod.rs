@@ -1,0 +1,168 @@
+//! Runs the whole product at once, because most faults lie between features that are tested separately.
+//!
+//! Clients write, read, set timers and consume events, while an operator acts and nodes fail, all at random. A model
+//! checks every answer, event and restored state. The seed determines the sequences of actions and of faults, but not
+//! their timing. To cover a new feature, add an action to [`operator`], or an operation to [`workload`].
+
+mod command_line;
+mod faults;
+mod model;
+mod operator;
+mod restores;
+mod workload;
+
+use crate::{Background, Cluster, Settings, component};
+use command_line::CommandLine;
+use fastrand::Rng;
+use futures::{future::join_all, join};
+use quorate_client::{Client, ClientConfig};
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, BTreeSet},
+    fs, thread,
+    time::{Duration, Instant},
+};
+use workload::{Plugin, Subject};
+
+/// The nodes that found the cluster, and the number of nodes including those that can join.
+const FOUNDERS: u64 = 4;
+const NODES: u64 = 7;
+/// Small slices, snapshots and log margins make every mechanism work within seconds.
+const CONFIGURATION: &str = "[timeouts]\nelection_ms = 1000\n[snapshots]\nentries = 200\nlog_margin_entries = 20\n\
+    [resharding]\nslice_bytes = 4096\n";
+/// An empty custom section, which makes a second version of a component that behaves like the first.
+const CUSTOM_SECTION: [u8; 4] = [0, 2, 1, b'v'];
+
+/// The amount of work in a run.
+#[derive(Clone, Debug, Default)]
+pub struct Totals {
+    /// The acknowledged commands.
+    pub commands: u64,
+    /// The delivered events, including repeated ones.
+    pub events: u64,
+    /// How often each action of the operator and each kind of fault took place.
+    pub actions: BTreeMap<String, u64>,
+}
+
+/// The state that the concurrent parts of a run share. They run in one task.
+struct Run {
+    seed: u64,
+    began: Instant,
+    cluster: RefCell<Cluster>,
+    /// The nodes that belong to the cluster and may be made to fail.
+    members: RefCell<BTreeSet<u64>>,
+    admin: CommandLine,
+    /// An application's client, which has only the role `write`.
+    client: Client,
+    backup_service: RefCell<Option<Background>>,
+    subjects: Vec<Subject>,
+    is_ending: Cell<bool>,
+    totals: RefCell<Totals>,
+    log: RefCell<Vec<String>>,
+}
+
+/// Runs for `duration`, finishes the current action, and then checks all groups.
+///
+/// # Panics
+/// If an answer contradicts the model, or the cluster stops making progress. The seed and the actions are printed.
+pub async fn run(seed: u64, duration: Duration) -> Totals {
+    let (run, mut seeds) = (Run::start(seed).await, Rng::with_seed(seed));
+    let mut random = || seeds.fork();
+    let keys = run.subjects.iter().flat_map(|subject| (0..subject.keys.len()).map(move |key| (subject, key)));
+    let writers = join_all(keys.map(|(subject, key)| run.write(subject, key, random())));
+    let readers = join_all(run.subjects.iter().map(|subject| run.consume(subject, random())));
+    join!(writers, readers, run.inject_faults(random()), run.operate(random(), duration));
+    for subject in &run.subjects {
+        run.audit(subject).await;
+    }
+    run.await_health().await;
+    run.totals.take()
+}
+
+impl Run {
+    async fn start(seed: u64) -> Self {
+        let settings = Settings {
+            nodes: NODES,
+            founders: Some(FOUNDERS),
+            configuration: CONFIGURATION.to_owned(),
+            placement_acts: true,
+            ..Settings::default()
+        };
+        let cluster = Cluster::start_with(settings).await;
+        let admin = CommandLine::new(&cluster, FOUNDERS);
+        for plugin in [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name) {
+            let mut bytes = fs::read(component(plugin)).expect("the component can be read");
+            for version in [1, 2] {
+                fs::write(cluster.folder().join("plugin.wasm"), &bytes).expect("the directory is writable");
+                admin.ok(&format!("plugin upload test/{plugin}@{version} plugin.wasm")).await;
+                bytes.extend(CUSTOM_SECTION);
+            }
+        }
+        for line in [
+            "tenant create test",
+            "token create root --role admin --out root.token",
+            "token create application --tenant test --role write --out application.token",
+            "token create backups --role backup --out backup.token",
+            "backup key create backup.key",
+        ] {
+            admin.ok(line).await;
+        }
+        let admin = admin.with_token("root.token");
+        admin.ok("cluster secure --quiet 1s").await;
+        admin.ok("placement set --settle 5s --warm-up 2s --cooldown 10s").await;
+        let client = Client::lazy(cluster.addresses(), ClientConfig::default()).expect("valid addresses");
+        let token = fs::read_to_string(cluster.folder().join("application.token")).expect("it was created");
+        client.replace_token(token.trim()).expect("a valid token");
+        let mut run = Self {
+            seed,
+            began: Instant::now(),
+            cluster: RefCell::new(cluster),
+            members: RefCell::new((1..=FOUNDERS).collect()),
+            admin,
+            client,
+            backup_service: RefCell::default(),
+            subjects: Subject::all(),
+            is_ending: Cell::new(false),
+            totals: RefCell::default(),
+            log: RefCell::default(),
+        };
+        for subject in &run.subjects {
+            run.create(subject).await;
+        }
+        run.restart_backup_service();
+        run.began = Instant::now();
+        run
+    }
+
+    /// Records an action or a fault.
+    fn note(&self, kind: &str, detail: &str) {
+        *self.totals.borrow_mut().actions.entry(kind.to_owned()).or_default() += 1;
+        self.log.borrow_mut().push(format!("{:7.1} s  {kind} {detail}", self.began.elapsed().as_secs_f64()));
+    }
+
+    /// Once the faults have ended, the cluster must have no problem, such as a replica that has diverged.
+    async fn await_health(&self) {
+        crate::wait::until("the cluster has no problem", async || {
+            let problems = self.admin.run("cluster problems").await.map_err(|failure| failure.to_string())?;
+            let is_healthy = problems["problems"].as_array().is_some_and(Vec::is_empty);
+            if is_healthy { Ok(()) } else { Err(problems.to_string()) }
+        })
+        .await;
+        let groups = self.admin.ok("group list").await;
+        for group in groups["groups"].as_array().expect("a list") {
+            assert!(group["alarms"].as_array().is_none_or(Vec::is_empty), "a replica was broken: {group}");
+        }
+    }
+}
+
+impl Drop for Run {
+    #[allow(clippy::print_stderr, reason = "the report of a failed test")]
+    fn drop(&mut self) {
+        if thread::panicking() {
+            let backups = self.backup_service.take().map(|service| service.log()).unwrap_or_default();
+            eprintln!("the backup service's log:\n{backups}");
+            eprintln!("seed {} failed after these actions:\n{}", self.seed, self.log.take().join("\n"));
+            eprintln!("repeat it with `cargo xtask endurance mixed --seed {} --seeds 1`", self.seed);
+        }
+    }
+}

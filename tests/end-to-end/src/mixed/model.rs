@@ -1,0 +1,151 @@
+//! The expected state of one group.
+//!
+//! Each key has one writer, which repeats a command with its idempotency key until it is acknowledged. So the state is
+//! known exactly: the value of a key is the number of its acknowledged writes.
+
+use quorate_client::{Event, Position};
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+/// An acknowledged increment of a key.
+#[derive(Clone, Debug)]
+pub(super) struct Write {
+    pub(super) idempotency_key: String,
+    pub(super) position: Position,
+}
+
+/// The events of one watch of the consumer.
+#[derive(Debug)]
+pub(super) struct Delivery {
+    /// The watch's key filter.
+    pub(super) only: Option<usize>,
+    pub(super) events: Vec<Event>,
+    pub(super) is_acknowledged: bool,
+}
+
+#[derive(Debug)]
+struct Key {
+    name: &'static str,
+    writes: Vec<Write>,
+    /// The number of writes whose events the consumer has acknowledged. A restore leaves only an upper bound.
+    consumed: RangeInclusive<usize>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Model {
+    keys: Vec<Key>,
+    /// The acknowledged timers by name, with the key that their event must have, and the ID of that event.
+    timers: BTreeMap<String, (Option<&'static str>, Option<String>)>,
+    /// The ID of each write's event, by key and number.
+    event_ids: BTreeMap<(usize, usize), String>,
+    /// Checked only when no write is in flight, because an event can arrive before its write's acknowledgement.
+    pub(super) deliveries: Vec<Delivery>,
+}
+
+impl Model {
+    pub(super) fn new(keys: &[&'static str]) -> Self {
+        let keys = keys.iter().map(|name| Key { name, writes: Vec::new(), consumed: 0..=0 }).collect();
+        Self { keys, ..Self::default() }
+    }
+
+    pub(super) fn writes(&self, key: usize) -> &[Write] {
+        &self.keys[key].writes
+    }
+
+    pub(super) fn add_write(&mut self, key: usize, write: Write) {
+        self.keys[key].writes.push(write);
+    }
+
+    pub(super) fn add_timer(&mut self, name: String, event_key: Option<&'static str>) {
+        self.timers.insert(name, (event_key, None));
+    }
+
+    /// The values that a key may have had at a log time. Entries can share a millisecond.
+    pub(super) fn value_at(&self, key: usize, time_ms: u64) -> RangeInclusive<usize> {
+        let count =
+            |until_ms| self.writes(key).iter().take_while(|write| write.position.time_ms < until_ms).count();
+        count(time_ms)..=count(time_ms + 1)
+    }
+
+    /// Returns to the values of a restored state. Its timers may fire again, and so are no longer followed.
+    pub(super) fn rewind(&mut self, values: &[usize]) {
+        for (key, value) in self.keys.iter_mut().zip(values) {
+            key.writes.truncate(*value);
+            key.consumed = 0..=*key.consumed.end().min(value);
+        }
+        self.event_ids.retain(|(key, number), _| *number < values[*key]);
+        self.timers.clear();
+    }
+
+    /// Follows a consumer that starts after the newest event.
+    pub(super) fn skip_events(&mut self) {
+        for key in &mut self.keys {
+            key.consumed = key.writes.len()..=key.writes.len();
+        }
+    }
+
+    /// Checks that each watch began after the acknowledged events, and continued in order and without a gap.
+    /// `timer_of` names the timer of an event, if a timer emitted it.
+    pub(super) fn check_deliveries(&mut self, group: &str, timer_of: impl Fn(&Event) -> Option<String>) {
+        for Delivery { only, events, is_acknowledged } in std::mem::take(&mut self.deliveries) {
+            let mut next: Vec<_> = self.keys.iter().map(|key| key.consumed.clone()).collect();
+            for event in &events {
+                let is_selected =
+                    |only: usize| event.key.as_ref().is_none_or(|key| key == self.keys[only].name);
+                assert!(only.is_none_or(is_selected), "{group}: the watch of key {only:?} got {event:?}");
+                match timer_of(event) {
+                    Some(timer) => self.check_timer(group, &timer, event),
+                    None => self.check_write(group, event, &mut next),
+                }
+            }
+            if is_acknowledged {
+                self.keys.iter_mut().zip(next).for_each(|(key, next)| key.consumed = next);
+            }
+        }
+    }
+
+    fn check_timer(&mut self, group: &str, timer: &str, event: &Event) {
+        let Some((key, id)) = self.timers.get_mut(timer) else { return };
+        assert_eq!(event.key.as_deref(), key.map(str::as_bytes), "{group}: the key of {event:?}");
+        assert_eq!(
+            *id.get_or_insert_with(|| event.id.clone()),
+            event.id,
+            "{group}: timer {timer} fired twice"
+        );
+    }
+
+    fn check_write(&mut self, group: &str, event: &Event, next: &mut [RangeInclusive<usize>]) {
+        let key = self.keys.iter().position(|key| event.key.as_ref().is_some_and(|own| own == key.name));
+        let key = key.unwrap_or_else(|| panic!("{group}: an event has an unknown key: {event:?}"));
+        let number = self.writes(key).iter().position(|write| Some(write.position) == event.position);
+        let number = number.unwrap_or_else(|| panic!("{group}: no acknowledged write emitted {event:?}"));
+        assert!(
+            next[key].contains(&number),
+            "{group}: expected event {:?}, and got {number}: {event:?}",
+            next[key]
+        );
+        next[key] = number + 1..=number + 1;
+        if let Some(first) = self.event_ids.get(&(key, number)) {
+            assert_eq!(*first, event.id, "{group}: the ID of an event changed: {event:?}");
+        } else {
+            assert!(
+                self.event_ids.values().all(|id| *id != event.id),
+                "{group}: two events have the ID of {event:?}"
+            );
+            self.event_ids.insert((key, number), event.id.clone());
+        }
+    }
+
+    /// Fails with an event that the consumer has yet to receive and acknowledge.
+    pub(super) fn check_consumed(&self) -> Result<(), String> {
+        if let Some(key) = self.keys.iter().find(|key| *key.consumed.start() < key.writes.len()) {
+            return Err(format!(
+                "key {:?} has {} writes, and {:?} are consumed",
+                key.name,
+                key.writes.len(),
+                key.consumed
+            ));
+        }
+        let pending = self.timers.iter().find(|(_, (_, id))| id.is_none());
+        pending.map_or(Ok(()), |(name, _)| Err(format!("timer {name} has not fired")))
+    }
+}

@@ -1,0 +1,207 @@
+//! The operator's actions. All except those that replace a group's state run under load.
+
+use super::{
+    FOUNDERS, NODES, Run,
+    model::Model,
+    workload::{CONSUMER, KEYS, Plugin, Subject, now_ms},
+};
+use crate::wait;
+use fastrand::Rng;
+use quorate_proto::reason;
+use std::time::Duration;
+use tokio::time::sleep;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Upgrade,
+    Rollback,
+    Reconfigure,
+    Resize,
+    Split,
+    Merge,
+    Drain,
+    AddNode,
+    Pause,
+    Undelete,
+    Recreate,
+    Fork,
+    Restore,
+    Replace,
+    Audit,
+}
+
+use Action::{
+    AddNode, Audit, Drain, Fork, Merge, Pause, Reconfigure, Recreate, Replace, Resize, Restore, Rollback,
+    Split, Undelete, Upgrade,
+};
+
+/// Actions are drawn from this deck without replacement, so that even a short run has many kinds.
+const DECK: [Action; 19] = [
+    Upgrade,
+    Rollback,
+    Reconfigure,
+    Resize,
+    Split,
+    Split,
+    Merge,
+    Merge,
+    Drain,
+    AddNode,
+    Pause,
+    Undelete,
+    Recreate,
+    Fork,
+    Restore,
+    Restore,
+    Replace,
+    Replace,
+    Audit,
+];
+/// The failures of a change that an earlier attempt has started.
+const IN_PROGRESS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
+
+impl Run {
+    pub(super) async fn operate(&self, mut random: Rng, duration: Duration) {
+        let mut deck = Vec::new();
+        while self.began.elapsed() < duration {
+            if deck.is_empty() {
+                deck.extend(DECK);
+                random.shuffle(&mut deck);
+            }
+            let Some(action) = deck.pop() else { break };
+            let is_suitable =
+                |subject: &&Subject| ![Split, Merge].contains(&action) || subject.plugin != Plugin::Counter;
+            let subjects: Vec<_> = self.subjects.iter().filter(is_suitable).collect();
+            let subject = subjects[random.usize(..subjects.len())];
+            // The draws of one action, whose number depends on timing, do not shift those of the next.
+            let random = &mut random.fork();
+            self.note(
+                &format!("{action:?}"),
+                if [Drain, AddNode].contains(&action) { "" } else { subject.name },
+            );
+            Box::pin(self.act(action, subject, random)).await;
+            sleep(Duration::from_millis(random.u64(..500))).await;
+        }
+        self.is_ending.set(true);
+    }
+
+    async fn act(&self, action: Action, subject: &Subject, random: &mut Rng) {
+        let (admin, name) = (&self.admin, subject.name);
+        match action {
+            Upgrade => {
+                let plugin = format!("test/{}@{}", subject.plugin.name(), random.u8(1..=2));
+                admin.settle(&format!("group upgrade {name} {plugin}"), &IN_PROGRESS, &[]).await;
+                self.await_described(name, "/plugin", plugin.into()).await;
+            }
+            Rollback => {
+                admin
+                    .settle(&format!("group rollback {name}"), &IN_PROGRESS, &[reason::NOTHING_TO_ROLL_BACK])
+                    .await;
+            }
+            Reconfigure => {
+                let fuel = random.u64(100_000_000..300_000_000);
+                admin
+                    .settle(&format!("group set {name} --limit fuel_per_command={fuel}"), &IN_PROGRESS, &[])
+                    .await;
+                self.await_described(name, "/limits/fuel_per_command", fuel.into()).await;
+            }
+            Resize => {
+                admin.ok(&format!("group placement {name} --replicas {}", random.u8(3..=4))).await;
+            }
+            Split | Merge => self.reshard(name, action == Split, random).await,
+            Drain => self.drain(random).await,
+            AddNode => self.add_node().await,
+            Pause => {
+                admin.ok(&format!("group pause {name}")).await;
+                sleep(Duration::from_millis(random.u64(..1_500))).await;
+                admin.ok(&format!("group resume {name}")).await;
+            }
+            Undelete => {
+                let _exclusive = self.quiesce(subject).await;
+                self.delete(name, "").await;
+                // An attempt with an unknown outcome may have succeeded.
+                admin
+                    .settle(
+                        &format!("group undelete {name}"),
+                        &[],
+                        &[reason::NAME_TAKEN, reason::GROUP_NOT_FOUND],
+                    )
+                    .await;
+                self.await_described(name, "/id", subject.identity.get().0.into()).await;
+            }
+            Recreate => {
+                self.audit(subject).await;
+                let _exclusive = self.quiesce(subject).await;
+                self.delete(name, if random.bool() { "--purge" } else { "" }).await;
+                self.create(subject).await;
+            }
+            Fork => self.fork(subject).await,
+            Restore => self.restore_copy(subject, random).await,
+            Replace => self.restore_in_place(subject, random).await,
+            Audit => self.audit(subject).await,
+        }
+    }
+
+    /// Creates the subject's group and its consumer, with an empty model.
+    pub(super) async fn create(&self, subject: &Subject) {
+        let Subject { name, plugin, options, .. } = subject;
+        let line = format!("group create {name} --plugin test/{}@1 {options}", plugin.name());
+        let created = self.admin.ok(&format!("{line} --limit event_retention_ms=3600000")).await;
+        self.admin.ok(&format!("consumer create {name} {CONSUMER}")).await;
+        subject.identity.set((created["id"].as_u64().expect("an ID"), now_ms()));
+        subject.model.replace(Model::new(subject.keys));
+    }
+
+    pub(super) async fn delete(&self, name: &str, options: &str) {
+        self.admin.settle(&format!("group delete {name} {options}"), &[], &[reason::GROUP_NOT_FOUND]).await;
+    }
+
+    async fn await_described(&self, name: &str, pointer: &str, expected: serde_json::Value) {
+        wait::until(&format!("{name} has {expected} at {pointer}"), async || {
+            let described =
+                self.admin.run(&format!("group describe {name}")).await.map_err(|error| error.to_string())?;
+            if described.pointer(pointer) == Some(&expected) { Ok(()) } else { Err(described.to_string()) }
+        })
+        .await;
+    }
+
+    async fn reshard(&self, name: &str, is_split: bool, random: &mut Rng) {
+        // The driver splits and merges too, so the range may be busy, or its bounds may have changed.
+        let refusals = [reason::RESHARDING_REFUSED, reason::RESHARDING_IN_PROGRESS, reason::GROUP_NOT_FOUND];
+        self.admin.settle(&format!("group shard {name}"), &IN_PROGRESS, &[]).await;
+        let key = KEYS[random.usize(..KEYS.len())];
+        let line = if is_split {
+            format!("group split {name} --at {key}")
+        } else {
+            let listed = self.admin.ok(&format!("group ranges {name}")).await;
+            let ranges = listed["ranges"].as_array().expect("a list").iter();
+            let mut lower: Vec<_> = ranges.filter(|range| !range["bounds"].is_null()).collect();
+            lower.pop();
+            let Some(range) = random.choice(lower) else { return };
+            format!("group merge {}", range["name"].as_str().expect("a name"))
+        };
+        // The next action often meets the resharding in flight.
+        let wait = if random.bool() { "--no-wait" } else { "" };
+        self.admin.settle(&format!("{line} {wait}"), &[], &refusals).await;
+    }
+
+    /// Empties a node, and then returns it to service.
+    async fn drain(&self, random: &mut Rng) {
+        let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
+        // A group with a replica on every node has nowhere to move it, so the drain need not finish.
+        let is_empty = self.admin.run(&format!("node drain {node} --wait 10s")).await.is_ok();
+        self.note(if is_empty { "drained" } else { "drained partly" }, &format!("node {node}"));
+        self.admin.ok(&format!("node activate {node}")).await;
+    }
+
+    async fn add_node(&self) {
+        let Some(node) = (FOUNDERS..=NODES).find(|node| !self.members.borrow().contains(node)) else {
+            return;
+        };
+        self.cluster.borrow_mut().node_mut(node).start();
+        self.admin
+            .settle(&format!("node wait {node}"), &[reason::NODE_NOT_READY, reason::NODE_NOT_FOUND], &[])
+            .await;
+        self.members.borrow_mut().insert(node);
+    }
+}

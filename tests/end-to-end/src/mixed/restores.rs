@@ -1,0 +1,130 @@
+//! Forks and restores, whose states must be those of the model at their time.
+
+use super::{
+    Run,
+    workload::{CONSUMER, Subject, now_ms, time_text},
+};
+use crate::wait;
+use fastrand::Rng;
+use quorate_proto::reason;
+use serde_json::Value;
+use std::{ops::RangeInclusive, time::Duration};
+use tokio::time::sleep;
+
+/// The name of forks and restored copies. Replacing it makes their commands safe to repeat.
+const COPY: &str = "test/copy";
+/// How far into the past a restore reaches, in milliseconds.
+const AGE_MS_MAX: u64 = 15_000;
+const ARCHIVE_POLL_PAUSE: Duration = Duration::from_secs(1);
+
+impl Run {
+    /// A fork has every write that was acknowledged before it, and at most the one in flight at its end.
+    pub(super) async fn fork(&self, subject: &Subject) {
+        let values = || {
+            (0..subject.keys.len()).map(|key| subject.model.borrow().writes(key).len()).collect::<Vec<_>>()
+        };
+        let before = values();
+        self.admin.ok(&format!("group fork {} {COPY} --replace", subject.name)).await;
+        drop(self.quiesce(subject).await);
+        let expected = before.into_iter().zip(values()).map(|(least, most)| least..=most);
+        self.check_state(subject, COPY, expected).await;
+        self.delete(COPY, "--purge").await;
+    }
+
+    pub(super) async fn restore_copy(&self, subject: &Subject, random: &mut Rng) {
+        let (time_ms, _) = self.restore(subject, COPY, random).await;
+        // The model then has the writes that were in flight at that time.
+        drop(self.quiesce(subject).await);
+        self.check_state(subject, COPY, subject.values_at(time_ms)).await;
+        self.delete(COPY, "--purge").await;
+    }
+
+    /// Undoes the subject's most recent commands. Its clients then continue from the restored state.
+    pub(super) async fn restore_in_place(&self, subject: &Subject, random: &mut Rng) {
+        let _exclusive = self.quiesce(subject).await;
+        let (time_ms, report) = self.restore(subject, subject.name, random).await;
+        subject.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
+        let values = self.check_state(subject, subject.name, subject.values_at(time_ms)).await;
+        subject.model.borrow_mut().rewind(&values);
+        // The archive can lack a range that a merge has emptied, and the restore must then say so.
+        if report["warnings"].to_string().contains("events") {
+            self.note("re-create the consumer", &report["warnings"].to_string());
+            for verb in ["delete", "create"] {
+                self.admin.ok(&format!("consumer {verb} {} {CONSUMER}", subject.name)).await;
+            }
+            subject.model.borrow_mut().skip_events();
+        }
+    }
+
+    /// Restores a recent state of the subject's current group. Returns the state's time, and the command's report.
+    async fn restore(&self, subject: &Subject, target: &str, random: &mut Rng) -> (u64, Value) {
+        let (id, since_ms) = subject.identity.get();
+        let mut age_ms = random.u64(..AGE_MS_MAX);
+        wait::until(&format!("{} is restored", subject.name), async || {
+            // A new group or range is not restorable before its first base, so a repetition selects the present.
+            let time_ms = (now_ms() - std::mem::take(&mut age_ms)).max(since_ms);
+            self.await_archive(time_ms).await;
+            let option = if random.bool() { "--at" } else { "--before" };
+            let line =
+                format!("backup restore archive {} --key backup.key --as {target} --replace", subject.name);
+            let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
+            let report =
+                self.admin.settle(&format!("{line} {option} {}", time_text(time_ms)), &[], &uncovered).await;
+            let report = report.ok_or(format!("{option} {time_ms} is not covered"))?;
+            self.note("restored", &format!("{option} {time_ms}: {report}"));
+            let source = |field: &str| report["source"][field].as_u64().expect("a number");
+            // A sharded group's source is its first range, which is never older than the group.
+            assert!(source("id") >= id, "a predecessor of group {id} was restored: {report}");
+            assert!(source("time_ms") <= time_ms, "the state is later than {time_ms}: {report}");
+            // No entry may be missing between the restored one and the requested time.
+            Ok((if option == "--at" { time_ms } else { source("time_ms") }, report))
+        })
+        .await
+    }
+
+    /// Waits until the backup service has archived the cluster up to this time.
+    async fn await_archive(&self, time_ms: u64) {
+        wait::until(&format!("the archive reaches {time_ms}"), async || {
+            let listed = self
+                .admin
+                .run("backup list archive --key backup.key")
+                .await
+                .map_err(|error| error.to_string())?;
+            if listed["runs"][0]["archived_until_ms"].as_u64() >= Some(time_ms) {
+                return Ok(());
+            }
+            sleep(ARCHIVE_POLL_PAUSE).await;
+            Err(listed["runs"].to_string())
+        })
+        .await;
+    }
+
+    /// Checks the values of a new group, and that it recognizes each key's last command. Returns the values.
+    async fn check_state(
+        &self,
+        subject: &Subject,
+        group: &str,
+        expected: impl IntoIterator<Item = RangeInclusive<usize>>,
+    ) -> Vec<usize> {
+        let mut values = Vec::new();
+        for (key, expected) in expected.into_iter().enumerate() {
+            let value = self.read(subject, group, key).await;
+            assert!(
+                expected.contains(&value),
+                "key {key} of {} is {value} in {group}, not {expected:?}",
+                subject.name
+            );
+            if let Some(last) = value.checked_sub(1) {
+                self.repeat(subject, group, key, last).await;
+            }
+            values.push(value);
+        }
+        values
+    }
+}
+
+impl Subject {
+    fn values_at(&self, time_ms: u64) -> Vec<RangeInclusive<usize>> {
+        (0..self.keys.len()).map(|key| self.model.borrow().value_at(key, time_ms)).collect()
+    }
+}

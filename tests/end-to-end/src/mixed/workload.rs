@@ -1,0 +1,304 @@
+//! The groups, and the clients that write to them and consume their events.
+
+use super::{
+    Run,
+    model::{Delivery, Model, Write},
+};
+use crate::wait;
+use fastrand::Rng;
+use quorate_client::{
+    ClientError, Consistency, Event, Outcome, Submitted, WatchItem, WatchOptions, WatchStart,
+};
+use quorate_proto::reason;
+use serde_json::{Value, json};
+use std::{
+    cell::{Cell, RefCell},
+    ops::Range,
+    time::{Duration, SystemTime},
+};
+use tokio::{
+    sync::{RwLock, RwLockWriteGuard},
+    time::{sleep, timeout},
+};
+
+pub(super) const CONSUMER: &str = "billing";
+/// The pauses of a writer and of the consumer, in milliseconds. The load leaves two cores time for everything else.
+const WRITE_PAUSE_MS: Range<u64> = 50..700;
+const READ_PAUSE_MS: Range<u64> = 200..2_000;
+const TIMER_DELAY_MS: Range<u64> = 1..3_000;
+/// A watch ends after this long without an event, or after this many events.
+const QUIET: Duration = Duration::from_millis(150);
+const DELIVERY_EVENTS_MAX: usize = 500;
+/// The size of a `kv` value. Those of all keys together exceed the split size.
+const VALUE_BYTES: usize = 5_000;
+/// The keys of `kv`'s counters and of all timers, and the borders of manual splits.
+pub(super) const KEYS: [&str; 5] = ["b", "g", "m", "r", "w"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Plugin {
+    /// A raw store machine.
+    Kv,
+    /// A raw memory machine, which cannot split.
+    Counter,
+    /// The typed Rust probe.
+    Typed,
+}
+
+impl Plugin {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Kv => "kv",
+            Self::Counter => "counter",
+            Self::Typed => "probe-rust",
+        }
+    }
+
+    /// The command that raises a key by one, emits one event, and replies with the new value.
+    fn increment(self, key: &str) -> String {
+        match self {
+            Self::Kv => format!("batch allocate {key} 1 ; put {key} {}", "x".repeat(VALUE_BYTES)),
+            Self::Counter => "add 1".to_owned(),
+            Self::Typed => json!({"method": "add", "args": {"name": "n", "amount": 1}}).to_string(),
+        }
+    }
+
+    /// The name of the timer that emitted an event.
+    fn timer_of(self, event: &Event) -> Option<String> {
+        match (self, event.topic.as_str()) {
+            // Setting a deadline emits an event too. It is no timer's, and the model follows none of this name.
+            (Self::Kv, "put") if event.payload.len() > 1 => Some(String::new()),
+            (Self::Kv, "expired") => Some(String::from_utf8_lossy(&event.payload).into_owned()),
+            (Self::Typed, "ran") => {
+                Some(serde_json::from_slice::<Value>(&event.payload).ok()?["id"].as_str()?.to_owned())
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A group name, and the model of the group that has it now.
+pub(super) struct Subject {
+    pub(super) name: &'static str,
+    pub(super) plugin: Plugin,
+    /// The options of `group create`.
+    pub(super) options: &'static str,
+    pub(super) keys: &'static [&'static str],
+    /// The group's ID, and when it got the name, in milliseconds since the Unix epoch.
+    pub(super) identity: Cell<(u64, u64)>,
+    pub(super) model: RefCell<Model>,
+    /// Clients hold it shared during each operation. Holding it exclusively stops them.
+    gate: RwLock<()>,
+}
+
+impl Subject {
+    pub(super) fn all() -> Vec<Self> {
+        let new = |name, plugin, options, keys| Self {
+            name,
+            plugin,
+            options,
+            keys,
+            identity: Cell::default(),
+            model: RefCell::default(),
+            gate: RwLock::default(),
+        };
+        vec![
+            new("test/ranges", Plugin::Kv, "--ordered --split-size 16KiB --merge-after 10s", &KEYS[..]),
+            new("test/plain", Plugin::Kv, "", &KEYS[1..3]),
+            // The probe's `add` has no routing key, and so uses the empty one.
+            new("test/typed", Plugin::Typed, "--hashed 2", &[""]),
+            new("test/memory", Plugin::Counter, "", &["n"]),
+        ]
+    }
+}
+
+pub(super) fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis().try_into().unwrap_or(u64::MAX))
+}
+
+pub(super) fn time_text(time_ms: u64) -> String {
+    humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms)).to_string()
+}
+
+/// Repeats a call until no fault or pause is in its way.
+async fn persist<T>(what: &str, mut call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
+    wait::until(what, async || match call().await {
+        Ok(answer) => Ok(answer),
+        Err(error) if is_passing(&error) => Err(error.to_string()),
+        Err(error) => panic!("{what}: {error:?}"),
+    })
+    .await
+}
+
+fn is_passing(error: &ClientError) -> bool {
+    error.is_transient() || error.outcome_unknown() || error.reason == reason::PAUSED
+}
+
+/// The first number of a reply.
+fn number(outcome: &Outcome) -> usize {
+    let Outcome::Reply(reply) = outcome else { panic!("expected a reply: {outcome:?}") };
+    let text = String::from_utf8_lossy(reply);
+    let digits = text.split(|letter: char| !letter.is_ascii_digit()).find(|digits| !digits.is_empty());
+    digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("expected a number: {text}"))
+}
+
+impl Run {
+    /// One key's writer.
+    pub(super) async fn write(&self, subject: &Subject, key: usize, mut random: Rng) {
+        while !self.is_ending.get() {
+            sleep(Duration::from_millis(random.u64(WRITE_PAUSE_MS))).await;
+            let _shared = subject.gate.read().await;
+            let value = subject.model.borrow().writes(key).len();
+            match random.u8(..10) {
+                0 if value > 0 => self.repeat(subject, subject.name, key, random.usize(..value)).await,
+                1 if subject.plugin != Plugin::Counter => self.set_timer(subject, &mut random).await,
+                2 | 3 if subject.plugin != Plugin::Typed => {
+                    assert_eq!(
+                        self.read(subject, subject.name, key).await,
+                        value,
+                        "{}, key {key}",
+                        subject.name
+                    );
+                }
+                _ => self.increment(subject, key).await,
+            }
+        }
+    }
+
+    async fn submit(&self, group: &str, key: &str, idempotency_key: &str, command: &str) -> Submitted {
+        let range = self.client.group(group).for_key(key.to_owned());
+        let what = format!("{group} applies {idempotency_key}");
+        persist(&what, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
+    }
+
+    /// A name that no other command of the run has.
+    fn unique(&self, prefix: &str) -> String {
+        let commands = &mut self.totals.borrow_mut().commands;
+        *commands += 1;
+        format!("{prefix}-{commands}")
+    }
+
+    async fn increment(&self, subject: &Subject, key: usize) {
+        let (name, idempotency_key) = (subject.keys[key], self.unique("write"));
+        let answer = self.submit(subject.name, name, &idempotency_key, &subject.plugin.increment(name)).await;
+        let mut model = subject.model.borrow_mut();
+        model.add_write(key, Write { idempotency_key, position: answer.position });
+        assert_eq!(
+            number(&answer.outcome),
+            model.writes(key).len(),
+            "{}, key {name:?}: {answer:?}",
+            subject.name
+        );
+    }
+
+    /// Sends an acknowledged command again, to the subject or to a copy, and expects its first outcome.
+    pub(super) async fn repeat(&self, subject: &Subject, group: &str, key: usize, index: usize) {
+        let (name, first) = (subject.keys[key], subject.model.borrow().writes(key)[index].clone());
+        let answer = self.submit(group, name, &first.idempotency_key, &subject.plugin.increment(name)).await;
+        let expected = (true, index + 1, first.position);
+        assert_eq!(
+            (answer.repeated, number(&answer.outcome), answer.position),
+            expected,
+            "{group}: {first:?}"
+        );
+    }
+
+    /// A key's value in the subject or in a copy.
+    pub(super) async fn read(&self, subject: &Subject, group: &str, key: usize) -> usize {
+        let name = subject.keys[key];
+        let request = match subject.plugin {
+            Plugin::Kv => format!("sequence {name}"),
+            Plugin::Counter => "get".to_owned(),
+            // The probe has no query for its counters. A rejection reports the total, and has no effect.
+            Plugin::Typed => {
+                const BELOW: i64 = 1 << 40;
+                let command = json!({"method": "add", "args": {"name": "n", "amount": -BELOW}}).to_string();
+                let outcome = self.submit(group, name, &self.unique("read"), &command).await.outcome;
+                let Outcome::Rejection(text) = outcome else { panic!("expected a rejection: {outcome:?}") };
+                let rejection: Value = serde_json::from_slice(&text).expect("JSON");
+                let total =
+                    rejection["data"]["total"].as_i64().and_then(|total| (total + BELOW).try_into().ok());
+                return total.unwrap_or_else(|| panic!("expected a total: {rejection}"));
+            }
+        };
+        let range = self.client.group(group).for_key(name);
+        let query = async || range.query(request.clone(), Consistency::Linearizable).await;
+        number(&persist(&format!("{group} answers {request}"), query).await.outcome)
+    }
+
+    async fn set_timer(&self, subject: &Subject, random: &mut Rng) {
+        let (route, delay_ms) = (KEYS[random.usize(..KEYS.len())], random.u64(TIMER_DELAY_MS));
+        let name = self.unique(route);
+        let (key, command, event_key) = if subject.plugin == Plugin::Typed {
+            let arguments = json!({"route": route, "id": name, "at": time_text(now_ms() + delay_ms)});
+            (route, json!({"method": "plan", "args": arguments}).to_string(), Some(route))
+        } else {
+            (&*name, format!("put-expiring {name} x {delay_ms}"), None)
+        };
+        let answer = self.submit(subject.name, key, &name, &command).await;
+        assert!(matches!(answer.outcome, Outcome::Reply(_)), "{command}: {answer:?}");
+        subject.model.borrow_mut().add_timer(name, event_key);
+    }
+
+    /// A worker that restarts all the time, and often before it has acknowledged its events.
+    pub(super) async fn consume(&self, subject: &Subject, mut random: Rng) {
+        while !self.is_ending.get() {
+            sleep(Duration::from_millis(random.u64(READ_PAUSE_MS))).await;
+            let _shared = subject.gate.read().await;
+            let only = (random.u8(..4) == 0).then(|| random.usize(..subject.keys.len()));
+            self.deliver(subject, only, only.is_none() && random.bool()).await;
+        }
+    }
+
+    async fn deliver(&self, subject: &Subject, only: Option<usize>, acknowledges: bool) {
+        let (name, group) = (subject.name, self.client.group(subject.name));
+        let options = WatchOptions::default().start(WatchStart::Consumer(CONSUMER.to_owned()));
+        let options = only.into_iter().fold(options, |options, key| options.key(subject.keys[key]));
+        let mut watch =
+            persist(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
+        let mut events = Vec::new();
+        while events.len() < DELIVERY_EVENTS_MAX {
+            match timeout(QUIET, watch.next()).await {
+                Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
+                Ok(Some(Err(error))) if is_passing(&error) => break,
+                Ok(other) => panic!("{name}: expected an event: {other:?}"),
+                Err(_) => break,
+            }
+        }
+        let last = events.last().filter(|_| acknowledges);
+        if let Some(last) = last {
+            let acknowledge = async || group.acknowledge(CONSUMER, &last.cursor).await;
+            persist(&format!("{name} takes an acknowledgement"), acknowledge).await;
+        }
+        self.totals.borrow_mut().events += events.len() as u64;
+        let delivery = Delivery { only, is_acknowledged: last.is_some(), events };
+        subject.model.borrow_mut().deliveries.push(delivery);
+    }
+
+    /// Stops the subject's clients until the guard is dropped, and checks the events that they have received.
+    pub(super) async fn quiesce<'a>(&self, subject: &'a Subject) -> RwLockWriteGuard<'a, ()> {
+        let exclusive = subject.gate.write().await;
+        subject.check_deliveries();
+        exclusive
+    }
+
+    /// Checks that no value, event or timer is missing.
+    pub(super) async fn audit(&self, subject: &Subject) {
+        let _exclusive = self.quiesce(subject).await;
+        // A new event of each key shows where the consumer stands, and the reply shows the value.
+        for key in 0..subject.keys.len() {
+            self.increment(subject, key).await;
+        }
+        wait::until(&format!("the consumer of {} has received everything", subject.name), async || {
+            self.deliver(subject, None, true).await;
+            subject.check_deliveries();
+            subject.model.borrow().check_consumed()
+        })
+        .await;
+    }
+}
+
+impl Subject {
+    fn check_deliveries(&self) {
+        self.model.borrow_mut().check_deliveries(self.name, |event| self.plugin.timer_of(event));
+    }
+}

@@ -1,0 +1,10 @@
+//! One minute of the whole product at once. Longer runs are `cargo xtask endurance mixed`.
+
+use quorate_end_to_end::mixed;
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn answers_events_and_restored_states_match_the_model() {
+    let totals = mixed::run(1, Duration::from_secs(60)).await;
+    assert!(totals.commands > 0 && totals.events > 0 && totals.actions.len() > 1, "{totals:?}");
+}
