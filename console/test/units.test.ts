@@ -124,6 +124,8 @@ test("a rollback skips failed, undone and pending upgrades, and reconfigurations
   assert.equal(rollbackTarget({ plugin: "1" }, [done("1", "2"), done("2", "1", { rollback: true })]), undefined);
   const sharded = { plugin: "2", sharding: {} };
   assert.equal(rollbackTarget(sharded, [done("1", "2")], [{ plugin: "3" }, { plugin: "2" }]), "2");
+  const failed = done("2", "1", { rollback: true, outcome: { failure: "trap" } });
+  assert.equal(rollbackTarget(sharded, [done("1", "2"), failed], [{ plugin: "1" }, { plugin: "2" }]), "1");
   assert.equal(rollbackTarget(sharded, [done("1", "2"), done("2", "2")], [{ plugin: "2" }]), "1");
 });
 

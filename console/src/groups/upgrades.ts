@@ -11,6 +11,9 @@ export function rollbackTarget(
   upgrades: Upgrade[] = [],
   ranges: Range[] = [],
 ): string | undefined {
+  const last = upgrades.filter(({ settings }) => !settings).at(-1);
+  // Repeating a sharded group's failed rollback continues it.
+  if (sharding && last?.rollback && last.outcome?.failure) return last.to;
   // A rollback first undoes an upgrade that reached only some ranges.
   if (ranges.some((range) => range.plugin !== plugin)) return plugin;
   const earlier: (string | undefined)[] = [];

@@ -147,12 +147,12 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
         key={target}
         label={t("Roll back")}
         method="Groups/Rollback"
-        disabled={!ranges || (pending ? busy : !target && t("The group has no earlier version."))}
+        disabled={!ranges || (pending ? busy : !target && !group.source && t("The group has no earlier version."))}
         background
         command={() => ["group", "rollback", name]}
         run={() => call("Groups/Rollback", { name })}
       >
-        <p>{t("The group returns to {plugin}, and keeps its current state.", { plugin: target })}</p>
+        <p>{t("The group returns to {plugin}, and keeps its current state.", { plugin: target ?? t("the previous version") })}</p>
       </Action>
       <Action
         label={t("Verify")}

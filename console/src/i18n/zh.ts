@@ -362,6 +362,7 @@ export const zh: Record<string, string> = {
   "The group permanently becomes sharded, with one ordered range. After a split, commands need a routing key.":
     "该组将永久变为分片组，包含一个有序分片。分裂后，命令必须带有路由键。",
   "The group returns to service under its former name.": "该组将以原名称恢复服务。",
+  "the previous version": "上一个版本",
   "The group returns to {plugin}, and keeps its current state.": "该组将回到 {plugin}，并保留当前状态。",
   "The group stays paused until a cluster admin resumes its tenant.": "在集群管理员恢复其租户之前，该组仍保持暂停。",
   "The group's data is removed permanently.": "该组的数据将被永久删除。",
