@@ -56,9 +56,14 @@ impl CommandLine {
         Background::spawn(&mut command, &self.directory)
     }
 
-    /// Runs a command once, and returns the last line of its JSON output.
+    /// Runs a command once, and returns the last line of its JSON output, with standard error as the field `stderr`.
     pub(super) async fn run(&self, line: &str) -> Result<Value, Failure> {
-        let token = self.token_file.into_iter().flat_map(|file| ["--token-file", file]);
+        // Listing an archive needs no cluster.
+        let token = self
+            .token_file
+            .filter(|_| !line.starts_with("backup list"))
+            .into_iter()
+            .flat_map(|file| ["--token-file", file]);
         let words = line.split_whitespace().chain(["--output", "json"]).chain(token);
         let arguments: Vec<String> = words.map(str::to_owned).collect();
         let (directory, servers) = (self.directory.clone(), self.servers.clone());
@@ -67,7 +72,9 @@ impl CommandLine {
         let last_json =
             |text: &str| text.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
         if output.code == 0 {
-            return Ok(last_json(&output.stdout).unwrap_or_default());
+            let mut json = last_json(&output.stdout).unwrap_or_default();
+            json["stderr"] = output.stderr.into();
+            return Ok(json);
         }
         let error = last_json(&output.stderr).unwrap_or_default();
         let reason = error["error"]["reason"].as_str().unwrap_or_default().to_owned();

@@ -33,7 +33,7 @@ struct Key {
 #[derive(Debug, Default)]
 pub(super) struct Model {
     keys: Vec<Key>,
-    /// The acknowledged timers by name, with the key that their event must have, and the ID of that event.
+    /// The acknowledged timers by name, with the key that their event must have, if any, and the ID of that event.
     timers: BTreeMap<String, (Option<&'static str>, Option<String>)>,
     /// The ID of each write's event, by key and number.
     event_ids: BTreeMap<(usize, usize), String>,
@@ -105,7 +105,8 @@ impl Model {
 
     fn check_timer(&mut self, group: &str, timer: &str, event: &Event) {
         let Some((key, id)) = self.timers.get_mut(timer) else { return };
-        assert_eq!(event.key.as_deref(), key.map(str::as_bytes), "{group}: the key of {event:?}");
+        let has_key = |key: &str| event.key.as_ref().is_some_and(|own| own == key);
+        assert!(key.is_none_or(has_key), "{group}: expected the key {key:?}: {event:?}");
         assert_eq!(
             *id.get_or_insert_with(|| event.id.clone()),
             event.id,

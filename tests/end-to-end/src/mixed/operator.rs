@@ -93,11 +93,7 @@ impl Run {
                 admin.settle(&format!("group upgrade {name} {plugin}"), &IN_PROGRESS, &[]).await;
                 self.await_described(name, "/plugin", plugin.into()).await;
             }
-            Rollback => {
-                admin
-                    .settle(&format!("group rollback {name}"), &IN_PROGRESS, &[reason::NOTHING_TO_ROLL_BACK])
-                    .await;
-            }
+            Rollback => self.roll_back(subject).await,
             Reconfigure => {
                 let fuel = random.u64(100_000_000..300_000_000);
                 admin
@@ -105,9 +101,7 @@ impl Run {
                     .await;
                 self.await_described(name, "/limits/fuel_per_command", fuel.into()).await;
             }
-            Resize => {
-                admin.ok(&format!("group placement {name} --replicas {}", random.u8(3..=4))).await;
-            }
+            Resize => self.resize(name, random.usize(3..=4)).await,
             Split | Merge => self.reshard(name, action == Split, random).await,
             Drain => self.drain(random).await,
             AddNode => self.add_node().await,
@@ -165,6 +159,37 @@ impl Run {
         .await;
     }
 
+    async fn roll_back(&self, subject: &Subject) {
+        let name = subject.name;
+        // Only a first attempt has a known target, because each success goes back one more version.
+        let before = self.admin.ok(&format!("group describe {name}")).await["plugin"].take();
+        let line = format!("group rollback {name}");
+        if self.admin.run(&line).await.is_ok() {
+            let other = if before.as_str().is_some_and(|plugin| plugin.ends_with("@1")) { 2 } else { 1 };
+            self.await_described(name, "/plugin", format!("test/{}@{other}", subject.plugin.name()).into())
+                .await;
+        } else {
+            self.admin.settle(&line, &IN_PROGRESS, &[reason::NOTHING_TO_ROLL_BACK]).await;
+        }
+    }
+
+    /// Waits for the first range, so that the next action often meets the changes of the others.
+    async fn resize(&self, name: &str, replicas: usize) {
+        let described = self.admin.ok(&format!("group describe {name}")).await;
+        self.admin.ok(&format!("group placement {name} --replicas {replicas}")).await;
+        let (command, pointer) = if described["sharding"].is_null() {
+            ("describe", "/members")
+        } else {
+            ("ranges", "/ranges/0/nodes")
+        };
+        wait::until(&format!("{name} has {replicas} replicas"), async || {
+            let shown = self.admin.ok(&format!("group {command} {name}")).await;
+            let count = shown.pointer(pointer).and_then(|nodes| nodes.as_array()).map(Vec::len);
+            if count == Some(replicas) { Ok(()) } else { Err(shown.to_string()) }
+        })
+        .await;
+    }
+
     async fn reshard(&self, name: &str, is_split: bool, random: &mut Rng) {
         // The driver splits and merges too, so the range may be busy, or its bounds may have changed.
         let refusals = [reason::RESHARDING_REFUSED, reason::RESHARDING_IN_PROGRESS, reason::GROUP_NOT_FOUND];
@@ -182,7 +207,9 @@ impl Run {
         };
         // The next action often meets the resharding in flight.
         let wait = if random.bool() { "--no-wait" } else { "" };
-        self.admin.settle(&format!("{line} {wait}"), &[], &refusals).await;
+        if self.admin.settle(&format!("{line} {wait}"), &[], &refusals).await.is_some() {
+            self.note("resharded", &line);
+        }
     }
 
     /// Empties a node, and then returns it to service.

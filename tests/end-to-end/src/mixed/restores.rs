@@ -47,8 +47,8 @@ impl Run {
         let values = self.check_state(subject, subject.name, subject.values_at(time_ms)).await;
         subject.model.borrow_mut().rewind(&values);
         // The archive can lack a range that a merge has emptied, and the restore must then say so.
-        if report["warnings"].to_string().contains("events") {
-            self.note("re-create the consumer", &report["warnings"].to_string());
+        if report["stderr"].to_string().contains("lacks range") {
+            self.note("re-create the consumer", &report["stderr"].to_string());
             for verb in ["delete", "create"] {
                 self.admin.ok(&format!("consumer {verb} {} {CONSUMER}", subject.name)).await;
             }
@@ -70,16 +70,26 @@ impl Run {
             let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
             let report =
                 self.admin.settle(&format!("{line} {option} {}", time_text(time_ms)), &[], &uncovered).await;
-            let report = report.ok_or(format!("{option} {time_ms} is not covered"))?;
+            let mut whole = report.ok_or(format!("{option} {time_ms} is not covered"))?;
+            let mut report = whole["groups"][0].take();
+            report["stderr"] = whole["stderr"].take();
             self.note("restored", &format!("{option} {time_ms}: {report}"));
             let source = |field: &str| report["source"][field].as_u64().expect("a number");
             // A sharded group's source is its first range, which is never older than the group.
             assert!(source("id") >= id, "a predecessor of group {id} was restored: {report}");
             assert!(source("time_ms") <= time_ms, "the state is later than {time_ms}: {report}");
-            // No entry may be missing between the restored one and the requested time.
-            Ok((if option == "--at" { time_ms } else { source("time_ms") }, report))
+            // No write may be missing up to the requested time, except in the gaps that `--before` passes over.
+            let has_gaps = !report["ranges"].is_null() || self.has_gap(subject).await;
+            Ok((if option == "--before" && has_gaps { source("time_ms") } else { time_ms }, report))
         })
         .await
+    }
+
+    /// Whether the log of the subject's group was compacted before it was archived.
+    async fn has_gap(&self, subject: &Subject) -> bool {
+        let listed = self.admin.ok(&format!("backup list archive {} --key backup.key", subject.name)).await;
+        let mut groups = listed["groups"].as_array().expect("a list").iter();
+        groups.any(|group| group["id"] == subject.identity.get().0 && !group["ranges"][1].is_null())
     }
 
     /// Waits until the backup service has archived the cluster up to this time.

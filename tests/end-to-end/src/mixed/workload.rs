@@ -26,7 +26,8 @@ pub(super) const CONSUMER: &str = "billing";
 const WRITE_PAUSE_MS: Range<u64> = 50..700;
 const READ_PAUSE_MS: Range<u64> = 200..2_000;
 const TIMER_DELAY_MS: Range<u64> = 1..3_000;
-/// A watch ends after this long without an event, or after this many events.
+/// A watch ends after this long without a first event, or without a further one, or after this many events.
+const FIRST_EVENT_WAIT: Duration = Duration::from_secs(1);
 const QUIET: Duration = Duration::from_millis(150);
 const DELIVERY_EVENTS_MAX: usize = 500;
 /// The size of a `kv` value. Those of all keys together exceed the split size.
@@ -257,7 +258,7 @@ impl Run {
             persist(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
         let mut events = Vec::new();
         while events.len() < DELIVERY_EVENTS_MAX {
-            match timeout(QUIET, watch.next()).await {
+            match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { QUIET }, watch.next()).await {
                 Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
                 Ok(Some(Err(error))) if is_passing(&error) => break,
                 Ok(other) => panic!("{name}: expected an event: {other:?}"),
@@ -288,6 +289,14 @@ impl Run {
         for key in 0..subject.keys.len() {
             self.increment(subject, key).await;
         }
+        wait::until(&format!("a watch of one key of {} gets its event", subject.name), async || {
+            self.deliver(subject, Some(0), false).await;
+            let model = subject.model.borrow();
+            let newest = model.writes(0).last().map(|write| write.position);
+            let mut events = model.deliveries.iter().flat_map(|delivery| &delivery.events);
+            if events.any(|event| event.position == newest) { Ok(()) } else { Err(format!("not {newest:?}")) }
+        })
+        .await;
         wait::until(&format!("the consumer of {} has received everything", subject.name), async || {
             self.deliver(subject, None, true).await;
             subject.check_deliveries();

@@ -14,5 +14,5 @@ async fn a_new_node_fetches_the_plugins_that_no_replica_runs() {
         json(&cluster, line);
     }
     cluster.node_mut(1).kill();
-    json(&cluster, "group create test/count --plugin test/counter@1 --nodes 2 --timeout 1min");
+    json(&cluster, "group create test/count --plugin test/counter@1 --nodes 2");
 }

@@ -121,7 +121,7 @@ async fn a_typed_http_request_keeps_its_idempotency_key_when_the_ranges_merge() 
     assert_eq!(send(1).await.header("quorate-repeated"), Some("true"));
     assert_refused(&send(2).await, 409, reason::IDEMPOTENCY_KEY_REUSED);
 
-    create_kv(&cluster, "raw", "");
+    create_kv(&cluster, "raw", "--replicas 1");
     for (path, command, status) in [("", "put a 1", 200), ("?key=a", "put a 2", 409)] {
         let told =
             post(&cluster, 1, &format!("test/raw/commands{path}"), "idempotency-key: k\r\n", command).await;
