@@ -70,7 +70,11 @@ impl Archive {
         let existing: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
         let is_partial = *scope == Scope::Cluster && !catalog.is_whole_cluster;
         let mut objects = 0;
-        for (id, history) in &inventory.histories {
+        // The listing for `tenant/name~ID` has all groups of that name.
+        let only = if let Scope::Group(name) = scope { name.detached_id() } else { None };
+        for (id, history) in
+            inventory.histories.iter().filter(|(id, _)| only.is_none_or(|only| id.whole() == only))
+        {
             let cutoff_ms = inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), keep_ms, now_ms);
             let pruned = async {
                 let exists = is_partial
@@ -86,7 +90,9 @@ impl Archive {
             }
         }
         let mut expired = Vec::new();
-        for ((_, of), times) in inventory.catalogs.iter().filter(|((_, of), _)| scope.includes(of)) {
+        for ((_, of), times) in
+            inventory.catalogs.iter().filter(|((_, of), _)| only.is_none() && scope.includes(of))
+        {
             let cutoff_ms = inventory.cutoff_ms(cluster, of, keep_ms, now_ms);
             // A group's last snapshot is of no use once its backups have expired.
             let is_orphan = matches!(of, Scope::Group(_)) && inventory.histories_in(of).next().is_none();
@@ -103,7 +109,8 @@ impl Archive {
 
     /// Whether the newest catalog snapshot up to `time_ms` has the group. Its backups may be much older than its deletion.
     async fn existed_at(&self, inventory: &Inventory, id: &HistoryId, time_ms: u64) -> Result<bool> {
-        let scopes = [Scope::Cluster, Scope::Tenant(id.tenant())].into_iter();
+        let scopes =
+            [Scope::Cluster, Scope::Tenant(id.tenant()), Scope::Group(id.name.logical())].into_iter();
         let newest = scopes
             .filter_map(|scope| Some((inventory.catalog_at(id.cluster, &scope, time_ms)?, scope)))
             .max();

@@ -99,9 +99,8 @@ impl Restorer {
                 newest_ms = record.read_ms;
                 (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
             }
-            versions.extend(has_keys.then_some(state.summary.plugin));
-            // Like the group's version, its history is that of the highest range, which a rollout reaches last.
-            if has_keys {
+            // The group's version and history are those of the first range, or of one that a rollout has not reached.
+            if has_keys && versions.insert(state.summary.plugin) && versions.len() <= 2 {
                 request.previous_plugins = import.previous_plugins;
             }
             request.ranges.push(ImportedRange {

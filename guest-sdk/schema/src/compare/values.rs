@@ -197,6 +197,10 @@ impl<'a> Values<'a> {
             if may_be_absent && is_required {
                 self.report(&path, if is_output { "is now optional" } else { "is now required" });
             }
+            // The plugin would take a `null` for an absent argument.
+            if !is_output && source.nullable && field.optional && !field.nullable {
+                self.report(&path, "is no longer nullable");
+            }
             match &source.ty.shape {
                 Shape::Nullable(inner) if field.optional => self.check(inner, &field.ty, &path),
                 _ => self.check(&source.ty, &field.ty, &path),

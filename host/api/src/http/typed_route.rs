@@ -23,7 +23,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
-use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::http::{StatusCode, uri::PathAndQuery};
 
 /// How long a description is reused. During an upgrade, a replica may describe another version than the catalog names.
 const DESCRIPTION_LIFETIME: Duration = Duration::from_secs(10);
@@ -121,6 +121,11 @@ impl Http {
         let response = self.ask(&caller, Repeat::Harmless, &path, query.encode_to_vec().into()).await?;
         Ok(match decode::<v1::QueryResponse>(response)?.outcome.and_then(|outcome| outcome.result) {
             Some(Outcome::Reply(json)) => Description::parse(&json).ok(),
+            // A busy node must not pass a typed plugin off as a raw one.
+            Some(Outcome::Trapped(trap)) if trap.kind() == v1::TrapKind::Watchdog => {
+                let why = "the plugin did not describe itself in time";
+                return Err(Refused::request(StatusCode::SERVICE_UNAVAILABLE, "the routing key", why));
+            }
             _ => None,
         })
     }

@@ -167,6 +167,7 @@ impl CatalogState {
         time_ms: u64,
     ) -> Changed {
         self.check_has_state(name)?;
+        let voters = self.known_group_named(name)?.wanted_nodes(MemberRole::Voter).count();
         let (mut group, mut text) = self.change_members(name, edit, &[], time_ms)?;
         if matches!(edit, MembersEdit::All(_))
             && !group.placement.is_pinned
@@ -176,7 +177,7 @@ impl CatalogState {
         }
         if text.is_some() && self.has_placement() {
             group.placement.is_pinned = true;
-            if group.compare_replicas().is_ne() {
+            if group.compare_replicas().is_ne() && group.wanted_nodes(MemberRole::Voter).count() != voters {
                 group.placement.replicas = None;
             }
             self.put_group(&group);

@@ -135,12 +135,12 @@ impl CatalogState {
         let mut range =
             into_range(self.plan_group(&new, (!is_finalized).then_some(replaced), time_ms)?, origin);
         self.add_group(&range);
-        let learners = model
-            .wanted_nodes(MemberRole::Learner)
-            .filter(|node| is_finalized && range.replica_on(*node).is_none());
+        let learners = model.wanted_nodes(MemberRole::Learner).filter(|node| {
+            is_finalized && range.replica_on(*node).is_none() && self.active_node(*node).is_ok()
+        });
         let add = learners.map(|node| (node, MemberRole::Learner)).collect();
         let edit = MembersEdit::Some { add, remove: Vec::new(), promote: Vec::new() };
-        // A learner whose node is draining does not hold up the range.
+        // An unsuitable learner does not hold up the range.
         if let Ok((with_learners, _)) = self.change_members(&range.name, &edit, &[], time_ms) {
             range = with_learners;
         }

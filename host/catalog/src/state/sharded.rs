@@ -183,11 +183,14 @@ impl CatalogState {
             retired,
             ..around(self.known_group(id)?)
         };
-        // The source may have been in a rollout, which reaches the highest range last.
-        if let Some(highest) = sharded.ranges.last().filter(|_| self.level >= Level::RELEASE_0_4) {
-            let (highest, record) = (self.known_group(highest.group)?, &mut sharded.record);
-            (record.plugin, record.digest) = (highest.plugin.clone(), highest.digest);
-            (record.execution, record.limits) = (highest.execution, highest.limits.clone());
+        // The source may have been in a rollout, which begins with the first range. One that differs was not reached.
+        let record = &mut sharded.record;
+        let mut ranges = sharded.ranges.iter().filter_map(|range| self.group(range.group));
+        let unreached =
+            ranges.find(|range| (&range.plugin, range.settings()) != (&record.plugin, record.settings()));
+        if let Some(unreached) = unreached.filter(|_| self.level >= Level::RELEASE_0_4) {
+            (record.plugin, record.digest) = (unreached.plugin.clone(), unreached.digest);
+            (record.execution, record.limits) = (unreached.execution, unreached.limits.clone());
         }
         let record = sharded.record.clone();
         self.sharded.insert(sharded);

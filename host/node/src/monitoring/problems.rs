@@ -124,8 +124,10 @@ impl Condition<'_> {
             Self::Quota { tenant, quota, used, max } => {
                 let state = if used < max { "is close to" } else { "has reached" };
                 let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).");
-                let remedy =
-                    format!("Reduce the usage, or raise the quota with `quorate tenant quota {tenant}`.");
+                let (option, raised) = (quota.replace('_', "-"), used.max(max).saturating_mul(2).max(1));
+                let remedy = format!(
+                    "Reduce the usage, or raise the quota with `quorate tenant quota {tenant} --update --{option} {raised}`."
+                );
                 // The other quotas only prevent growth, or delay requests.
                 let is_critical = quota == "stored_bytes" && used >= max;
                 Problem {

@@ -147,6 +147,10 @@ impl<'a> Planner<'a> {
                     let why = format!("the disk of node {to} would be over {fill_percent}% full");
                     self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why }));
                 }
+                Ok(PlacementAction::AddReplica { to }) if self.is_receiving_enough(to) => {
+                    let why = format!("it waits for other replicas to arrive on node {to}");
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why }));
+                }
                 Ok(action) => {
                     slots -= 1;
                     self.decide(
@@ -159,6 +163,18 @@ impl<'a> Planner<'a> {
                 Err(why) => self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why })),
             }
         }
+    }
+
+    /// Whether as many replicas are on their way to a node, or planned, as the limit on moves allows.
+    fn is_receiving_enough(&self, node: NodeId) -> bool {
+        let joins = |group: &&Group| {
+            group.replica_on(node).is_some() && group.members.iter().all(|member| member.node != node)
+        };
+        let planned = self.moves.decisions.iter().chain(&self.plan.decisions).filter(|decision| {
+            matches!(decision.action, PlacementAction::Move { to, .. } | PlacementAction::AddReplica { to } if to == node)
+        });
+        self.catalog.changing_groups().filter(joins).count() + planned.count()
+            >= self.facts.settings.moves_per_node_max as usize
     }
 
     /// The map, with none for each range that the rules must leave alone.

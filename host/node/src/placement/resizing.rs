@@ -37,7 +37,12 @@ pub(super) fn next_step(
     // Removing a live replica while another one is down could cost the quorum.
     let first_to_go = own.iter().max_by_key(|one| {
         let node = &one.node;
-        (node.health != NodeHealth::Live, facts.lagging.contains(&node.id), !kept.contains(&node.id))
+        (
+            node.health != NodeHealth::Live,
+            facts.lagging.contains(&node.id),
+            facts.outranked.contains(&node.id),
+            !kept.contains(&node.id),
+        )
     });
     Ok(PlacementAction::RemoveReplica { from: first_to_go.ok_or("its nodes are not registered")?.node.id })
 }

@@ -76,11 +76,13 @@ impl Throttle {
         let Some(limit) = self.limit_bytes else { return Writes::Admitted };
         let (generation, size) = range();
         let bytes = size.measured.saturating_add(size.written);
+        let earlier = earlier.filter(|excess| excess.generation == generation);
         if bytes <= limit {
+            // Overwrites pass the limit again after each measurement. That must not restart the wait for a split.
+            self.excess = earlier.filter(|_| size.measured > limit / LIMIT_FACTOR);
             return Writes::Admitted;
         }
         let now = now();
-        let earlier = earlier.filter(|excess| excess.generation == generation);
         let excess = *self.excess.insert(earlier.unwrap_or(Excess { since: now, generation, bytes }));
         let waited_ms = u64::try_from(now.saturating_sub(excess.since).as_millis()).unwrap_or(u64::MAX);
         let trickle = (limit / TRICKLE_DIVISOR / PATIENCE_MS).saturating_mul(waited_ms);
@@ -115,6 +117,7 @@ mod tests {
         assert_eq!([check(5, 1, 81, 2), check(5, 1, 81, 4)], [Writes::Admitted, refused]);
         assert_eq!([check(21, 2, 150, 0), check(40, 2, 170, 0)], [refused; 2], "a slice has left");
         assert_eq!(check(41, 2, 500, 0), Writes::Admitted);
-        assert_eq!([check(42, 2, 70, 0), check(43, 2, 90, 0)], [Writes::Admitted, refused]);
+        assert_eq!([check(42, 2, 78, 0), check(43, 2, 78, 3)], [Writes::Admitted; 2], "overwrites");
+        assert_eq!([check(44, 2, 30, 0), check(45, 2, 90, 0)], [Writes::Admitted, refused]);
     }
 }

@@ -171,7 +171,7 @@ impl Imports {
         let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
         if group.phase != Phase::Active
             && !group.is_sharded()
-            && group.replica_on(self.catalog.cluster.node()).is_none()
+            && !group.placed().chain(&group.founders).any(|member| member.node == self.catalog.cluster.node())
         {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
             return Err(RequestError::InvalidArgument { what: "the node", why });
@@ -188,7 +188,9 @@ impl Imports {
             return Err(invalid(&group.name, &alarm.what));
         }
         // A read succeeds only once the plugin has loaded the state, and a majority follows a leader.
-        if let Err(error) = self.catalog.requests.barrier(group.id, patience).await {
+        // If a drain has moved this node's replica, both have happened.
+        let is_here = group.replica_on(self.catalog.cluster.node()).is_some();
+        if is_here && let Err(error) = self.catalog.requests.barrier(group.id, patience).await {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
         let step = || self.control.lock().members_wait_for(group.id);

@@ -45,7 +45,10 @@ impl PluginBytes {
                         tracing::info!(%digest, %node, "plugin fetched");
                         return true;
                     }
-                    Err(error) => tracing::warn!(%digest, %error, "failed to store a fetched plugin"),
+                    Err(error) => {
+                        tracing::warn!(%digest, %error, "failed to store a fetched plugin");
+                        return false;
+                    }
                 },
                 Err(PluginSendError::NotFound { .. }) => {}
                 Err(error) => tracing::info!(%digest, %node, %error, "failed to fetch plugin"),

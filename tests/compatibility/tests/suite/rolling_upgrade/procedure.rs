@@ -35,6 +35,7 @@ pub(super) async fn follow(release: Release) {
     // Everything that the new release writes now must be readable after the rollback.
     if let [_, upgraded] = tenants {
         features::write(&upgrade, &new, upgraded).await;
+        upgrade.refused("group placement test/counter --replicas 3", "NOT_FINALIZED");
     } else {
         upgrade.refused("group set test/counter --execution 2", "NOT_FINALIZED");
         upgrade.refused(
@@ -65,6 +66,7 @@ pub(super) async fn follow(release: Release) {
     upgrade.start_with(1, &new).await;
     assert_eq!(upgrade.json("cluster version")["finalized"], false);
     upgrade.run("cluster finalize --timeout 2min");
+    upgrade.run("group placement test/counter --replicas 3");
     // The command line of the previous release also works with a finalized cluster.
     tenants
         .iter()
