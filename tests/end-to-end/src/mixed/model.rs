@@ -59,11 +59,11 @@ impl Model {
         self.timers.insert(name, (event_key, None));
     }
 
-    /// The values that a key may have had at a log time. Entries can share a millisecond.
-    pub(super) fn value_at(&self, key: usize, time_ms: u64) -> RangeInclusive<usize> {
+    /// The values that a key may have had in a period of log time. Entries can share a millisecond.
+    pub(super) fn values_in(&self, key: usize, period: &RangeInclusive<u64>) -> RangeInclusive<usize> {
         let count =
             |until_ms| self.writes(key).iter().take_while(|write| write.position.time_ms < until_ms).count();
-        count(time_ms)..=count(time_ms + 1)
+        count(*period.start())..=count(period.end() + 1)
     }
 
     /// Returns to the values of a restored state. Its timers may fire again, and so are no longer followed.

@@ -32,19 +32,19 @@ impl Run {
     }
 
     pub(super) async fn restore_copy(&self, subject: &Subject, random: &mut Rng) {
-        let (time_ms, _) = self.restore(subject, COPY, random).await;
+        let (period, _) = self.restore(subject, COPY, random).await;
         // The model then has the writes that were in flight at that time.
         drop(self.quiesce(subject).await);
-        self.check_state(subject, COPY, subject.values_at(time_ms)).await;
+        self.check_state(subject, COPY, subject.values_in(&period)).await;
         self.delete(COPY, "--purge").await;
     }
 
     /// Undoes the subject's most recent commands. Its clients then continue from the restored state.
     pub(super) async fn restore_in_place(&self, subject: &Subject, random: &mut Rng) {
         let _exclusive = self.quiesce(subject).await;
-        let (time_ms, report) = self.restore(subject, subject.name, random).await;
+        let (period, report) = self.restore(subject, subject.name, random).await;
         subject.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
-        let values = self.check_state(subject, subject.name, subject.values_at(time_ms)).await;
+        let values = self.check_state(subject, subject.name, subject.values_in(&period)).await;
         subject.model.borrow_mut().rewind(&values);
         // The archive can lack a range that a merge has emptied, and the restore must then say so.
         if report["stderr"].to_string().contains("lacks range") {
@@ -56,8 +56,14 @@ impl Run {
         }
     }
 
-    /// Restores a recent state of the subject's current group. Returns the state's time, and the command's report.
-    async fn restore(&self, subject: &Subject, target: &str, random: &mut Rng) -> (u64, Value) {
+    /// Restores a recent state of the subject's current group. Returns the period that the state is from, and the
+    /// command's report.
+    async fn restore(
+        &self,
+        subject: &Subject,
+        target: &str,
+        random: &mut Rng,
+    ) -> (RangeInclusive<u64>, Value) {
         let (id, since_ms) = subject.identity.get();
         let mut age_ms = random.u64(..AGE_MS_MAX);
         wait::until(&format!("{} is restored", subject.name), async || {
@@ -80,7 +86,8 @@ impl Run {
             assert!(source("time_ms") <= time_ms, "the state is later than {time_ms}: {report}");
             // No write may be missing up to the requested time, except in the gaps that `--before` passes over.
             let has_gaps = !report["ranges"].is_null() || self.has_gap(subject).await;
-            Ok((if option == "--before" && has_gaps { source("time_ms") } else { time_ms }, report))
+            let complete_ms = if option == "--before" && has_gaps { source("time_ms") } else { time_ms };
+            Ok((complete_ms..=time_ms, report))
         })
         .await
     }
@@ -134,7 +141,7 @@ impl Run {
 }
 
 impl Subject {
-    fn values_at(&self, time_ms: u64) -> Vec<RangeInclusive<usize>> {
-        (0..self.keys.len()).map(|key| self.model.borrow().value_at(key, time_ms)).collect()
+    fn values_in(&self, period: &RangeInclusive<u64>) -> Vec<RangeInclusive<usize>> {
+        (0..self.keys.len()).map(|key| self.model.borrow().values_in(key, period)).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Each broken state must appear as a problem and as an alert, and the printed remedy must end it.
 
 use crate::retained_events::{handle, json, run};
-use quorate_end_to_end::{Background, Cluster, Settings, binary, plain_http, prometheus, wait};
+use quorate_end_to_end::{Background, Cluster, Node, Settings, binary, plain_http, prometheus, wait};
 use serde_json::{Value, json};
 use std::{fs, net::TcpStream, path::Path, process::Command};
 
@@ -226,7 +226,7 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     let mut series = Vec::new();
     let members = json(cluster, "node list")["nodes"].take();
     let members = members.as_array().expect("a list").iter().filter_map(|node| node["id"].as_u64());
-    for id in members.chain([SPARE]) {
+    for id in members.chain(cluster.nodes().iter().map(Node::id).filter(|id| *id == SPARE)) {
         let (address, job) =
             (cluster.node(id).address(), if id == SPARE { "quorate-backup" } else { "quorate" });
         let is_up = TcpStream::connect(address).is_ok();
@@ -256,7 +256,19 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     Some(output.status.success())
 }
 
-pub(crate) async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
+/// Waits until a node's failure appears as a problem and as an alert, or in neither. It serves the tests of those broken
+/// states that need a special disk.
+pub(crate) async fn await_node_failure(cluster: &Cluster, remedy: &str, expected: bool) {
+    wait::until(&format!("a problem has the remedy {remedy:?}: {expected}"), async || {
+        let problems = problems(cluster, "", "node_failed").await;
+        let has_remedy = |problem: &Value| problem["remedy"].to_string().contains(remedy);
+        if problems.iter().any(has_remedy) == expected { Ok(()) } else { Err(format!("{problems:?}")) }
+    })
+    .await;
+    await_alert(cluster, "QuorateNodeApart", expected).await;
+}
+
+async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
     wait::until(&format!("{alert} fires: {expected}"), async || match fires(cluster, alert).await {
         Some(fires) if fires != expected => Err("not yet".to_owned()),
         _ => Ok(()),
