@@ -13,6 +13,10 @@ impl Run {
     pub(super) async fn inject_faults(&self, mut random: Rng) {
         while !self.is_ending.get() {
             sleep(Duration::from_millis(random.u64(PAUSE_MS))).await;
+            // The service exits if the cluster is unavailable at its start. A service manager starts it again.
+            if self.backup_service.borrow_mut().as_mut().is_some_and(|service| !service.is_running()) {
+                self.restart_backup_service();
+            }
             let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
             let length = Duration::from_millis(random.u64(LENGTH_MS));
             match random.u8(..5) {
@@ -39,9 +43,10 @@ impl Run {
     pub(super) fn restart_backup_service(&self) {
         let mut service = self.backup_service.borrow_mut();
         if let Some(mut old) = service.take() {
-            // It gives up only if it cannot reach the cluster at its start.
+            let was_unavailable =
+                |log: String| ["UNREACHABLE", "NO_QUORUM"].iter().any(|reason| log.contains(reason));
             assert!(
-                old.is_running() || old.log().contains("UNREACHABLE"),
+                old.is_running() || was_unavailable(old.log()),
                 "the backup service ended: {}",
                 old.log()
             );
