@@ -2,7 +2,7 @@
 //!
 //! Clients write, read, set timers and consume events, while an operator acts and nodes fail, all at random. A model
 //! checks every answer, event and restored state. The seed determines the sequences of actions and of faults, but not
-//! their timing. To cover a new feature, add an action to [`operator`], or an operation to [`workload`].
+//! their timing. To cover a new feature, add an action to `operator`, or an operation to `workload`.
 
 mod command_line;
 mod faults;
