@@ -152,7 +152,11 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
         command={() => ["group", "rollback", name]}
         run={() => call("Groups/Rollback", { name })}
       >
-        <p>{t("The group returns to {plugin}, and keeps its current state.", { plugin: target ?? t("the previous version") })}</p>
+        <p>
+          {t("The group returns to {plugin}, and keeps its current state.", {
+            plugin: target ?? t("the previous version"),
+          })}
+        </p>
       </Action>
       <Action
         label={t("Verify")}
