@@ -28,7 +28,7 @@ fn a_node_with_nothing_fetches_what_it_needs_and_creates_its_replicas() {
         |name, replica| Instruction::Create { group: group(&state, name), replica: ReplicaId(replica) };
     assert_eq!(
         instructions,
-        [fetch(b"kv 1", &[1, 2]), create("acme/a", 3), fetch(b"lock", &[1, 2, 4]), create("acme/b", 4)]
+        [fetch(b"kv 1", &[1, 2, 4]), create("acme/a", 3), fetch(b"lock", &[1, 2, 4]), create("acme/b", 4)]
     );
 }
 

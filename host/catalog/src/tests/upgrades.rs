@@ -212,7 +212,7 @@ fn nodes_fetch_and_compile_what_is_to_run() {
         number: 1,
         code: quorate_types::CodeId { plugin: digest, ..group(&state, "acme/a").code() },
     };
-    let fetch = Instruction::Fetch { digest, from: vec![NodeId(1), NodeId(2)] };
+    let fetch = Instruction::Fetch { digest, from: vec![NodeId(1), NodeId(2), NodeId(4)] };
     assert_eq!(reconcile(&state, NodeId(3), &hosted(&[b"kv 1"])), [fetch, prepare.clone()]);
     assert_eq!(reconcile(&state, NodeId(3), &hosted(&[b"kv 1", b"kv 2"])), [prepare]);
     must(&mut state, [prepared(1, 1, 3)]);

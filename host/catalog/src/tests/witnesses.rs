@@ -88,12 +88,12 @@ fn a_witness_needs_no_plugin_and_no_engine() {
         matches!(&instructions[..], [Instruction::Create { group, replica: ReplicaId(3) }] if group.id == GroupId(1)),
         "{instructions:?}"
     );
-    // Nor is it asked for one.
+    // It is asked for one last.
     let hosted = Hosted { engine_fingerprint: super::fixtures::ENGINE.into(), ..Hosted::default() };
     must(&mut state, [create("acme/b", "acme/kv@1", &[1, 2]), edit("acme/b", &voters(&[3]), &[], &[])]);
     for instruction in reconcile(&state, NodeId(3), &hosted) {
         if let Instruction::Fetch { from, .. } = instruction {
-            assert!(!from.contains(&NodeId(5)), "{from:?}");
+            assert_eq!(from, [1, 2, 4, 5].map(NodeId));
         }
     }
     assert!(change(&mut state, edit("acme/b", &witnesses(&[5]), &[], &[])).is_ok());
