@@ -177,6 +177,7 @@ pub(super) fn rule(message: &str, field: &str) -> Rule {
         ("Ticket", "sequence") => Rule { is_required: true, ..Rule::range(1..=u64::MAX) },
         ("QueryRequest", "max_staleness_ms") => Rule::range(0..=validate::STALENESS_MS_MAX),
         ("CreateGroupRequest", "replicas" | "witnesses") => Rule::range(0..=number(validate::REPLICAS_MAX)),
+        ("SetGroupPlacementRequest", "replicas") => Rule::range(1..=number(validate::REPLICAS_MAX)),
         ("CreateGroupRequest", "nodes" | "witness_nodes") => {
             Rule::range(1..=u64::MAX).with(json!({ "maxItems": validate::REPLICAS_MAX, "uniqueItems": true }))
         }
