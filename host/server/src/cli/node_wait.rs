@@ -19,6 +19,8 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest wait for one answer, so that a node that is still down is asked again soon.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a new node may take to register, before its ID is reported as unknown.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `quorate node wait`
 #[derive(Args, Debug)]
@@ -71,6 +73,9 @@ pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result
                 return output.print(&NodeReady { node, waited_ms, unreachable_nodes });
             }
             Ok(Some(Progress::Waiting(why))) => why,
+            Ok(None) if started.elapsed() < timeout.min(REGISTRATION_TIMEOUT) => {
+                "it has not registered".to_owned()
+            }
             Ok(None) => {
                 let kind = errors::NODE_NOT_FOUND;
                 return Err(Failure::new(kind.reason, format!("node {node} not found")).cure(kind.remedy));

@@ -135,7 +135,7 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
 
     cluster.node_mut(3).kill();
     refused(&cluster, "node wait 3 --timeout 200ms", "NODE_NOT_READY");
-    refused(&cluster, "node wait 9", "NODE_NOT_FOUND");
+    refused(&cluster, "node wait 9 --timeout 200ms", "NODE_NOT_FOUND");
     let mut missed = 0;
     for _ in 0..50 {
         missed = cluster.submit("group", "add 1").await.position.unwrap().index;
