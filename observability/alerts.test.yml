@@ -382,6 +382,19 @@ tests:
             exp_annotations:
               summary: "Replica moves have been failing for an hour"
               runbook: docs/operate/alerts.md#quoratemovesfail
+  - name: a copied data directory
+    interval: 1m
+    input_series:
+      - { series: 'quorate_peers_running_twice{instance="one"}', values: "0 1x10" }
+    alert_rule_test:
+      - { alertname: QuorateNodeRunsTwice, eval_time: 0m, exp_alerts: [] }
+      - alertname: QuorateNodeRunsTwice
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "one has refused a process that runs on a copied data directory"
+              runbook: docs/operate/alerts.md#quoratenoderunstwice
   - name: groups and ranges in trouble
     interval: 1m
     input_series:

@@ -18,6 +18,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running but not participating in its cluster"
           runbook: docs/operate/alerts.md#quoratenodeapart
+      - alert: QuorateNodeRunsTwice
+        expr: quorate_peers_running_twice > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has refused a process that runs on a copied data directory"
+          runbook: docs/operate/alerts.md#quoratenoderunstwice
       - alert: QuorateTokensNotRequired
         expr: quorate_tokens_required == 0
         for: 15m

@@ -99,7 +99,11 @@ fn of_application(name: &GroupName, trouble: Trouble) -> Option<(&'static str, S
                 "Find the cause with `quorate group logs {name}`, and then run `quorate group unfreeze {name}`."
             ),
         ),
-        Trouble::TimerTrapped => ("has a timer that trapped", fix_plugin()),
+        Trouble::TimerTrapped => (
+            "has a timer that trapped",
+            fix_plugin()
+                + " This problem ends when a retry succeeds, or the plugin sets or cancels the timer.",
+        ),
         Trouble::Trapping => (
             "has trapped on all its recent commands",
             fix_plugin() + " The next successful command clears this problem.",

@@ -11,8 +11,7 @@ const COPY_TOLD: Duration = Duration::from_secs(600);
 impl Cluster {
     /// What an operator should look at on this node.
     pub(crate) fn alarms_of(&self, node: NodeId) -> Vec<String> {
-        let since = clock::monotonic().saturating_sub(COPY_TOLD);
-        let copy = self.runs().has_copy(node, since).then(|| {
+        let copy = self.runs_twice(node).then(|| {
             "a second process runs on a copy of its data directory and is being refused: find its address \
              in the logs of the nodes that refuse it, stop it, and never start it again"
                 .to_owned()
@@ -20,7 +19,12 @@ impl Cluster {
         alarm(&self.clocks.borrow(), node).into_iter().chain(copy).collect()
     }
 
-    /// The same, for all nodes that hold one of these members.
+    /// Whether this node has recently refused a process that runs on a copy of `node`'s data directory.
+    pub(crate) fn runs_twice(&self, node: NodeId) -> bool {
+        self.runs().has_copy(node, clock::monotonic().saturating_sub(COPY_TOLD))
+    }
+
+    /// The alarms of all nodes that hold one of these members.
     pub(crate) fn alarms_of_members(&self, members: &[Member]) -> Vec<(NodeId, String)> {
         let alarms = members
             .iter()

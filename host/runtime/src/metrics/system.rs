@@ -107,13 +107,16 @@ impl NodeMetrics {
 
     /// The node's disk, its clock, and whether it takes part.
     fn node(&self) -> Vec<Family> {
-        let disk = statvfs(&self.cluster.config.data_folder).ok();
+        // The call can hang on a stalled network file system, and the scrape must still report the stall.
+        let is_stalled = *self.health.stalled().borrow();
+        let disk = if is_stalled { None } else { statvfs(&self.cluster.config.data_folder).ok() };
         let bytes = |blocks: fn(&rustix::fs::StatVfs) -> u64| {
             disk.as_ref().map(|disk| blocks(disk).saturating_mul(disk.f_frsize))
         };
         let ahead_ms =
             self.cluster.clocks.borrow().off_ms.get(&self.cluster.node()).copied().unwrap_or_default();
         let takes_part = self.health.failure().is_none() && self.cluster.outside().is_none();
+        let peers = self.cluster.peers.status();
         vec![
             Family::gauges(
                 "quorate_disk_free_bytes",
@@ -135,6 +138,11 @@ impl NodeMetrics {
                 "1 if the node has joined its cluster and its disk is not full, stalled or failed, \
                  otherwise 0.",
                 u64::from(takes_part),
+            ),
+            Family::gauge(
+                "quorate_peers_running_twice",
+                "Peers for which this node has refused a copy of the data directory in the last ten minutes.",
+                peers.iter().filter(|peer| self.cluster.runs_twice(peer.node)).count(),
             ),
             Family::gauges(
                 "quorate_build_info",

@@ -187,8 +187,16 @@ impl Nodes {
     /// What an operator should look at on a node, as far as this one knows.
     fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let mut alarms = self.cluster.alarms_of(node);
-        if let Some(own) = self.certificates.as_ref().filter(|_| node == self.cluster.node()) {
+        if node != self.cluster.node() {
+            return alarms;
+        }
+        if let Some(own) = &self.certificates {
             alarms.extend(certificates::alarms(own, SystemTime::now()));
+        }
+        if self.views.folder.is_state_damaged() {
+            let alarm = "its state database is corrupt: check the disk, and restart the node while all others are \
+                healthy, to rebuild it";
+            alarms.push(alarm.to_owned());
         }
         alarms
     }

@@ -1,7 +1,9 @@
 //! Each broken state must appear as a problem and as an alert, and the printed remedy must end it.
 
 use crate::retained_events::{handle, json, run};
-use quorate_end_to_end::{Background, Cluster, Node, Settings, binary, plain_http, prometheus, wait};
+use quorate_end_to_end::{
+    Background, Cluster, Node, Settings, binary, component, plain_http, prometheus, wait,
+};
 use serde_json::{Value, json};
 use std::{fs, net::TcpStream, path::Path, process::Command};
 
@@ -11,11 +13,12 @@ struct BrokenState {
     kind: &'static str,
     is_critical: bool,
     alert: &'static str,
-    /// The part of the remedy that it gives in words, and the steps that carry that part out after its commands.
+    /// The part of the remedy that it gives in words, and the steps that carry that part out after its commands. `NAMED`
+    /// is the group or range that the problem names.
     in_words: (&'static str, &'static [&'static str]),
 }
 
-const STATES: [(&str, BrokenState); 11] = [
+const STATES: [(&str, BrokenState); 13] = [
     (
         "quota",
         BrokenState {
@@ -58,6 +61,35 @@ const STATES: [(&str, BrokenState); 11] = [
             is_critical: true,
             alert: "QuorateGroupsFrozen",
             in_words: ("", &[]),
+        },
+    ),
+    (
+        "timer",
+        BrokenState {
+            cause: &[
+                "group create GROUP --plugin test/faulty@1",
+                "!submit on-timer panic",
+                "!submit set-timer 1",
+            ],
+            kind: "timer_trapped",
+            is_critical: false,
+            alert: "QuorateGroupsTrap",
+            in_words: ("cancels the timer", &["!submit cancel-timer 1"]),
+        },
+    ),
+    (
+        "slice",
+        BrokenState {
+            cause: &[
+                "!upload-ledgers",
+                "group create GROUP --plugin test/ledger-memory@1 --ordered --fixed",
+                "!submit add !stuck 1",
+                "group split GROUP --at ! --no-wait",
+            ],
+            kind: "slice_stuck",
+            is_critical: true,
+            alert: "QuorateSliceStuck",
+            in_words: ("to a corrected plugin", &["group upgrade NAMED test/ledger-memory@2"]),
         },
     ),
     (
@@ -192,6 +224,18 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
                     .await;
             }
         }
+        Some("upload-ledgers") => {
+            cluster.upload("ledger-memory").await;
+            let mut corrected = fs::read(component("ledger-memory")).expect("it is built");
+            let at =
+                corrected.windows(6).position(|text| text == b"!stuck").expect("the key that it refuses");
+            corrected[at] = b'?';
+            cluster.upload_bytes(1, "test/ledger-memory@2", &corrected).await.expect("it is valid");
+        }
+        Some(step) if step.starts_with("submit ") => {
+            let command = step["submit ".len()..].to_owned();
+            handle(cluster, name).for_key("key").submit(command).await.expect("it is applied");
+        }
         Some(repeated) => {
             let (times, line) = repeated.split_once(' ').expect("a count");
             for step in 0..times.parse::<u32>().expect("a number") {
@@ -256,16 +300,32 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     Some(output.status.success())
 }
 
-/// Waits until a node's failure appears as a problem and as an alert, or in neither. It serves the tests of those broken
-/// states that need a special disk.
-pub(crate) async fn await_node_failure(cluster: &Cluster, remedy: &str, expected: bool) {
-    wait::until(&format!("a problem has the remedy {remedy:?}: {expected}"), async || {
-        let problems = problems(cluster, "", "node_failed").await;
-        let has_remedy = |problem: &Value| problem["remedy"].to_string().contains(remedy);
-        if problems.iter().any(has_remedy) == expected { Ok(()) } else { Err(format!("{problems:?}")) }
-    })
-    .await;
-    await_alert(cluster, "QuorateNodeApart", expected).await;
+/// How a broken state that needs a special disk or process is reported. Its own test causes and repairs it.
+pub(crate) struct Report {
+    /// The group in the tenant `test`, or empty for the problem of a node.
+    pub(crate) group: &'static str,
+    pub(crate) kind: &'static str,
+    /// A part of the problem's text or remedy.
+    pub(crate) words: &'static str,
+    pub(crate) alert: &'static str,
+}
+
+impl Report {
+    pub(crate) const fn node_failed(words: &'static str) -> Self {
+        Self { group: "", kind: "node_failed", words, alert: "QuorateNodeApart" }
+    }
+
+    /// Waits until both the problem and the alert are present, or neither is.
+    pub(crate) async fn wait(&self, cluster: &Cluster, expected: bool) {
+        wait::until(&format!("a problem says {:?}: {expected}", self.words), async || {
+            let problems = problems(cluster, self.group, self.kind).await;
+            let matches =
+                |problem: &Value| problem["kind"] == self.kind && problem.to_string().contains(self.words);
+            if problems.iter().any(matches) == expected { Ok(()) } else { Err(format!("{problems:?}")) }
+        })
+        .await;
+        await_alert(cluster, self.alert, expected).await;
+    }
 }
 
 async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
@@ -307,7 +367,8 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
         }
         let mut services = Vec::new();
         for step in state.in_words.1 {
-            services.extend(perform(&mut cluster, name, step).await);
+            let step = step.replace("NAMED", problem["group"].as_str().unwrap_or_default());
+            services.extend(perform(&mut cluster, name, &step).await);
         }
         wait::until(&format!("{name} has no problem"), async || {
             let problems = problems(&cluster, name, state.kind).await;

@@ -1,5 +1,6 @@
 //! A data folder that was copied, and runs twice.
 
+use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, quorate, wait};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,6 +29,9 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
         })
         .await;
     }
+    let report =
+        Report { group: "", kind: "node_alarm", words: "a copy of its data", alert: "QuorateNodeRunsTwice" };
+    report.wait(&cluster, true).await;
     // Whoever refused it first has told it, and the other.
     let is_logged = [1, 2].iter().any(|node| cluster.node(*node).log().contains(copy.address()));
     assert!(is_logged, "a log says where the copy is");

@@ -1,6 +1,7 @@
 //! A disk that gives back other bytes than were written, or none: found, named, and never served.
 
-use quorate_end_to_end::{Cluster, Settings, damage, plain_http::ask, wait};
+use crate::broken_states::Report;
+use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use std::{
     fs,
@@ -12,6 +13,14 @@ const VICTIM: u64 = 3;
 const PAIRS: u64 = 40;
 /// Long values, so that entries of this group fill blocks of their own.
 const VALUE_WORDS: u64 = 400;
+const CORRUPT_STATE: Report =
+    Report { group: "", kind: "node_alarm", words: "restart the node", alert: "QuorateStateDamaged" };
+const FAILED_REPLICA: Report = Report {
+    group: "pairs",
+    kind: "replica_failed",
+    words: "replace the replica",
+    alert: "QuorateReplicasFailed",
+};
 
 /// A value that does not compress, and that no other key has.
 fn value(key: u64) -> String {
@@ -84,12 +93,6 @@ fn flip_entry(cluster: &Cluster) {
 
 fn state(cluster: &Cluster) -> PathBuf {
     cluster.node(VICTIM).data().join("state")
-}
-
-/// Whether the victim's metrics show this value for a damaged state database.
-async fn reports_damage(cluster: &Cluster, value: u8) -> bool {
-    let metrics = ask(cluster.node(VICTIM).address(), "GET /metrics", "", b"").await.body;
-    metrics.contains(&format!("\nquorate_state_damaged {value}\n"))
 }
 
 /// Every pair, as a node has it itself.
@@ -185,7 +188,9 @@ async fn a_flipped_byte_of_an_entry_stops_its_replica_alone_until_a_new_one_is_p
     assert_eq!(nothing_wrong_is_served(&cluster, PAIRS).await, PAIRS);
     the_others_go_on(&cluster).await;
     cluster.replicas_are_equal("count").await;
+    FAILED_REPLICA.wait(&cluster, true).await;
     cured(&cluster).await;
+    FAILED_REPLICA.wait(&cluster, false).await;
 }
 
 #[tokio::test]
@@ -296,13 +301,13 @@ async fn a_flipped_byte_of_a_value_in_a_state_is_never_served_and_healed_by_a_re
     })
     .await;
     assert!(nothing_wrong_is_served(&cluster, PAIRS).await > 0);
-    assert!(reports_damage(&cluster, 1).await);
+    CORRUPT_STATE.wait(&cluster, true).await;
     the_others_go_on(&cluster).await;
     assert!(cluster.node_mut(VICTIM).terminate().success());
     mended(&mut cluster).await;
     cluster.has_logged(VICTIM, "rebuilding it from snapshots and logs").await;
     cluster.has_logged(VICTIM, "state.damaged").await;
-    assert!(reports_damage(&cluster, 0).await);
+    CORRUPT_STATE.wait(&cluster, false).await;
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! A disk without room.
 
-use crate::broken_states::await_node_failure;
+use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, Settings, ask, binary, plain_http, say_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
@@ -137,7 +137,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
         if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("it says {reason:?}")) }
     })
     .await;
-    await_node_failure(&cluster, "space", true).await;
+    Report::node_failed("space").wait(&cluster, true).await;
 
     // A node that is started now waits for room as well.
     cluster.node_mut(VICTIM).kill();
@@ -162,7 +162,7 @@ async fn a_node_without_room_says_so_and_is_well_again_once_it_has_some() {
     .await;
     cluster.ready().await;
     is_told(&cluster, ServingStatus::Serving).await;
-    await_node_failure(&cluster, "space", false).await;
+    Report::node_failed("space").wait(&cluster, false).await;
     cluster.replicas_are_equal("pairs").await;
     for key in 0..acknowledged {
         let request = format!("get key-{key}");

@@ -1,6 +1,6 @@
 //! A disk that answers nobody, and fails nothing either.
 
-use crate::broken_states::await_node_failure;
+use crate::broken_states::Report;
 use quorate_end_to_end::{Cluster, Settings, plain_http, say_skipped, wait};
 use quorate_proto::reason;
 use quorate_volatile_disk::{SyncFault, VolatileDisk};
@@ -63,10 +63,10 @@ async fn a_leader_whose_disk_stalls_hands_over_and_comes_back_by_itself() {
     for _ in 0..8 {
         wait::until("the node describes its replica", async || cluster.replica(VICTIM, "busy").await).await;
     }
-    await_node_failure(&cluster, "disk", true).await;
+    Report::node_failed("disk").wait(&cluster, true).await;
 
     drop(frozen);
-    await_node_failure(&cluster, "disk", false).await;
+    Report::node_failed("disk").wait(&cluster, false).await;
     wait::until("the node takes part again", async || match readiness(&cluster).await {
         200 => Ok(()),
         status => Err(format!("it is not ready: {status}")),

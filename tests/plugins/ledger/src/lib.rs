@@ -8,7 +8,7 @@
 //! | queries `get KEY`, `count`, `sum` | An account's total or 0, and the number and sum of the range's accounts |
 //!
 //! Resharding is deliberately wrong for the keys `!lost`, `!twice`, `!kept`, `!high`, `!low`, `!outside`, `!untimed`,
-//! `!trap` and `!refused`.
+//! `!trap`, `!refused` and `!stuck`.
 
 use quorate_guest::{
     Context, Host, MemoryMachine, MemoryResharding, MemoryTimers, Rejection, Release, Reply, SnapshotReader,
@@ -177,6 +177,10 @@ impl MemoryResharding for Ledger {
             // The first range can still take its own slice back.
             if key == b"!refused" && !context.bounds().start.is_empty() {
                 return Err(io::Error::other("this account stays in the first range"));
+            }
+            // A test replaces this text in the component to get a corrected version, so it must stay in one piece.
+            if key == std::hint::black_box(b"!stuck") {
+                return Err(io::Error::other("no range adopts this account"));
             }
             has_deadline |= account.deadline_ms != NEVER && key != b"!untimed";
             // Adding makes a slice that is adopted twice visible.
