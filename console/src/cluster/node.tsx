@@ -59,7 +59,7 @@ function Details({ summary }: { summary: NodeSummary }): VNode {
           <Prose text={failure.message} />
         </Notice>
       )}
-      {(status.alarms ?? node.alarms)?.map((alarm) => (
+      {mergeAlarms(status.alarms, node.alarms).map((alarm) => (
         <Notice tone="warning">
           <Prose text={alarm} />
         </Notice>
@@ -165,4 +165,10 @@ function NodeActions({ record: { id: node = "", use, drainRequested, replicas } 
       </Action>
     </>
   );
+}
+
+/** Only peers know of a node's copies. A clock alarm comes from both sides, with different figures, and is shown once. */
+function mergeAlarms(own: string[] = [], observed: string[] = []): string[] {
+  const subject = (alarm: string) => alarm.split(" ", 3).join(" ");
+  return [...own, ...observed.filter((alarm) => !own.some((other) => subject(other) === subject(alarm)))];
 }

@@ -70,8 +70,8 @@ fn of_node(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_detail
     }
     // Only a node knows of its files, and only its peers know of its copies. Both measure its clock, with different results.
     let own = report.and_then(|report| report.status.as_ref()).map_or(&[][..], |status| &status.alarms);
-    let wording = |alarm: &str| alarm.replace(char::is_numeric, "");
-    let observed = node.alarms.iter().filter(|alarm| own.iter().all(|own| wording(own) != wording(alarm)));
+    let subject = |alarm: &str| alarm.split(' ').take(3).collect::<String>();
+    let observed = node.alarms.iter().filter(|alarm| own.iter().all(|own| subject(own) != subject(alarm)));
     for alarm in own.iter().chain(observed).filter(|_| with_details) {
         let is_certificate = report.is_some_and(|report| report.certificate_alarms.contains(alarm));
         let condition = if is_certificate { Condition::CertificateAlarm } else { Condition::NodeAlarm };

@@ -88,7 +88,7 @@ fn a_witness_needs_no_plugin_and_no_engine() {
         matches!(&instructions[..], [Instruction::Create { group, replica: ReplicaId(3) }] if group.id == GroupId(1)),
         "{instructions:?}"
     );
-    // It is asked for one last.
+    // Every node is a source of plugins, including one that only has a witness.
     let hosted = Hosted { engine_fingerprint: super::fixtures::ENGINE.into(), ..Hosted::default() };
     must(&mut state, [create("acme/b", "acme/kv@1", &[1, 2]), edit("acme/b", &voters(&[3]), &[], &[])]);
     for instruction in reconcile(&state, NodeId(3), &hosted) {

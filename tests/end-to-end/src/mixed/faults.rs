@@ -43,8 +43,10 @@ impl Run {
     pub(super) fn restart_backup_service(&self) {
         let mut service = self.backup_service.borrow_mut();
         if let Some(mut old) = service.take() {
-            let was_unavailable =
-                |log: String| ["UNREACHABLE", "NO_QUORUM"].iter().any(|reason| log.contains(reason));
+            let was_unavailable = |log: String| {
+                !log.contains("panicked")
+                    && ["UNREACHABLE", "NO_QUORUM"].iter().any(|reason| log.contains(reason))
+            };
             assert!(
                 old.is_running() || was_unavailable(old.log()),
                 "the backup service ended: {}",

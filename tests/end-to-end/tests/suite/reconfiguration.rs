@@ -135,7 +135,9 @@ async fn a_node_has_caught_up_once_it_has_applied_what_it_missed() {
 
     cluster.node_mut(3).kill();
     refused(&cluster, "node wait 3 --timeout 200ms", "NODE_NOT_READY");
-    refused(&cluster, "node wait 9 --timeout 200ms", "NODE_NOT_FOUND");
+    let began = std::time::Instant::now();
+    refused(&cluster, "node wait 9 --timeout 2s", "NODE_NOT_FOUND");
+    assert!(began.elapsed().as_secs() >= 2, "a new node has time to register");
     let mut missed = 0;
     for _ in 0..50 {
         missed = cluster.submit("group", "add 1").await.position.unwrap().index;
