@@ -27,6 +27,7 @@ mod plugin;
 mod printed;
 mod random;
 mod refusal;
+mod sections;
 mod settings;
 mod slots;
 mod stack;

@@ -7,9 +7,9 @@
 mod function;
 mod module;
 
-use crate::check::FEATURES;
+use crate::{check::FEATURES, sections::append_section};
 use module::ModuleRewriter;
-use wasm_encoder::{ComponentSectionId, Encode};
+use wasm_encoder::ComponentSectionId;
 use wasmparser::{Encoding, Parser, Payload, ValidPayload, Validator};
 use wasmtime::{Error, Result, WasmBacktrace};
 
@@ -68,9 +68,4 @@ pub(crate) fn instrument(bytes: &[u8]) -> Result<Vec<u8>> {
         }
     }
     Err(Error::msg("the bytes are not a complete component"))
-}
-
-fn append_section(output: &mut Vec<u8>, id: u8, contents: &[u8]) {
-    output.push(id);
-    contents.encode(output);
 }
