@@ -1,6 +1,7 @@
 //! One replica: raft's core, and what waits for it.
 
 mod announce;
+mod apply_backlog;
 mod apply_lag;
 mod applying;
 mod by_replica;

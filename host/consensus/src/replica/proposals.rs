@@ -1,6 +1,7 @@
 //! Commands on their way into the log: those that wait, and those that are appended and not yet handed to
 //! apply.
 
+use super::apply_backlog::ApplyBacklog;
 use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, ShardConfig};
 use quorate_types::{GroupId, Member};
 use std::{collections::VecDeque, mem, time::Duration};
@@ -51,6 +52,9 @@ pub(crate) struct Packed {
 pub(crate) struct Proposals {
     waiting: VecDeque<Waiting>,
     appended: VecDeque<Appended>,
+    pub(crate) backlog: ApplyBacklog,
+    /// Whether the queued commands have waited since before the last tick.
+    is_overdue: bool,
     /// How far the log was committed when that was last looked at.
     noted_commit: u64,
     /// The time from append to commit of the last committed entry.
@@ -84,6 +88,7 @@ impl Proposals {
     pub(crate) fn shrink_to_fit(&mut self) {
         self.waiting.shrink_to_fit();
         self.appended.shrink_to_fit();
+        self.backlog.shrink_to_fit();
         self.orders.shrink_to_fit();
         self.own.shrink_to_fit();
     }
@@ -113,6 +118,7 @@ impl Proposals {
         self.bytes += bytes;
         self.has_sign_of_life =
             waiting.command.is_sign_of_life() || (self.has_sign_of_life && !self.waiting.is_empty());
+        self.is_overdue &= !self.waiting.is_empty();
         self.waiting.push_back(waiting);
         Ok(())
     }
@@ -194,13 +200,25 @@ impl Proposals {
         usize::try_from(depth).unwrap_or(usize::MAX).min(depth_max).max(1)
     }
 
-    /// Whether to pack the queued commands: they fill an entry, or match one [pipeline stage](Self::pipeline_depth) of
-    /// the commands in flight. A single caller never waits, and many callers share a few large entries.
+    /// Ends the wait of the queued commands for apply.
+    pub(crate) fn tick(&mut self) {
+        self.is_overdue = true;
+    }
+
+    /// The number of queued commands that is worth an entry while apply is busy. Commands get their time when they
+    /// are appended, so a stalled apply must not hold them for long, and must not hold a keep-alive at all.
+    fn apply_threshold(&self) -> usize {
+        if self.is_overdue || self.has_sign_of_life { 0 } else { self.backlog.commands() }
+    }
+
+    /// Whether to pack the queued commands: they fill an entry, or they match both the backlog of apply and one
+    /// [pipeline stage](Self::pipeline_depth) of the commands in flight. A single caller never waits, and many callers
+    /// share a few large entries.
     pub(crate) fn are_worth_an_entry(&self, config: &ShardConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
         let appended_bytes: usize = self.appended.iter().map(|entry| entry.bytes).sum();
-        self.waiting.len() >= in_flight.div_ceil(self.pipeline_depth(config))
+        self.waiting.len() >= in_flight.div_ceil(self.pipeline_depth(config)).max(self.apply_threshold())
             || self.waiting.len() >= config.entry_commands_max
             || self.bytes - appended_bytes >= config.entry_bytes_max
     }
@@ -311,6 +329,7 @@ impl Proposals {
             let Some(entry) = self.appended.pop_front() else { break };
             self.bytes -= entry.bytes;
             if entry.index == index && entry.term == term {
+                self.backlog.push(index, entry.requests.len());
                 return entry.requests;
             }
             refuse(group, entry.requests, &Refusal::Lost, effects);

@@ -92,6 +92,7 @@ impl Replica {
     /// The machine has applied the log up to here.
     pub(super) fn applied(&mut self, index: u64, effects: &mut Vec<Effect>) {
         self.applying.applied(index);
+        self.proposals.backlog.applied(index);
         if self.applying.applied >= self.applying.handed
             && let Some(snapshot) = self.held_snapshot.take()
         {

@@ -14,6 +14,7 @@ impl Replica {
     ) -> Result<(), ReplicaFault> {
         self.tick_commit_notices();
         self.applying.tick();
+        self.proposals.tick();
         self.apply_lag.tick(ticks, election_ticks(&self.config), self.applying.applied);
         if self.is_leader() {
             let voters = self.configuration.members.iter().filter(|member| member.role.votes());

@@ -1,6 +1,7 @@
 //! A shard seen from outside: one at a time, and many as a cluster under faults.
 
 mod admission;
+mod apply_backlog;
 mod applying;
 mod chaos;
 mod checks;

@@ -1,0 +1,36 @@
+//! Tracks the commands that a leader has committed and not yet applied.
+//!
+//! If apply is slower than the log, a queue forms. In front of apply, it would consist of small entries, each with its
+//! own cost on every replica. The leader keeps the queue in front of the log instead, where commands can share an entry.
+
+use std::collections::VecDeque;
+
+#[derive(Default)]
+pub(crate) struct ApplyBacklog {
+    /// The index and the number of requests of each entry.
+    entries: VecDeque<(u64, usize)>,
+    commands: usize,
+}
+
+impl ApplyBacklog {
+    /// Records an entry that was passed to apply.
+    pub(super) fn push(&mut self, index: u64, commands: usize) {
+        self.entries.push_back((index, commands));
+        self.commands += commands;
+    }
+
+    /// Forgets the entries up to and including `index`.
+    pub(super) fn applied(&mut self, index: u64) {
+        while let Some((_, commands)) = self.entries.pop_front_if(|(entry, _)| *entry <= index) {
+            self.commands -= commands;
+        }
+    }
+
+    pub(super) fn commands(&self) -> usize {
+        self.commands
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.entries.shrink_to_fit();
+    }
+}
